@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   connection (server.rs) ──> middleware: request id, access, time limit, metrics
-//!                                 └──> a handler of runs, tools, health, operate ──> Runtime
+//!                                 └──> a handler of runs, plans, tools, health, operate ──> Runtime
 //!                                         └──> JSON, or one form of error (error.rs)
 //! ```
 //!
@@ -22,14 +22,19 @@ mod error;
 mod events;
 mod fallback;
 mod health;
+mod identity;
+mod key;
+mod links;
 mod measure;
 mod metrics;
 mod middleware;
 mod models;
 mod openapi;
 mod operate;
+mod plans;
 mod query;
 mod request_id;
+mod roles;
 mod runs;
 mod state;
 mod supervision;
@@ -38,6 +43,7 @@ mod tests;
 mod time_limit;
 mod tools;
 mod trace;
+mod waits;
 
 use axum::Router;
 use utoipa_axum::router::OpenApiRouter;
@@ -54,13 +60,17 @@ pub fn router(api: Api) -> Router {
         .merge(supervision::routes())
         .merge(cluster::routes())
         .merge(operate::routes())
+        .merge(identity::routes())
         .merge(runs::routes())
         .merge(events::routes())
+        .merge(waits::routes())
+        .merge(plans::routes())
         .merge(tools::routes())
         .merge(openapi::routes())
         .merge(docs::routes())
         .merge(metrics::root_routes())
         .merge(docs::root_routes())
+        .merge(links::routes())
         .split_for_parts();
     match openapi::text(&document, &api, !api.config.tokens.is_empty()) {
         Ok(text) => api.keep_document(text),

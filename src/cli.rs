@@ -18,20 +18,24 @@ mod check;
 mod cluster;
 mod completions;
 mod config;
+mod door;
 mod failure;
 mod format;
 mod health;
 mod interrupt;
 mod place;
 mod plan;
+mod plans;
 mod remote;
 mod request;
 mod run;
 mod runs;
+mod screen;
 mod serve;
 mod session;
 mod threads;
 mod tools;
+mod waits;
 mod watch;
 
 use std::ffi::OsString;
@@ -78,6 +82,8 @@ enum Command {
     /// List, show and change runs
     #[command(subcommand)]
     Runs(runs::Command),
+    /// List the steps that wait for an approval, an answer or a signal
+    Waits(waits::Arguments),
     /// List, show and try tools, and force their circuit breakers
     #[command(subcommand)]
     Tools(tools::Command),
@@ -90,6 +96,9 @@ enum Command {
     /// Check and draw plans
     #[command(subcommand)]
     Plan(plan::Command),
+    /// Store plans under a name, list, show and delete them
+    #[command(subcommand)]
+    Plans(plans::Command),
     /// Verify stored runs
     Check(check::Arguments),
     /// Check and show the configuration, create tokens
@@ -150,10 +159,12 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Serve(arguments) => block_on(serve::run(arguments, cli.log)),
         Command::Run(arguments) => block_on(run::run(arguments)),
         Command::Runs(command) => block_on(runs::run(command)),
+        Command::Waits(arguments) => block_on(waits::run(arguments)),
         Command::Tools(command) => block_on(tools::run(command)),
         Command::Cluster(command) => block_on(cluster::run(command)),
         Command::Node(command) => block_on(cluster::run_node(command)),
         Command::Plan(command) => plan::run(&command),
+        Command::Plans(command) => block_on(plans::run(command)),
         Command::Config(command) => config::run(&command, cli.log.as_deref()),
         Command::Health(arguments) => block_on_one_thread(health::run(arguments)),
         Command::Check(arguments) => block_on_one_thread(check::run(arguments)),

@@ -29,6 +29,7 @@ mod relations;
 mod secrets;
 mod sections;
 mod show;
+mod tokens;
 mod value;
 
 use std::collections::BTreeMap;
@@ -120,7 +121,8 @@ pub struct ApiConfig {
     pub max_header_bytes: usize,
     /// Origins whose pages may call the API from a browser, or `*` alone.
     pub cors_origins: Vec<String>,
-    /// Where people reach the API, if not at `listen`: behind a proxy, for example.
+    /// Where people reach the API, if not at `listen`: behind a proxy, for example. Links to answer a run
+    /// begin with it.
     pub public_url: Option<String>,
     /// Names of this node that requests may have as their `Host`, beside IP addresses and
     /// `localhost`; used where there are no tokens.

@@ -22,6 +22,7 @@ pub mod metrics;
 pub mod node;
 pub mod output;
 pub mod plan_file;
+pub mod plan_view;
 pub mod server;
 pub mod telemetry;
 pub mod token;

@@ -1,21 +1,28 @@
 //! The live view of runs on standard error: bars on a terminal, a line per event elsewhere.
 //!
 //! ```text
-//!   Follower ──> event(&Run, &Record) ──> sentence ──┬─> line above the bars    (a step's end)
-//!                                                    ├─> the step's own bar     (running, waiting)
-//!                                                    └─> plain line             (no terminal)
+//!   Follower ──> event(&Run, &Record) ──┬─> a step: sentence ──┬─> line above the bars    (a step's end)
+//!                                       │                      ├─> the step's own bar     (running, waiting)
+//!                                       │                      └─> plain line             (no terminal)
+//!                                       └─> a loop: counts ────┬─> the loop's own bar
+//!                                                              └─> a line at each tenth   (no terminal)
 //! ```
 //!
-//! The view only receives events; a run does not depend on it.
+//! The view only receives events; a run does not depend on it. It looks at the step that an event is about and
+//! at those around it, never at all steps, of which a run may have 100,000.
 
 mod bars;
+mod loops;
 mod sentence;
+#[cfg(test)]
+mod tests;
 
 use crane_core::event::Event;
-use crane_core::{Record, Run};
+use crane_core::{Record, Run, StepIndex};
 
 use crate::output::{self, Paint};
 use bars::Bars;
+use loops::{Shown, Standing};
 
 /// A view of one run, or of several.
 #[derive(Debug)]
@@ -23,9 +30,16 @@ pub struct Live {
     paint: Paint,
     /// Whether each line has to name its run.
     several: bool,
-    /// Steps that have ended and steps in all, of a single run.
+    /// Whether steps inside of loops have lines like all others.
+    is_verbose: bool,
+    /// Whether people are asked on the same terminal: then a question needs no line.
+    asks: bool,
+    /// Steps of the plan that have ended and all of them, of a single run.
     progress: (usize, usize),
+    loops: Shown,
     bars: Option<Bars>,
+    /// Lines that wait until a person has answered; the events of a run bound their number.
+    held: Option<Vec<String>>,
 }
 
 impl Live {
@@ -40,11 +54,53 @@ impl Live {
     }
 
     fn start(count: Option<usize>) -> Self {
+        let bars = output::is_interactive().then(|| Bars::start(count));
+        Self::with(Paint::new(output::is_colored()), count.is_some(), bars)
+    }
+
+    fn with(paint: Paint, several: bool, bars: Option<Bars>) -> Self {
         Self {
-            paint: Paint::new(output::is_colored()),
-            several: count.is_some(),
+            paint,
+            several,
+            is_verbose: false,
+            asks: false,
             progress: (0, 0),
-            bars: output::is_interactive().then(|| Bars::start(count)),
+            loops: Shown::default(),
+            bars,
+            held: None,
+        }
+    }
+
+    /// The same view; if `is_verbose`, with a line for each step inside of loops, too.
+    #[must_use]
+    pub fn verbose(self, is_verbose: bool) -> Self {
+        Self { is_verbose, ..self }
+    }
+
+    /// Whether it shows several runs, and each line has to name its own.
+    pub fn is_of_several(&self) -> bool {
+        self.several
+    }
+
+    /// Sets whether people are asked on the same terminal, so that a question needs no line here.
+    pub fn set_asks(&mut self, asks: bool) {
+        self.asks = asks;
+    }
+
+    /// Keeps lines and bars back while a person types, and shows them afterwards.
+    pub fn hold(&mut self, is_held: bool) {
+        if self.held.is_some() == is_held {
+            return;
+        }
+        if let Some(bars) = &self.bars {
+            bars.hide(is_held);
+        }
+        if is_held {
+            self.held = Some(Vec::new());
+            return;
+        }
+        for line in self.held.take().unwrap_or_default() {
+            output::note(&line);
         }
     }
 
@@ -62,29 +118,98 @@ impl Live {
 
     /// Shows an event; `run` is the run right after it.
     pub fn event(&mut self, run: &Run, record: &Record) {
+        let step = record.step.map(|(step, _)| step);
+        let index = step.and_then(|step| loops::outermost(run, step));
+        let standing = index.and_then(|index| Standing::of(run, index));
         if let Some(bars) = &mut self.bars {
-            bars.event(run, record);
-        }
-        let is_start = matches!(record.event, Event::StepStarted { .. });
-        // On a terminal, a running step is a bar and not a line.
-        if !(is_start && self.bars.is_some())
-            && let Some(text) = sentence::of(run, record, self.paint)
-        {
-            if self.several && record.step.is_some() {
-                output::note(&format!("{} {text}", self.paint.dim(run.id)));
-            } else {
-                output::note(&text);
+            match (index, &standing) {
+                (Some(index), Some(standing)) => bars.repeats(run, index, standing),
+                _ => bars.event(run, record),
             }
         }
-        match record.step {
+        for line in self.lines(run, record, index, standing.as_ref()) {
+            match &mut self.held {
+                Some(held) => held.push(line),
+                None => output::note(&line),
+            }
+        }
+        match (&record.event, step) {
             // One more, instead of a new count: a plan may have 10,000 steps.
-            Some((step, _)) => {
+            (_, Some(step)) if step.position() < self.progress.1 => {
                 let ended = run.step(step).is_some_and(|state| state.status.is_ended());
                 self.progress.0 += usize::from(ended);
             }
-            None => self.progress = progress(run),
+            (Event::RunAccepted(_) | Event::RunPlanned { .. } | Event::RunReopened { .. }, _) => {
+                self.progress = progress(run);
+            }
+            _ => {}
         }
         self.show_progress();
+    }
+
+    /// The lines for an event; `index` is the loop that it is about, if it is about one.
+    fn lines(
+        &mut self,
+        run: &Run,
+        record: &Record,
+        index: Option<StepIndex>,
+        standing: Option<&Standing>,
+    ) -> Vec<String> {
+        let Some(index) = index else {
+            let line = self.sentence(run, record);
+            return line
+                .map(|line| self.named(run, record, line))
+                .into_iter()
+                .collect();
+        };
+        let key = (run.id, index);
+        let is_inside = record.step.is_some_and(|(step, _)| step != index);
+        let has_line = match is_inside {
+            true => self.is_verbose || self.loops.has_line(run, record, index),
+            false => !is_repetition(run, record, index),
+        };
+        let mut lines = Vec::new();
+        if has_line && let Some(line) = self.sentence(run, record) {
+            let addition = loops::addition(run, record, index).filter(|_| !is_inside);
+            lines.push(match addition {
+                Some(addition) => format!("{line}, {addition}"),
+                None => line,
+            });
+        }
+        // On a terminal the loop's bar shows the same all the time.
+        if let Some(standing) = standing
+            && self.bars.is_none()
+            && self.loops.is_due(key, standing)
+        {
+            let name = self.paint.bold(sentence::address(run, index));
+            lines.push(format!("{name}: {}", standing.text));
+        }
+        if run.step(index).is_some_and(|state| state.status.is_ended()) {
+            self.loops.forget(key);
+        }
+        let named = lines.into_iter().map(|line| self.named(run, record, line));
+        named.collect()
+    }
+
+    /// The sentence about an event, unless something else on the terminal shows it.
+    fn sentence(&self, run: &Run, record: &Record) -> Option<String> {
+        let has_bar = self.bars.is_some() && matches!(record.event, Event::StepStarted { .. });
+        let is_question = matches!(record.event, Event::StepWaiting { .. })
+            && record
+                .step
+                .is_some_and(|(step, _)| loops::asks_a_person(run, step));
+        if has_bar || (is_question && self.asks) {
+            return None;
+        }
+        sentence::of(run, record, self.paint)
+    }
+
+    /// The line with the name of its run, where there are several.
+    fn named(&self, run: &Run, record: &Record, line: String) -> String {
+        match self.several && record.step.is_some() {
+            true => format!("{} {line}", self.paint.dim(run.id)),
+            false => line,
+        }
     }
 
     fn show_progress(&self) {
@@ -96,8 +221,19 @@ impl Live {
     }
 }
 
-/// Number of steps that have ended (completed, failed, skipped or cancelled), and of all steps.
+/// Whether an event only shows that a loop continues: its counts show that, too.
+fn is_repetition(run: &Run, record: &Record, index: StepIndex) -> bool {
+    match record.event {
+        Event::StepRepeats { .. } => true,
+        // Another call of a tool that is called until a condition holds.
+        Event::StepStarted { .. } => run.step(index).is_some_and(|state| state.turns > 0),
+        _ => false,
+    }
+}
+
+/// Number of steps of the plan that have ended (completed, failed, skipped or cancelled), and of all.
 fn progress(run: &Run) -> (usize, usize) {
-    let ended = run.steps.iter().filter(|step| step.status.is_ended());
-    (ended.count(), run.steps.len())
+    let total = run.plan.as_deref().map_or(0, |plan| plan.root.steps.len());
+    let own = run.steps.iter().take(total);
+    (own.filter(|step| step.status.is_ended()).count(), total)
 }

@@ -18,7 +18,7 @@ use indicatif::MultiProgress;
 use serde::Serialize;
 
 pub use indent::indent as indented;
-pub use paint::{COLORS, Paint, duration, micros, one_line};
+pub use paint::{COLORS, Paint, duration, micros, one_line, seconds};
 pub use table::{Table, fitted};
 
 /// Set once the reader of standard output has closed it.

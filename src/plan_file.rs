@@ -258,6 +258,9 @@ fn parse(file: String, text: String, is_json: bool, limit: usize) -> Result<Docu
 impl Document {
     /// The findings with the lines they are about, in the order of the file.
     pub fn locate(&self, findings: &[Finding]) -> Vec<Located> {
+        if findings.is_empty() {
+            return Vec::new();
+        }
         let positions = position::Positions::of(&self.text);
         let mut located: Vec<Located> = findings
             .iter()

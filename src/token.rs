@@ -1,12 +1,15 @@
-//! Tokens that clients send to get access. Only their hashes are kept.
+//! Tokens that clients send to get access, and what each allows. Only their hashes are kept.
 //!
 //! A token has no salt and no slow hash around it: those are for passwords that people choose. The
 //! tokens that `crane config token` makes have 256 random bits, which nobody finds by trying.
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
-use subtle::{Choice, ConstantTimeEq};
+use crane_api_types::Role;
+use crane_core::ToolName;
+use subtle::{ConditionallySelectable, ConstantTimeEq};
 
 /// What a stored hash starts with.
 const SCHEME: &str = "blake3:";
@@ -85,9 +88,38 @@ pub fn check(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The tokens that let in.
+/// The sender of a request: the name of its token, and what the token allows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Caller {
+    /// The name of the token, in the form of `by` in events. Only tokens of a table have one.
+    pub name: Option<Arc<str>>,
+    /// What the token allows.
+    pub role: Role,
+    /// The only tools that the caller may declare and work for; `None` for no limit.
+    pub tools: Option<Arc<[ToolName]>>,
+}
+
+impl Caller {
+    /// A caller without a name who may do everything.
+    pub fn admin() -> Self {
+        Self {
+            name: None,
+            role: Role::Admin,
+            tools: None,
+        }
+    }
+
+    /// Whether the token is valid for this tool, for a caller whose role allows to declare tools and to
+    /// work for them.
+    pub fn may_serve(&self, tool: &ToolName) -> bool {
+        let tools = self.tools.as_deref();
+        tools.is_none_or(|tools| tools.contains(tool))
+    }
+}
+
+/// The accepted tokens, each with its caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tokens(Vec<TokenHash>);
+pub struct Tokens(Vec<(TokenHash, Caller)>);
 
 impl Tokens {
     /// Whether the list is empty, so that no token is needed.
@@ -100,20 +132,36 @@ impl Tokens {
         self.0.len()
     }
 
-    /// Whether `token` is one of them. The time it takes does not depend on which one, or how close it is.
-    pub fn admit(&self, token: &[u8]) -> bool {
+    /// Accepts one more token.
+    pub fn add(&mut self, hash: TokenHash, caller: Caller) {
+        self.0.push((hash, caller));
+    }
+
+    /// The caller with this token; `None` if it is unknown. The time it takes does not depend on which
+    /// token it is, or how close it is to one.
+    pub fn admit(&self, token: &[u8]) -> Option<&Caller> {
         let presented = TokenHash::of(token);
-        let mut found = Choice::from(0);
-        for known in &self.0 {
-            found |= known.0.as_bytes().ct_eq(presented.0.as_bytes());
+        let mut found = u64::MAX;
+        for (place, (known, _)) in (0_u64..).zip(&self.0) {
+            let is_same = known.0.as_bytes().ct_eq(presented.0.as_bytes());
+            found.conditional_assign(&place, is_same);
         }
-        found.into()
+        let (_, caller) = self.0.get(usize::try_from(found).ok()?)?;
+        Some(caller)
     }
 }
 
+impl FromIterator<(TokenHash, Caller)> for Tokens {
+    fn from_iter<I: IntoIterator<Item = (TokenHash, Caller)>>(tokens: I) -> Self {
+        Self(tokens.into_iter().collect())
+    }
+}
+
+/// Tokens of a list: each allows everything.
 impl FromIterator<TokenHash> for Tokens {
     fn from_iter<I: IntoIterator<Item = TokenHash>>(hashes: I) -> Self {
-        Self(hashes.into_iter().collect())
+        let hashes = hashes.into_iter();
+        hashes.map(|hash| (hash, Caller::admin())).collect()
     }
 }
 
@@ -140,11 +188,40 @@ mod tests {
         assert_eq!(plain.hash, hashed.hash);
         assert!(plain.is_plain && !hashed.is_plain);
         let tokens: Tokens = [TokenHash::of(b"other"), hashed.hash].into_iter().collect();
-        assert!(tokens.admit(token.as_bytes()));
-        assert!(!tokens.admit(&token.as_bytes()[1..]));
-        assert!(!tokens.admit(b""));
-        assert!(!tokens.admit(hashed.hash.line().as_bytes()));
-        assert!(!Tokens::default().admit(b"other"));
+        assert_eq!(tokens.admit(token.as_bytes()), Some(&Caller::admin()));
+        assert_eq!(tokens.admit(&token.as_bytes()[1..]), None);
+        assert_eq!(tokens.admit(b""), None);
+        assert_eq!(tokens.admit(hashed.hash.line().as_bytes()), None);
+        assert_eq!(Tokens::default().admit(b"other"), None);
+    }
+
+    #[test]
+    fn each_token_belongs_to_its_caller() {
+        let caller = |name: &str| Caller {
+            name: Some(name.into()),
+            role: Role::Read,
+            tools: None,
+        };
+        let names = ["first", "second", "third"];
+        let tokens = names.map(|name| (TokenHash::of(name.as_bytes()), caller(name)));
+        let tokens: Tokens = tokens.into_iter().collect();
+        for name in names {
+            assert_eq!(tokens.admit(name.as_bytes()), Some(&caller(name)));
+        }
+        assert_eq!(tokens.admit(b"fourth"), None);
+    }
+
+    #[test]
+    fn a_worker_serves_only_the_tools_of_its_token() {
+        let charge = ToolName::new("charge");
+        let mut worker = Caller {
+            role: Role::Work,
+            ..Caller::admin()
+        };
+        assert!(worker.may_serve(&charge));
+        worker.tools = Some([ToolName::new("ship")].into());
+        assert!(!worker.may_serve(&charge));
+        assert!(worker.may_serve(&ToolName::new("ship")));
     }
 
     #[test]

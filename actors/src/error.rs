@@ -1,8 +1,10 @@
 //! Why a node does not start, and why it does not read or change a run.
 
+use crane_core::plan::Finding;
 use crane_core::run::{FoldError, Rejected};
 use crane_core::{RunId, ShardId};
 
+use crate::plans::summary;
 use crate::tools;
 
 /// Why a node did not start.
@@ -75,6 +77,9 @@ pub enum ChangeError {
     /// The run is not in a state for it.
     #[error(transparent)]
     Rejected(#[from] Rejected),
+    /// What was sent is not what the step asks for.
+    #[error("the data is not valid: {}", summary(.0))]
+    Invalid(Vec<Finding>),
     /// To open the run again, the node would need a slot, and has none free.
     #[error("all {limit} slots for active runs are taken; try again later")]
     TooMany {

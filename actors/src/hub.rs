@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
-use crane_core::{Attempt, Record, RunId, StepId, limits};
+use crane_core::{Address, Attempt, Record, RunId, limits};
 use serde_json::Value;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
@@ -46,7 +46,7 @@ impl EventBatch {
 #[derive(Clone, Debug, PartialEq)]
 pub struct StepProgress {
     /// The step.
-    pub step: StepId,
+    pub step: Address,
     /// The attempt that has sent it; what an earlier one has sent does not count any more.
     pub attempt: Attempt,
     /// What the tool reports.

@@ -25,12 +25,14 @@
 
 pub mod clock;
 pub mod follow;
+pub mod links;
 pub mod metrics;
 pub mod planner;
 pub mod probe;
 pub mod runs;
 pub mod runtime;
 pub mod secrets;
+pub mod stored_plans;
 pub mod submit;
 pub mod supervision;
 pub mod tool;

@@ -16,7 +16,8 @@ mod describe;
 mod kinds;
 mod tools;
 
-use crane_core::event::Event;
+use crane_core::event::{Event, WaitKind};
+use crane_core::run::OpenWaits;
 use crane_core::tool::ErrorKind;
 use crane_core::{Record, RunStatus, Timestamp};
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
@@ -164,6 +165,7 @@ pub(crate) struct RuntimeMetrics {
     kinds: [KindMetrics; 7],
     pub(crate) submitted: Count,
     pub(crate) reopened: Count,
+    signals: Count,
     pub(crate) deduplicated: Counter,
     pub(crate) queue_wait: Histogram,
     pub(crate) schedule_to_start: Histogram,
@@ -174,6 +176,8 @@ pub(crate) struct RuntimeMetrics {
     /// Steps of tools that this node does not have.
     pub(crate) unknown_tool: StepCounts,
     unfinished: [Gauge; 3],
+    /// Open waits by kind: how many, and the age of the oldest.
+    waits: [(Gauge, Gauge); WaitKind::ANSWERABLE.len()],
     rejected: [Counter; REJECTIONS.len()],
     retries: [Counter; 8],
     finished: [(Count, Histogram); 3],
@@ -196,6 +200,7 @@ impl RuntimeMetrics {
             kinds: ActorKind::ALL.map(KindMetrics::new),
             submitted: Count::new(counter!("crane_runs_submitted_total")),
             reopened: Count::new(counter!("crane_runs_reopened_total")),
+            signals: Count::new(counter!("crane_signals_total")),
             deduplicated: plain("crane_runs_deduplicated_total"),
             queue_wait: histogram!("crane_run_queue_wait_seconds"),
             schedule_to_start: histogram!("crane_step_schedule_to_start_seconds"),
@@ -205,6 +210,13 @@ impl RuntimeMetrics {
             unknown_tool: StepCounts::new(UNKNOWN_TOOL),
             unfinished: UNFINISHED
                 .map(|status| gauge!("crane_runs_active", "state" => status.as_str())),
+            waits: WaitKind::ANSWERABLE.map(|kind| {
+                let kind = kind.as_str();
+                (
+                    gauge!("crane_waits", "kind" => kind),
+                    gauge!("crane_wait_oldest_seconds", "kind" => kind),
+                )
+            }),
             rejected: REJECTIONS
                 .map(|reason| reasoned("crane_runs_rejected_total", "reason", reason)),
             retries: RETRIES.map(|reason| reasoned("crane_step_retries_total", "reason", reason)),
@@ -233,6 +245,10 @@ impl RuntimeMetrics {
                 }
                 Event::RunReopened { .. } => {
                     self.reopened.one();
+                    continue;
+                }
+                Event::SignalReceived { .. } => {
+                    self.signals.one();
                     continue;
                 }
                 Event::RunCompleted { .. } => 0,
@@ -271,7 +287,8 @@ impl RuntimeMetrics {
             | ErrorKind::Permanent
             | ErrorKind::OutcomeUnknown
             | ErrorKind::Expression
-            | ErrorKind::Limit => 7,
+            | ErrorKind::Limit
+            | ErrorKind::Rejected => 7,
         };
         self.retries[place].increment(1);
     }
@@ -279,6 +296,15 @@ impl RuntimeMetrics {
     /// An attempt was lost in a crash and will be repeated.
     pub(crate) fn lost(&self) {
         self.retries[4].increment(1);
+    }
+
+    /// Shows the open waits of all runs to the recorder.
+    pub(crate) fn show_waits(&self, waits: &[OpenWaits], now: Timestamp) {
+        for (kind, (count, oldest)) in WaitKind::ANSWERABLE.into_iter().zip(&self.waits) {
+            let open = waits.iter().find(|waits| waits.kind == kind);
+            count.set(open.map_or(0.0, |open| f64::from(open.count)));
+            oldest.set(open.map_or(0.0, |open| now.since(open.since).as_secs_f64()));
+        }
     }
 
     /// Brings the recorder up to date. `shards` is how many messages wait for shards, `count` returns
@@ -302,6 +328,7 @@ impl RuntimeMetrics {
         self.unknown_tool.show();
         self.submitted.show();
         self.reopened.show();
+        self.signals.show();
         for (finished, _) in &self.finished {
             finished.show();
         }

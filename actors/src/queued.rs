@@ -1,5 +1,7 @@
 //! An input for a run on its way through the actors, with the caller who waits for its verdict.
 
+use std::sync::Arc;
+
 use crane_core::run::Input;
 use crane_core::{Run, ShardId};
 use tokio::sync::oneshot;
@@ -11,6 +13,8 @@ use crate::submit::SubmitError;
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(crate) input: Input,
+    /// The person or client that it comes from, if it has a name.
+    pub(crate) by: Option<Arc<str>>,
     pub(crate) reply: Reply,
 }
 
@@ -18,6 +22,7 @@ impl Queued {
     pub(crate) fn silent(input: Input) -> Self {
         Self {
             input,
+            by: None,
             reply: Reply::None,
         }
     }

@@ -84,6 +84,8 @@ pub(crate) struct RunArgs {
     /// In which the run was created or loaded.
     pub(crate) term: Arc<ShardTerm>,
     pub(crate) shard: Mailbox<ShardMsg>,
+    /// Whether its steps may start; otherwise it was only woken to record its inputs.
+    pub(crate) has_slot: bool,
     pub(crate) run: Run,
     pub(crate) inputs: VecDeque<Queued>,
     /// The caller that waits for the end since the submission.
@@ -118,6 +120,7 @@ pub(crate) struct RunState {
     shard: Mailbox<ShardMsg>,
     /// This actor's own mailbox, for those who answer it.
     me: Mailbox<RunMsg>,
+    has_slot: bool,
     run: Run,
     queue: VecDeque<Queued>,
     /// Events that the store was not given yet.
@@ -152,6 +155,8 @@ pub(crate) enum Ending {
     RunEnded,
     /// It was to create a run that exists already.
     RunExisted,
+    /// Its run can continue, and needs a slot for that.
+    NeedsSlot,
 }
 
 /// How the actor that left this behind ended.
@@ -207,6 +212,7 @@ impl Actor for RunActor {
             shards: args.shards,
             term: args.term,
             shard: args.shard,
+            has_slot: args.has_slot,
             durable: Arc::new(AtomicU64::new(args.run.seq.0)),
             run: args.run,
             queue: args.inputs,

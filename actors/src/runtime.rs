@@ -1,7 +1,10 @@
 //! The typed handle of a node's supervision tree; it hides the actors from callers.
 
+mod links;
 mod observing;
 mod owning;
+mod plans;
+mod signal;
 mod submitting;
 mod tools;
 
@@ -11,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
-use crane_core::run::{Input, Rejected, RetryOptions};
+use crane_core::run::{Input, Rejected, RetryOptions, Signal};
 use crane_core::{Run, RunId, RunStatus, Seq, ShardId, limits};
 use crane_store::{Filter, Listing, Page, Summary};
 use ractor::Actor;
@@ -27,6 +30,7 @@ use crate::services::Services;
 use crate::shard::Inherited;
 use crate::shards::{ShardMsg, Shards};
 use crate::supervisor::{NodeArgs, NodeMsg, NodeSupervisor, unfinished_by_shard};
+use signal::check_signal;
 
 pub use crate::error::{ChangeError, ReadError, StartError};
 pub use crate::options::{Leased, Options, Owning, Restore};
@@ -117,7 +121,15 @@ impl Runtime {
     /// # Errors
     /// No such run, or it has ended already, or it is not here.
     pub async fn cancel(&self, id: RunId) -> Result<Run, ChangeError> {
-        self.change(id, Input::Cancel).await
+        self.cancel_by(id, None).await
+    }
+
+    /// As [`Runtime::cancel`], for a person or client that events name.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn cancel_by(&self, id: RunId, by: Option<Arc<str>>) -> Result<Run, ChangeError> {
+        self.change(id, Input::Cancel, by).await
     }
 
     /// Opens a failed or cancelled run again; that is durable when this returns.
@@ -126,10 +138,43 @@ impl Runtime {
     /// No such run, or it has not ended, or it completed, or it is not here, or `options` lack a step of
     /// unknown outcome.
     pub async fn retry(&self, id: RunId, options: Box<RetryOptions>) -> Result<Run, ChangeError> {
-        self.change(id, Input::Retry(options)).await
+        self.retry_by(id, options, None).await
     }
 
-    async fn change(&self, id: RunId, input: Input) -> Result<Run, ChangeError> {
+    /// As [`Runtime::retry`], for a person or client that events name.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn retry_by(
+        &self,
+        id: RunId,
+        options: Box<RetryOptions>,
+        by: Option<Arc<str>>,
+    ) -> Result<Run, ChangeError> {
+        self.change(id, Input::Retry(options), by).await
+    }
+
+    /// Sends something to a run, or to a step that asks for it; that is durable when this returns.
+    ///
+    /// # Errors
+    /// No such run, it has ended or is not here, nothing in it waits under that name, the wait was ended by
+    /// another answer, or the data is not what it asks for.
+    pub async fn signal(&self, id: RunId, signal: Signal) -> Result<Run, ChangeError> {
+        let known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
+        let findings = check_signal(&known, &signal);
+        if !findings.is_empty() {
+            return Err(ChangeError::Invalid(findings));
+        }
+        // It has the name of its sender in it.
+        self.change(id, Input::Signal(Box::new(signal)), None).await
+    }
+
+    async fn change(
+        &self,
+        id: RunId,
+        input: Input,
+        by: Option<Arc<str>>,
+    ) -> Result<Run, ChangeError> {
         for tries in 0..limits::ENDED_ACTOR_TRIES {
             // An earlier try may have been carried out.
             let elsewhere = |shard| match tries {
@@ -152,6 +197,7 @@ impl Runtime {
             let (sender, answer) = oneshot::channel();
             let queued = Queued {
                 input: input.clone(),
+                by: by.clone(),
                 reply: Reply::Verdict(sender),
             };
             self.send(id, ShardMsg::Deliver(id, queued));
@@ -177,7 +223,7 @@ impl Runtime {
     pub async fn load(&self, id: RunId) -> Result<Option<Run>, ReadError> {
         let mut run = self.services.load(id).await?;
         if let Some(run) = &mut run {
-            self.services.waiting.show(run);
+            self.services.waiting.show(run, self.services.clock.now());
         }
         Ok(run)
     }

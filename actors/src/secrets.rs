@@ -14,6 +14,7 @@ mod masker;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -22,6 +23,7 @@ use crane_core::tool::ToolError;
 use crane_core::{Json, ToolName};
 use serde_json::Value;
 
+use crate::links::{self, GivenLink};
 use crate::tool::Outcome;
 use masker::Masker;
 
@@ -206,17 +208,17 @@ impl Secrets {
         Ok(secret)
     }
 
-    /// The input of a call: that of the step with the secrets that it refers to.
+    /// The input of a call: that of the step with the secrets that it refers to, and with these links.
     pub(crate) async fn fill(
         &self,
         tool: &ToolName,
         input: &Json,
         references: &[SecretRef],
+        links: &[GivenLink],
     ) -> Result<Filled, ToolError> {
-        let text = input.as_str();
-        let mut filled = String::with_capacity(text.len());
         let mut given: Vec<GivenSecret> = Vec::new();
-        let mut copied = 0;
+        let links = links.iter().map(|link| (link.at.clone(), link.url.clone()));
+        let mut places: Vec<(Range<usize>, String)> = links.collect();
         for reference in references {
             let name = reference.name(input);
             let secret = self.find(name, tool).map_err(ToolError::invalid_input)?;
@@ -224,12 +226,19 @@ impl Secrets {
                 ToolError::transient(format!("secret \"{name}\" has no value: {problem}"))
             })?;
             self.remember(&value);
-            filled.push_str(&text[copied..reference.0.start]);
-            filled.push_str(&masker::escaped(&value));
-            copied = reference.0.end;
             if !given.iter().any(|given| &*given.name == name) {
-                given.push(GivenSecret::new(name, value));
+                given.push(GivenSecret::new(name, value.clone()));
             }
+            places.push((reference.0.clone(), value));
+        }
+        places.sort_unstable_by_key(|(at, _)| at.start);
+        let text = input.as_str();
+        let mut filled = String::with_capacity(text.len());
+        let mut copied = 0;
+        for (at, value) in &places {
+            filled.push_str(&text[copied..at.start]);
+            filled.push_str(&masker::escaped(value));
+            copied = at.end;
         }
         filled.push_str(&text[copied..]);
         Ok(Filled {
@@ -252,10 +261,10 @@ impl Secrets {
         Arc::clone(&masker)
     }
 
-    /// What a tool returned, with every secret hidden.
+    /// What a tool returned, with every secret and link hidden.
     pub(crate) fn mask(&self, result: Result<Value, ToolError>) -> Result<Value, ToolError> {
         match result {
-            Ok(output) => Ok(self.masker().value(output)),
+            Ok(output) => Ok(self.mask_value(output)),
             Err(error) => Err(self.mask_error(error)),
         }
     }
@@ -267,7 +276,7 @@ impl Secrets {
     ) -> Result<Outcome, ToolError> {
         match result {
             Ok(Outcome::Done { output, usage }) => Ok(Outcome::Done {
-                output: self.masker().value(output),
+                output: self.mask_value(output),
                 usage,
             }),
             Ok(Outcome::Later) => Ok(Outcome::Later),
@@ -275,9 +284,15 @@ impl Secrets {
         }
     }
 
-    /// The error with every secret hidden.
+    fn mask_value(&self, value: Value) -> Value {
+        let mut value = self.masker().value(value);
+        links::hide(&mut value);
+        value
+    }
+
+    /// The error with every secret and link hidden.
     pub(crate) fn mask_error(&self, error: ToolError) -> ToolError {
-        match self.masker().text(&error.message) {
+        match self.masked(&error.message) {
             Some(message) => ToolError {
                 message: message.into(),
                 ..error
@@ -286,9 +301,15 @@ impl Secrets {
         }
     }
 
-    /// The text with every secret hidden.
+    /// The text with every secret and link hidden.
     pub(crate) fn mask_text(&self, text: String) -> String {
-        self.masker().text(&text).unwrap_or(text)
+        self.masked(&text).unwrap_or(text)
+    }
+
+    /// The same; `None` when the text has none of them.
+    fn masked(&self, text: &str) -> Option<String> {
+        let masked = self.masker().text(text);
+        links::hidden(masked.as_deref().unwrap_or(text)).or(masked)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::clock::Clock;
 use crate::error::{LoadError, ReadError, StartError};
 use crate::hub::{Hub, StepProgress};
 use crate::lease::Lease;
+use crate::links::Links;
 use crate::metrics::{ActorKind, RuntimeMetrics};
 use crate::options::{Options, Owning};
 use crate::places::Places;
@@ -33,6 +34,7 @@ pub(crate) struct Services {
     pub(crate) limits: Limits,
     pub(crate) tools: Registry,
     pub(crate) secrets: Secrets,
+    pub(crate) links: Links,
     pub(crate) planner: Arc<dyn Planner>,
     pub(crate) plans: PlanCache,
     pub(crate) hub: Arc<Hub>,
@@ -74,6 +76,7 @@ impl Services {
             limits: options.limits,
             tools: Registry::new(ToolSet::new(options.tools)?),
             secrets: options.secrets,
+            links: Links::default(),
             planner: options.planner,
             plans: PlanCache::default(),
             hub: Arc::default(),

@@ -78,8 +78,8 @@ enum Slot {
 struct Hold {
     /// In which epoch of its shard all this happens.
     under: UnderWay,
-    /// Its slot; `None` for a run that was only woken to be cancelled.
-    _permit: Option<OwnedSemaphorePermit>,
+    /// Its slot; `None` for a run that was only woken to be cancelled, or to record what was sent to it.
+    permit: Option<OwnedSemaphorePermit>,
     buffer: VecDeque<Queued>,
 }
 
@@ -87,7 +87,7 @@ impl Hold {
     fn new(term: Arc<ShardTerm>, permit: Option<OwnedSemaphorePermit>) -> Self {
         Self {
             under: UnderWay::new(term),
-            _permit: permit,
+            permit,
             buffer: VecDeque::new(),
         }
     }

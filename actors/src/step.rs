@@ -18,13 +18,14 @@ use std::time::Duration;
 use crane_core::plan::Delivery;
 use crane_core::run::{Outcome, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
-use crane_core::{Attempt, Json, Round, RunId, StepId, StepIndex, Timestamp, ToolName};
+use crane_core::{Address, Attempt, Json, Round, RunId, StepIndex, Timestamp, ToolName};
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 
 use crate::mailbox::Mailbox;
 use crate::metrics::ActorKind;
 use crate::probe;
 use crate::run::RunMsg;
+use crate::secrets::{Filled, GivenSecret};
 use crate::services::{ActorGuard, Services};
 use crate::term::ShardTerm;
 use crate::tool::{self, Followers, Origin};
@@ -52,7 +53,6 @@ pub(crate) struct Work {
     /// `None` when the node has no such tool (any more).
     pub(crate) tool: Option<Arc<ToolEntry>>,
     pub(crate) run: RunId,
-    pub(crate) step: StepId,
     pub(crate) start: Box<StartStep>,
     pub(crate) trace_id: Option<Arc<str>>,
     pub(crate) followers: Followers,
@@ -157,6 +157,23 @@ impl StepState {
 }
 
 impl Work {
+    /// The input with its secrets and links, and the links as what has to be hidden.
+    async fn fill(&self, services: &Services) -> Result<(Filled, Vec<GivenSecret>), ToolError> {
+        let StartStep {
+            tool,
+            input,
+            secrets,
+            links,
+            ..
+        } = &*self.start;
+        let store = services.store.as_ref();
+        let links = services.links.give(store, self.run, input, links).await?;
+        let filled = services.secrets.fill(tool, input, secrets, &links).await?;
+        let links = links.into_iter();
+        let links = links.map(|link| GivenSecret::new("link", link.url));
+        Ok((filled, links.collect()))
+    }
+
     async fn attempt(&self, services: &Services) -> Report {
         let Some(tool) = &self.tool else {
             let name = &self.start.tool;
@@ -164,18 +181,18 @@ impl Work {
             return Report::not_called(ToolError::permanent(message));
         };
         let start = &self.start;
-        let secrets = &services.secrets;
-        let filled = match start.secrets.is_empty() {
-            true => Ok(start.input.to_value().into()),
-            false => Box::pin(secrets.fill(&start.tool, &start.input, &start.secrets)).await,
+        let filled = match start.secrets.is_empty() && start.links.is_empty() {
+            true => Ok((start.input.to_value().into(), Vec::new())),
+            false => Box::pin(self.fill(services)).await,
         };
-        let input = match filled {
-            Ok(input) => input,
+        let (input, links) = match filled {
+            Ok(filled) => filled,
             Err(error) => return Report::not_called(error),
         };
         let origin = Origin {
             run: self.run,
-            step: self.step.clone(),
+            step: self.start.address.clone(),
+            turn: self.start.turn,
             index: self.start.step,
             round: self.start.round,
             attempt: self.start.attempt,
@@ -189,6 +206,7 @@ impl Work {
             Call {
                 input: input.value,
                 secrets: input.secrets,
+                links,
                 origin: Some(origin),
                 trace_id: self.trace_id.clone(),
                 followers: self.followers.clone(),
@@ -277,14 +295,16 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
         term: None,
         tool: None,
         run: RunId::from_bytes([0; 16]),
-        step: StepId::new(id),
         start: Box::new(StartStep {
             step: StepIndex(0),
+            address: Address::new(id),
+            turn: None,
             attempt: Attempt(1),
             round: Round(1),
             tool: ToolName::new(id),
             input: Json::null(),
             secrets: Vec::new(),
+            links: Vec::new(),
             timeout: None,
             start_within: None,
             refused_since: None,

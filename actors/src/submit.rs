@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use crane_core::event::{Accepted, Labels};
-use crane_core::plan::Finding;
+use crane_core::plan::{Finding, with_plans};
 use crane_core::run::Submission;
 use crane_core::{Json, Plan, Run, RunId, ShardId, limits};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tokio::sync::oneshot;
 
@@ -16,10 +17,15 @@ use crate::services::Services;
 /// A run message: a goal in words or a plan.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// The goal in words; exactly one of `prompt` and `plan` is given.
+    /// The goal in words; exactly one of `prompt`, `plan` and `stored_plan` is given.
     pub prompt: Option<String>,
     /// The plan as written.
     pub plan: Option<Value>,
+    /// The stored plans that `plan` uses, as [`crate::Runtime::complete`] finds them. The client has not sent
+    /// them: a repeated request is the same also when they were replaced.
+    pub used_plans: Option<UsedPlans>,
+    /// A stored plan.
+    pub stored_plan: Option<NamedPlan>,
     /// Values that overlay the plan's `input`, a JSON object.
     pub input: Option<Value>,
     /// Labels to find the run by.
@@ -28,12 +34,28 @@ pub struct Request {
     pub key: Option<String>,
     /// On whose behalf.
     pub tenant: String,
+    /// The person or client that asks, if it has a name.
+    pub by: Option<Arc<str>>,
     /// W3C trace id that the run's lines and calls carry.
     pub trace_id: Option<String>,
     /// The id of the run, chosen by the node that looks for its owner. As with a key, the same request
     /// with the same id never creates a second run. Without it and without a key, the node chooses
     /// one of a shard that it owns.
     pub id: Option<RunId>,
+}
+
+/// Stored plans that a plan uses, by their names in its `plans`; or why it may not use them.
+pub type UsedPlans = Result<Map<String, Value>, String>;
+
+/// A stored plan by its name, as [`crate::Runtime::named_plan`] finds it. Sent to other nodes as it stands
+/// here: new fields go to the end, with `#[serde(default)]`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct NamedPlan {
+    /// The name that the client has sent. It stands for the plan when a request is repeated, since the
+    /// plan may have been replaced.
+    pub name: String,
+    /// The plan that had this name when the request arrived, or why the name is unknown.
+    pub plan: Result<Value, String>,
 }
 
 /// The answer to an accepted request.
@@ -102,6 +124,8 @@ impl SubmitError {
 pub(crate) struct Submit {
     pub(crate) run: RunId,
     pub(crate) submission: Box<Submission>,
+    /// As [`Request::by`].
+    pub(crate) by: Option<Arc<str>>,
     /// What the planner made of the prompt, when it needs no network.
     pub(crate) planned: Option<Result<Arc<Plan>, Arc<str>>>,
     pub(crate) reply: oneshot::Sender<Result<Run, SubmitError>>,
@@ -114,36 +138,18 @@ pub(crate) struct Checked {
     pub(crate) planned: Option<Result<Arc<Plan>, Arc<str>>>,
 }
 
-/// Checks a request and compiles its plan.
-pub(crate) async fn check(services: &Services, request: &Request) -> Result<Checked, SubmitError> {
-    let request_hash = request.key.is_some().then(|| fingerprint(request));
+/// Checks a request and compiles its plan; `request_hash` is its [`fingerprint`] if it has a key.
+pub(crate) async fn check(
+    services: &Services,
+    request: &Request,
+    request_hash: Option<u128>,
+) -> Result<Checked, SubmitError> {
     let mut findings = Vec::new();
     check_labels(&request.labels, &mut findings);
     let input = check_input(request.input.as_ref(), &mut findings);
-    let (prompt, plan) = match (&request.prompt, &request.plan) {
-        (Some(prompt), None) => (check_prompt(prompt, &mut findings), None),
-        (None, Some(source)) => (None, check_plan(services, source, &mut findings)),
-        (Some(_), Some(_)) => {
-            findings.push(finding(
-                "prompt",
-                "both prompt and plan are given; give one of them",
-            ));
-            (None, None)
-        }
-        (None, None) => {
-            findings.push(finding(
-                "prompt",
-                "neither prompt nor plan is given; give one of them",
-            ));
-            (None, None)
-        }
-    };
+    let (prompt, plan) = check_goal(services, request, &mut findings);
     if let (Some(plan), Some(input)) = (&plan, &input) {
         findings.extend(plan.check_input(input));
-    }
-    if let Some(plan) = &plan {
-        let secrets = plan.check_secrets(|name, tool| services.secrets.check(name, tool));
-        findings.extend(secrets.into_iter().map(in_plan));
     }
     let defaults = plan.as_ref().map(|plan| &plan.input);
     let input = Json::from_value(&overlay(defaults, input));
@@ -176,7 +182,42 @@ pub(crate) async fn check(services: &Services, request: &Request) -> Result<Chec
     })
 }
 
-fn finding(path: &str, message: impl Into<String>) -> Finding {
+/// What the run is to do, which is given in one of three ways.
+fn check_goal(
+    services: &Services,
+    request: &Request,
+    findings: &mut Vec<Finding>,
+) -> (Option<Arc<str>>, Option<Arc<Plan>>) {
+    let (prompt, plan) = (&request.prompt, &request.plan);
+    let problem = match (prompt, plan, &request.stored_plan) {
+        (Some(prompt), None, None) => return (check_prompt(prompt, findings), None),
+        (None, Some(source), None) => {
+            let used = request.used_plans.as_ref();
+            return (None, check_with(services, source, used, findings));
+        }
+        (None, None, Some(stored)) => match &stored.plan {
+            Ok(source) => return (None, check_plan(services, source, findings)),
+            Err(problem) => finding("plan_name", problem.as_str()),
+        },
+        (None, None, None) => finding(
+            "prompt",
+            "none of prompt, plan and plan_name is given; give one of them",
+        ),
+        (Some(_), Some(_), None) => {
+            finding("prompt", "both prompt and plan are given; give one of them")
+        }
+        (_, _, Some(_)) => {
+            let other = if plan.is_some() { "plan" } else { "prompt" };
+            let message = format!("both plan_name and {other} are given; give one of them");
+            finding("plan_name", message)
+        }
+    };
+    findings.push(problem);
+    (None, None)
+}
+
+/// Something that is wrong with the field `path` of a request.
+pub(crate) fn finding(path: &str, message: impl Into<String>) -> Finding {
     Finding {
         path: path.to_owned(),
         message: message.into(),
@@ -200,18 +241,42 @@ fn check_prompt(prompt: &str, findings: &mut Vec<Finding>) -> Option<Arc<str>> {
     Some(prompt.into())
 }
 
-fn check_plan(
+/// As [`check_plan`], for a plan that uses these stored ones.
+pub(crate) fn check_with(
+    services: &Services,
+    source: &Value,
+    used: Option<&UsedPlans>,
+    findings: &mut Vec<Finding>,
+) -> Option<Arc<Plan>> {
+    match used {
+        None => check_plan(services, source, findings),
+        Some(Ok(plans)) => {
+            let source = with_plans(source.clone(), plans.clone());
+            check_plan(services, &source, findings)
+        }
+        Some(Err(problem)) => {
+            findings.push(finding("plan", problem.as_str()));
+            None
+        }
+    }
+}
+
+/// The compiled form of a plan that a user wrote, unless it does not compile. What is wrong with it is
+/// added to `findings`.
+pub(crate) fn check_plan(
     services: &Services,
     source: &Value,
     findings: &mut Vec<Finding>,
 ) -> Option<Arc<Plan>> {
-    match services.check_plan(source) {
-        Ok(plan) => Some(plan),
-        Err(wrong) => {
-            findings.extend(wrong.into_iter().map(in_plan));
-            None
+    let (plan, wrong) = match services.check_plan(source) {
+        Ok(plan) => {
+            let secrets = plan.check_secrets(|name, tool| services.secrets.check(name, tool));
+            (Some(plan), secrets)
         }
-    }
+        Err(wrong) => (None, wrong),
+    };
+    findings.extend(wrong.into_iter().map(in_plan));
+    plan
 }
 
 /// A finding about a plan as one about the request that contains it.
@@ -278,14 +343,19 @@ fn overlay(defaults: Option<&Value>, input: Option<&Map<String, Value>>) -> Valu
     Value::Object(merged)
 }
 
-/// Identifies the content of a request; the order of its members does not matter.
-fn fingerprint(request: &Request) -> u128 {
+/// Identifies the content of a request; the order of its members does not matter. Of a stored plan its
+/// name counts: the same request is the same also when the plan was replaced.
+pub(crate) fn fingerprint(request: &Request) -> u128 {
     let mut canonical = json!({
         "prompt": request.prompt,
         "plan": request.plan,
         "input": request.input,
         "labels": request.labels,
     });
+    // Left out otherwise, as in the requests of runs from before there were stored plans.
+    if let Some(stored) = &request.stored_plan {
+        canonical["plan_name"] = json!(stored.name);
+    }
     canonical.sort_all_objects();
     Json::from_value(&canonical).fingerprint()
 }
@@ -338,5 +408,21 @@ mod tests {
         };
         assert_ne!(with(json!({"a": [1, 2]})), with(json!({"a": [2, 1]})));
         assert_ne!(with(json!({"a": 1, "b": 2})), with(json!({"a": 2, "b": 1})));
+    }
+
+    #[test]
+    fn fingerprint_has_the_name_of_a_stored_plan_and_not_its_text() {
+        let with = |name: &str, plan: Result<Value, String>| {
+            let name = name.to_owned();
+            fingerprint(&Request {
+                stored_plan: Some(NamedPlan { name, plan }),
+                ..Request::default()
+            })
+        };
+        let first = with("a", Ok(json!({"steps": []})));
+        assert_eq!(first, with("a", Ok(json!(1))));
+        assert_eq!(first, with("a", Err("deleted".to_owned())));
+        assert_ne!(first, with("b", Ok(json!({"steps": []}))));
+        assert_ne!(first, fingerprint(&Request::default()));
     }
 }

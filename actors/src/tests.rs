@@ -8,17 +8,21 @@
 )]
 
 mod admission;
+mod answers;
 mod barrier;
 mod changes;
 mod counts;
 mod elsewhere;
 mod endpoints;
 mod following;
+mod growing;
 mod handover;
 mod leasing;
+mod links;
 mod member;
 mod operating;
 mod owning;
+mod plans;
 mod shared;
 mod supervision;
 mod tools;

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crane_core::tool::{ToolError, ToolSpec};
-use crane_core::{Attempt, Json, Round, RunId, Seq, StepId, StepIndex, Timestamp, limits};
+use crane_core::{Address, Attempt, Json, Round, RunId, Seq, StepIndex, Timestamp, limits};
 use crane_store::{Fence, RunStore};
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 
 use crate::hub::{Hub, StepProgress};
+use crate::links;
 use crate::secrets::GivenSecret;
 
 /// Something that steps can call.
@@ -142,7 +143,8 @@ impl CallContext {
             return;
         }
         let secrets = self.secrets.iter();
-        let data = secrets.fold(data(), |data, secret| secret.hide_in(data));
+        let mut data = secrets.fold(data(), |data, secret| secret.hide_in(data));
+        links::hide(&mut data);
         if Json::from_value(&data).size() <= limits::PROGRESS_BYTES {
             hub.send(origin.run, || StepProgress {
                 step: origin.step.clone(),
@@ -166,9 +168,11 @@ impl fmt::Debug for CallContext {
 pub struct Origin {
     /// The run.
     pub run: RunId,
-    /// The step.
-    pub step: StepId,
-    /// Its place in the plan.
+    /// The step, as people name it.
+    pub step: Address,
+    /// Which call of a poll it is, from 1; `None` for a step that is called once.
+    pub turn: Option<u32>,
+    /// Its place in the run.
     pub index: StepIndex,
     /// The round whose idempotency key the call uses: the run's, or an earlier one that ended without an
     /// answer to the step's last call.
@@ -179,8 +183,15 @@ pub struct Origin {
 
 impl Origin {
     /// The key of the call's effect: the same for all automatic attempts. After a retry of the ended run it
-    /// is another one if the last call was answered, and the same if it was not.
+    /// is another one if the last call was answered, and the same if it was not. Each call of a poll has its
+    /// own.
     pub fn idempotency_key(&self) -> String {
-        format!("{}/{}/{}", self.run, self.step, self.round)
+        let Self {
+            run, step, round, ..
+        } = self;
+        match self.turn {
+            None => format!("{run}/{step}/{round}"),
+            Some(turn) => format!("{run}/{step}.{turn}/{round}"),
+        }
     }
 }

@@ -17,7 +17,7 @@ pub(crate) mod gate;
 pub(crate) mod gates;
 mod registry;
 pub(crate) mod rows;
-mod schema;
+pub(crate) mod schema;
 pub(crate) mod supervisor;
 
 pub use gate::{Cause, LastError};

@@ -2,21 +2,41 @@
 //! cut off. The journal does not know of them, and readers see their steps as waiting.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
-use crane_core::{Run, RunId, StepIndex};
+use crane_core::{Run, RunId, StepIndex, Timestamp};
 
 use crate::tool::Origin;
+use crate::tools::entry::ToolEntry;
+use crate::tools::gates::Endpoint;
 
 /// The attempts of a node that wait for their tools, by run.
 #[derive(Debug, Default)]
-pub(crate) struct WaitingCalls(Mutex<HashMap<RunId, Vec<StepIndex>>>);
+pub(crate) struct WaitingCalls(Mutex<HashMap<RunId, Vec<WaitingCall>>>);
+
+/// A call that is to be made as soon as its tool takes it.
+#[derive(Clone, Debug)]
+struct WaitingCall {
+    step: StepIndex,
+    tool: Arc<ToolEntry>,
+    endpoint: Endpoint,
+}
 
 impl WaitingCalls {
-    /// Notes that an attempt waits, until the returned value is dropped.
-    pub(crate) fn enter(&self, attempt: &Origin) -> Entered<'_> {
+    /// Notes that an attempt waits for an endpoint of its tool, until the returned value is dropped.
+    pub(crate) fn enter(
+        &self,
+        attempt: &Origin,
+        tool: &Arc<ToolEntry>,
+        endpoint: &Endpoint,
+    ) -> Entered<'_> {
         let (run, step) = (attempt.run, attempt.index);
-        self.change(|runs| runs.entry(run).or_default().push(step));
+        let call = WaitingCall {
+            step,
+            tool: Arc::clone(tool),
+            endpoint: endpoint.clone(),
+        };
+        self.change(|runs| runs.entry(run).or_default().push(call));
         Entered {
             calls: self,
             run,
@@ -24,15 +44,15 @@ impl WaitingCalls {
         }
     }
 
-    /// Shows the steps of this run that wait as such.
-    pub(crate) fn show(&self, run: &mut Run) {
-        let steps = self.change(|runs| runs.get(&run.id).cloned());
-        for step in steps.into_iter().flatten() {
-            run.show_waiting(step);
+    /// Shows the steps of this run that wait as such, with what holds them up now.
+    pub(crate) fn show(&self, run: &mut Run, now: Timestamp) {
+        let calls = self.change(|runs| runs.get(&run.id).cloned());
+        for call in calls.into_iter().flatten() {
+            run.show_waiting(call.step, call.tool.waits_for(&call.endpoint, now));
         }
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut HashMap<RunId, Vec<StepIndex>>) -> T) -> T {
+    fn change<T>(&self, change: impl FnOnce(&mut HashMap<RunId, Vec<WaitingCall>>) -> T) -> T {
         change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -48,13 +68,13 @@ pub(crate) struct Entered<'a> {
 impl Drop for Entered<'_> {
     fn drop(&mut self) {
         self.calls.change(|runs| {
-            let Some(steps) = runs.get_mut(&self.run) else {
+            let Some(calls) = runs.get_mut(&self.run) else {
                 return;
             };
-            if let Some(place) = steps.iter().position(|step| *step == self.step) {
-                steps.swap_remove(place);
+            if let Some(place) = calls.iter().position(|call| call.step == self.step) {
+                calls.swap_remove(place);
             }
-            if steps.is_empty() {
+            if calls.is_empty() {
                 runs.remove(&self.run);
             }
         });

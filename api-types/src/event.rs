@@ -22,7 +22,7 @@ pub struct Event {
     /// The run.
     #[schema(value_type = String, format = "uuid")]
     pub run_id: RunId,
-    /// The id of the step that it is about.
+    /// The address of the step that it is about, such as `page.3.fetch`.
     pub step: Option<String>,
     /// The attempt of the step.
     #[schema(value_type = Option<u32>)]

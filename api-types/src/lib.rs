@@ -11,6 +11,8 @@
 //!
 //! Architecture Invariant: this crate has data and no behavior. It knows neither HTTP nor the runtime.
 
+mod access;
+mod answer;
 mod cluster;
 mod error;
 mod event;
@@ -18,25 +20,37 @@ mod health;
 mod metrics;
 mod names;
 mod operate;
+mod plan;
 mod run;
 mod supervision;
 #[cfg(test)]
 mod tests;
 mod tool;
+mod wait;
+mod waiting;
 
+pub use access::{Identity, Role};
+pub use answer::ReceivedAnswer;
 pub use cluster::{Cluster, Member, MemberLoad, RemovedMember, ShardOwner};
 pub use error::{ApiError, ErrorType};
 pub use event::{Event, EventMessage};
 pub use health::{Check, Condition, Health, Live, Ready, System};
 pub use metrics::{ExecutionSummary, MetricsSummary, PlannerSummary, RunsSummary, ToolsSummary};
 pub use operate::{Draining, LogLevel};
-pub use run::{ExecutedStep, NewRun, PlannedStep, Run, RunPlan, RunSummary, StepCounts};
+pub use plan::{StoredPlan, StoredPlanSummary};
+pub use run::{
+    ExecutedStep, NewRun, PartCounts, PlannedStep, Run, RunPlan, RunSummary, StepCounts,
+};
 pub use supervision::{ActorKind, LastFailure, RestartBudget, ShardActor, Supervision};
 pub use tool::{
     Breaker, BreakerOrder, LastError, OrderedState, Origin, Tool, ToolTrial, Transition,
 };
+pub use wait::OpenWait;
+pub use waiting::{DecisionComment, Waiting};
 
 /// The path of the API on a server.
 pub const BASE: &str = "/api/v1";
 /// The header of a list with the nodes that cannot be reached, so that their runs are missing in it.
 pub const UNREACHABLE: &str = "x-crane-unreachable";
+/// The header of a list that has more behind this page, with the value for `before` of the next request.
+pub const NEXT: &str = "x-next";

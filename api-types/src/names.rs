@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 
 use crane_core::breaker::{Mode, State};
+use crane_core::event::WaitKind;
+use crane_core::plan::StepKind;
 use crane_core::{Event, RunStatus, StepStatus};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
@@ -49,6 +51,24 @@ names!(
     "StepStatus",
     "Status of a step.",
     StepStatus::ALL.map(StepStatus::as_str)
+);
+names!(
+    StepKindName,
+    "StepKind",
+    "What a step does: it calls a tool, waits, has steps of its own, or carries out another plan.",
+    StepKind::ALL.map(StepKind::as_str)
+);
+names!(
+    WaitKindName,
+    "WaitKind",
+    "What is waited for. More kinds may come: ignore those that you do not know.",
+    WaitKind::ALL.map(WaitKind::as_str)
+);
+names!(
+    AnswerableName,
+    "AnswerableKind",
+    "What a wait is for that somebody can end: a signal, a yes or no, an answer.",
+    WaitKind::ANSWERABLE.map(WaitKind::as_str)
 );
 names!(
     BreakerState,

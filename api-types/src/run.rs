@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use crane_core::plan::StepKind;
 use crane_core::{Attempt, Json, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::names::{RunStatusName, StepStatusName};
+use crate::names::{RunStatusName, StepKindName, StepStatusName};
+use crate::waiting::Waiting;
 
-/// A request to run something: exactly one of `prompt` and `plan`.
+/// A request to run something: exactly one of `prompt`, `plan` and `plan_name`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NewRun {
     /// The goal in words; the planner makes the plan.
@@ -18,6 +20,9 @@ pub struct NewRun {
     /// The plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<Value>,
+    /// The name of a stored plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan_name: Option<String>,
     /// Values for the run's input; they replace the plan's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<Value>,
@@ -42,6 +47,14 @@ impl NewRun {
             ..Self::default()
         }
     }
+
+    /// A run of the stored plan with this name.
+    pub fn stored_plan(name: impl Into<String>) -> Self {
+        Self {
+            plan_name: Some(name.into()),
+            ..Self::default()
+        }
+    }
 }
 
 /// A run.
@@ -62,8 +75,11 @@ pub struct Run {
     /// The plan's own input, with that of the request over it.
     #[schema(value_type = BTreeMap<String, Value>)]
     pub input: Option<Json>,
-    /// The steps that started, in the order of the plan.
+    /// The plan's own steps that started, in the order of the plan.
     pub execution_log: Vec<ExecutedStep>,
+    /// What it waits for, while it waits; of several things the one that matters first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<Waiting>,
     /// Any JSON, once the run has completed.
     #[schema(value_type = Value)]
     pub result: Option<Json>,
@@ -100,6 +116,9 @@ pub struct RunSummary {
     pub labels: BTreeMap<String, String>,
     /// Steps by status.
     pub steps: StepCounts,
+    /// What it waits for, while it waits; of several things the one that matters first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<Waiting>,
     /// Why it failed.
     pub error: Option<String>,
     /// The number of its last event.
@@ -125,7 +144,7 @@ pub struct StepCounts {
     pub pending: usize,
     /// An attempt is running.
     pub running: usize,
-    /// Between two attempts.
+    /// Waiting for a time, a signal, a person or the next attempt.
     pub waiting: usize,
     /// Completed.
     pub completed: usize,
@@ -148,6 +167,10 @@ pub struct RunPlan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = BTreeMap<String, Value>)]
     pub input: Option<Value>,
+    /// The plans that its steps may carry out, by name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = BTreeMap<String, Value>)]
+    pub plans: Option<Value>,
     /// Its steps.
     pub steps: Vec<PlannedStep>,
     /// What makes the result, where it is not the output of the last step.
@@ -163,16 +186,52 @@ pub struct PlannedStep {
     pub step_number: u32,
     /// Its name in the plan.
     pub id: String,
-    /// The tool that it calls.
-    pub tool_name: String,
-    /// The input as written, with `${...}`.
+    /// What kind of step it is.
+    #[serde(default = "tool")]
+    #[schema(value_type = StepKindName, required = true)]
+    pub kind: StepKind,
+    /// The tool that it calls; null if it calls none.
+    pub tool_name: Option<String>,
+    /// The input of its tool or plan as written, with `${...}`.
     pub tool_input: Value,
     /// The steps that must end first.
     pub depends_on: Vec<String>,
+    /// What it waits for: a duration, or an object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Value>,
+    /// The steps of a group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Vec<BTreeMap<String, Value>>)]
+    pub steps: Option<Value>,
+    /// The name of the plan that it carries out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String)]
+    pub plan: Option<Value>,
     /// An expression, or true or false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Value>,
-    /// The longest time of an attempt.
+    /// The list, or the expression that gives it: the step is carried out once for each item.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_each: Option<Value>,
+    /// The most items at a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = u32)]
+    pub max_parallel: Option<Value>,
+    /// How many items may fail: a number, a share such as `10%`, or `all`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tolerate: Option<Value>,
+    /// The condition that ends a loop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Value>,
+    /// The pause between two turns.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String)]
+    pub every: Option<Value>,
+    /// The most turns.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = u32)]
+    pub max_turns: Option<Value>,
+    /// The longest time of an attempt, a wait or a group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String)]
     pub timeout: Option<Value>,
@@ -199,16 +258,26 @@ pub struct PlannedStep {
     pub reasoning: Option<String>,
 }
 
-/// A step that has started.
+/// The only kind of earlier versions, which do not send it.
+fn tool() -> StepKind {
+    StepKind::Tool
+}
+
+/// A step of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ExecutedStep {
-    /// Its place in the plan, from 1.
+    /// Its place in the run, from 1: the plan's own steps come first.
     #[schema(minimum = 1)]
     pub step_number: u32,
-    /// Its name in the plan.
+    /// Its address: its name in the plan, inside of a group or loop with those around it, such as
+    /// `page.3.fetch`.
     pub id: String,
-    /// The tool that it calls.
-    pub tool_name: String,
+    /// What kind of step it is.
+    #[serde(default = "tool")]
+    #[schema(value_type = StepKindName, required = true)]
+    pub kind: StepKind,
+    /// The tool that it calls; null if it calls none.
+    pub tool_name: Option<String>,
     /// The input with all expressions resolved.
     #[schema(value_type = Value)]
     pub tool_input: Option<Json>,
@@ -217,7 +286,7 @@ pub struct ExecutedStep {
     pub status: StepStatus,
     /// Whether it completed.
     pub success: bool,
-    /// The output of its tool.
+    /// Its output, once completed.
     #[schema(value_type = Value)]
     pub output: Option<Json>,
     /// Why it failed.
@@ -233,4 +302,25 @@ pub struct ExecutedStep {
     /// When it ended.
     #[schema(value_type = Option<String>, format = DateTime)]
     pub completed_at: Option<Timestamp>,
+    /// What it waits for, while it waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<Waiting>,
+    /// The items or turns of a loop, or the steps of a group as one part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parts: Option<PartCounts>,
+}
+
+/// The items or turns of a step by how far they are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PartCounts {
+    /// All; of a `for_each` also those that have not begun.
+    pub total: u32,
+    /// Completed.
+    pub completed: u32,
+    /// Failed.
+    pub failed: u32,
+    /// At least one of its steps is running, or could.
+    pub running: u32,
+    /// Everything in it that has begun waits.
+    pub waiting: u32,
 }

@@ -96,7 +96,7 @@ fn templates(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("resolve");
     for (name, _) in &cases {
         let step = plan.step_index(name).expect("a step");
-        let template = &plan.steps[step.position()].input;
+        let template = &plan.root.steps[step.position()].input;
         group.bench_function(*name, |bencher| {
             bencher.iter(|| {
                 let scope = Scope::new(black_box(&run));

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::{Context as _, bail};
 use crane_actors::Runtime;
 use crane_actors::submit::Request;
-use crane_core::RunStatus;
+use crane_core::{Run, RunStatus};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
@@ -86,20 +86,32 @@ async fn work(shared: Arc<Shared>) -> anyhow::Result<()> {
 /// # Errors
 /// When it does not complete.
 pub(crate) async fn one(runtime: &Runtime, plan: &Value) -> anyhow::Result<()> {
+    completed(&ended(runtime, plan).await?)
+}
+
+/// One run as it is at its end, however it ends.
+pub(crate) async fn ended(runtime: &Runtime, plan: &Value) -> anyhow::Result<Run> {
     let request = Request {
         plan: Some(plan.clone()),
         ..Request::default()
     };
     let submitted = runtime.submit(request, true).await?;
     let end = submitted.end.context("the end was not watched")?;
-    let run = match end.await {
-        Ok(run) => run,
+    match end.await {
+        Ok(run) => Ok(run),
         // Its actor slept or restarted on the way.
         Err(_) => {
             let ended = runtime.ended(submitted.run.id).await?;
-            ended.context("the run is gone")?
+            ended.context("the run is gone")
         }
-    };
+    }
+}
+
+/// Passes a run that has completed.
+///
+/// # Errors
+/// When it has not.
+pub(crate) fn completed(run: &Run) -> anyhow::Result<()> {
     match run.status() {
         RunStatus::Completed => Ok(()),
         status => {

@@ -18,12 +18,14 @@
 #![allow(clippy::print_stdout, reason = "printing is what it is for")]
 
 mod idle;
+mod items;
 mod large;
 mod latency;
 mod load;
 mod machine;
 mod memory;
 mod node;
+mod payloads;
 mod plans;
 mod postgres;
 mod recorder;
@@ -34,8 +36,10 @@ mod runs;
 #[allow(dead_code, reason = "the store's tests need more of it")]
 #[path = "../../store/src/postgres/tests/server.rs"]
 mod server;
+mod signals;
 mod store;
 mod syncs;
+mod text;
 mod throughput;
 mod unfinished;
 
@@ -59,7 +63,8 @@ struct Figure {
     name: &'static str,
     /// What it is, for people.
     about: &'static str,
-    /// Its tasks. Those of a group share a directory and run in order.
+    /// Its tasks. Those of a group share a directory and run in order. `RUNS` stands for the number that
+    /// the caller has chosen.
     groups: &'static [&'static [&'static str]],
     /// Carries out one task in a directory.
     run: fn(&str, &Path) -> anyhow::Result<Vec<Value>>,
@@ -134,6 +139,31 @@ const FIGURES: &[Figure] = &[
         derive: large::ratios,
     },
     Figure {
+        name: "items",
+        about: "a loop over 10,000 and over 100,000 items of a pure tool, in one run",
+        groups: &[&["10000"], &["100000"]],
+        run: items::run,
+        derive: items::ratios,
+    },
+    Figure {
+        name: "payloads",
+        about: "200 pages of 200 KiB, and a conversation that grows to 1 MB, in one run each",
+        groups: &[
+            &["pages, configured"],
+            &["pages, unlimited"],
+            &["conversation"],
+        ],
+        run: payloads::run,
+        derive: nothing,
+    },
+    Figure {
+        name: "signals",
+        about: "as many runs as --runs that wait for a signal, and answers to some of them",
+        groups: &[&["prepare RUNS", "RUNS"]],
+        run: signals::run,
+        derive: nothing,
+    },
+    Figure {
         name: "idle",
         about: "what a node costs that has nothing to do",
         groups: &[&["after work"], &["prepare 10000 waiting", "10000 waiting"]],
@@ -155,6 +185,9 @@ struct Args {
     /// Where the data directories are made; a disk, not memory.
     #[arg(long, default_value = env!("CARGO_TARGET_TMPDIR"))]
     dir: PathBuf,
+    /// How many runs wait in the figure "signals".
+    #[arg(long, default_value_t = 100_000)]
+    runs: u32,
     /// Carry out this task of the one figure, in `--dir`.
     #[arg(long, hide = true)]
     task: Option<String>,
@@ -194,7 +227,7 @@ fn run(args: &Args) -> anyhow::Result<()> {
     for figure in FIGURES {
         if wanted.is_empty() || wanted.iter().any(|wanted| wanted.name == figure.name) {
             eprintln!("{}: {}", figure.name, figure.about);
-            all.extend(measure(figure, &args.dir)?);
+            all.extend(measure(figure, args)?);
         }
     }
     println!("{}", rows::table(&all));
@@ -210,15 +243,16 @@ fn figure(name: &str) -> anyhow::Result<&'static Figure> {
 }
 
 /// All values of a figure.
-fn measure(figure: &Figure, parent: &Path) -> anyhow::Result<Vec<Row>> {
-    let mut rows = Vec::new();
+fn measure(figure: &Figure, args: &Args) -> anyhow::Result<Vec<Row>> {
+    let (parent, mut rows) = (&args.dir, Vec::new());
     for group in figure.groups {
         let dir = tempfile::Builder::new()
             .prefix("scale-")
             .tempdir_in(parent)
             .with_context(|| format!("cannot make a directory in {}", parent.display()))?;
         for task in *group {
-            rows.extend(child(figure.name, task, dir.path())?);
+            let task = task.replace("RUNS", &args.runs.to_string());
+            rows.extend(child(figure.name, &task, dir.path())?);
         }
     }
     for row in (figure.derive)(&rows) {

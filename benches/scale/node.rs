@@ -1,4 +1,4 @@
-//! A node as the binary starts it: embedded store, standard tools, two shards for each core.
+//! A node as the binary starts it: embedded store, standard tools and [`Text`], two shards for each core.
 
 use std::future::Future;
 use std::path::Path;
@@ -15,6 +15,8 @@ use crane_store::embedded::{self, EmbeddedStore};
 use crane_tools::ToolsConfig;
 use futures_util::future::{BoxFuture, FutureExt as _, ready};
 use serde_json::Value;
+
+use crate::text::Text;
 
 /// Threads of the runtime; the figures are those of a machine with two cores.
 const WORKERS: usize = 2;
@@ -50,9 +52,11 @@ impl Node {
 
     /// A node on an open store.
     pub(crate) async fn start(store: Arc<EmbeddedStore>, limits: Limits) -> anyhow::Result<Self> {
+        let mut tools = crane_tools::standard(ToolsConfig::default());
+        tools.push(Arc::new(Text::default()));
         let runtime = Runtime::start(Options {
             store: store.clone(),
-            tools: crane_tools::standard(ToolsConfig::default()),
+            tools,
             secrets: Default::default(),
             planner: Arc::new(NoPlanner),
             limits,

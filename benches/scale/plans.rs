@@ -38,3 +38,14 @@ pub(crate) fn sleeping() -> Value {
     let step = json!({ "id": "sleep", "tool": "sleep", "input": { "milliseconds": 3_600_000 } });
     json!({ "steps": [step] })
 }
+
+/// The signal that [`asking`] waits for.
+pub(crate) const SIGNAL: &str = "go";
+
+/// A step that waits for a signal, and one after it.
+pub(crate) fn asking() -> Value {
+    json!({ "steps": [
+        { "id": "first", "wait": { "signal": SIGNAL } },
+        { "id": "second", "tool": "echo", "input": { "value": "${steps.first.output}" } },
+    ] })
+}

@@ -122,7 +122,7 @@ async fn running(node: &Node, begun: Instant) -> anyhow::Result<Vec<Value>> {
 }
 
 /// How many actors of a kind were spawned, and how many are alive.
-fn actors(node: &Node, kind: ActorKind) -> (f64, f64) {
+pub(crate) fn actors(node: &Node, kind: ActorKind) -> (f64, f64) {
     let tree = node.runtime.supervision();
     let view = tree.kinds.iter().find(|view| view.kind == kind);
     view.map_or((0.0, 0.0), |view| (view.spawned as f64, view.alive as f64))

@@ -123,6 +123,7 @@ fn append(fence: Fence, run: RunId, seq: u64, input: &Json) -> Append {
             created_at: at,
             completed_at: ends.then_some(at),
             wake_at: None,
+            waits: Box::default(),
         },
         labels: None,
         events: codec::encode(&[record]),

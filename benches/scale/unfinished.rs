@@ -32,6 +32,8 @@ pub(crate) enum Kind {
     Pending,
     /// Its step, which takes an hour, is running.
     Running,
+    /// It waits for a signal.
+    Asking,
 }
 
 /// How the store is left.
@@ -49,7 +51,7 @@ struct Maker {
     epoch: Epoch,
     now: Timestamp,
     limits: Limits,
-    plans: [Arc<Plan>; 3],
+    plans: [Arc<Plan>; 4],
 }
 
 /// Makes `count` runs in the store of `dir`, whose kinds follow one another in turn, and drops the
@@ -87,17 +89,19 @@ impl Maker {
                 compiled(&plans::retrying())?,
                 compiled(&plans::chain("chain", plans::CHAIN))?,
                 compiled(&plans::sleeping())?,
+                compiled(&plans::asking())?,
             ],
         })
     }
 
     async fn write(&self, number: u32, kind: Kind) -> anyhow::Result<()> {
         let mut run = Run::empty(id(number, self.now));
-        let [retrying, chain, sleeping] = &self.plans;
+        let [retrying, chain, sleeping, asking] = &self.plans;
         let (plan, wanted) = match kind {
             Kind::Waiting => (retrying, RunStatus::Waiting),
             Kind::Pending => (chain, RunStatus::Pending),
             Kind::Running => (sleeping, RunStatus::Running),
+            Kind::Asking => (asking, RunStatus::Waiting),
         };
         let submit = Input::Submit(Box::new(runs::submission(plan)));
         let failed = Input::StepReported {
@@ -114,6 +118,10 @@ impl Maker {
             }
             Kind::Pending => self.append(&mut run, vec![submit]).await?,
             Kind::Running => self.append(&mut run, vec![submit, Input::Start]).await?,
+            Kind::Asking => {
+                self.append(&mut run, vec![submit, Input::Start]).await?;
+                self.store.passivate(run.id);
+            }
         }
         if run.status() != wanted {
             bail!("run {} is {}", run.id, run.status().as_str());

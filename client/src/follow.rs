@@ -1,7 +1,7 @@
 //! A run of a server, folded here from its events: the same run as on the node, and so the same live
 //! view, tables and reports.
 
-use crane_core::run::read::record_of;
+use crane_core::run::read::{Unreadable, record_of};
 use crane_core::{Record, Run, RunId};
 
 use super::events::Events;
@@ -36,10 +36,18 @@ impl Client {
         Ok(run)
     }
 
-    fn fold(&self, run: &mut Run, event: &str) -> Result<Record, Error> {
-        let record = record_of(run, event).map_err(|error| self.invalid(&error))?;
+    /// Applies an event; `None` if it is of a type that a newer server has added.
+    fn fold(&self, run: &mut Run, event: &str) -> Result<Option<Record>, Error> {
+        let record = match record_of(run, event) {
+            Ok(record) => record,
+            Err(Unreadable::Type { seq, .. }) => {
+                run.skip(seq);
+                return Ok(None);
+            }
+            Err(error) => return Err(self.invalid(&error)),
+        };
         run.apply(&record).map_err(|error| self.invalid(&error))?;
-        Ok(record)
+        Ok(Some(record))
     }
 }
 
@@ -49,14 +57,18 @@ impl Follower {
         &self.run
     }
 
-    /// The next event; `None` after the terminal event of the current round.
+    /// The next event; `None` after the terminal event of the current round. Events of types that a newer server
+    /// has added are passed over.
     ///
     /// # Errors
     /// As [`Events::next`], or when the events do not make a run.
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
-        let Some(json) = self.events.next_json().await? else {
-            return Ok(None);
-        };
-        self.events.client().fold(&mut self.run, &json).map(Some)
+        while let Some(json) = self.events.next_json().await? {
+            let record = self.events.client().fold(&mut self.run, &json)?;
+            if record.is_some() {
+                return Ok(record);
+            }
+        }
+        Ok(None)
     }
 }

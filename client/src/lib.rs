@@ -17,8 +17,8 @@
 //! ```
 //!
 //! ```text
-//!   runs, tools, operate ──> request ──> reqwest ──> /api/v1/...
-//!                               └── outage: pauses, repeats what may be repeated, reports it
+//!   runs, steps, signals, plans, tools, operate ──> request ──> reqwest ──> /api/v1/...
+//!                                               └── outage: pauses, repeats what may be repeated, reports it
 //!   follow ──> events: the stream of a run, over restarts of the node ──> Run, folded as on the node
 //! ```
 //!
@@ -35,13 +35,17 @@ mod events;
 mod follow;
 mod operate;
 mod outage;
+mod plans;
 mod request;
 mod runs;
 mod server;
+mod signals;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod tls;
 mod tools;
+mod waits;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -51,12 +55,16 @@ use reqwest::Url;
 use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
-pub use crane_api_types::{Event, NewRun, Run, RunSummary};
+pub use crane_api_types::{
+    Event, NewRun, OpenWait, Run, RunSummary, StoredPlan, StoredPlanSummary,
+};
 pub use error::{Error, Refusal};
 pub use events::Events;
 pub use follow::Follower;
 pub use reqwest::StatusCode;
 pub use runs::{Page, RunQuery};
+pub use steps::{StepFilter, StepPage};
+pub use waits::{WaitPage, WaitQuery};
 
 /// What a client is made with.
 #[derive(Clone)]

@@ -1,6 +1,6 @@
 //! The condition of a server and its cluster, and orders to nodes.
 
-use crane_api_types::{Cluster, Ready};
+use crane_api_types::{Cluster, Identity, Ready};
 
 use super::{Client, Error, Refusal};
 
@@ -29,6 +29,14 @@ impl Client {
             }
             read => read,
         }
+    }
+
+    /// The name of this client's token, and what it allows.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn me(&self) -> Result<Identity, Error> {
+        self.get(self.route(&["me"])).await
     }
 
     /// The cluster as the server sees it.

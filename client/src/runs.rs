@@ -178,7 +178,7 @@ impl Client {
 }
 
 /// A key that nobody else uses.
-fn new_key() -> Result<String, Error> {
+pub(super) fn new_key() -> Result<String, Error> {
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|error| Error::Random(error.to_string()))?;
     Ok(format!("crane-{:032x}", u128::from_be_bytes(random)))

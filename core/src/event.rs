@@ -54,18 +54,26 @@ pub struct Record {
 pub struct Fact {
     /// As [`Record::step`].
     pub step: Option<(StepIndex, Attempt)>,
+    /// As [`Record::by`].
+    pub by: Option<Arc<str>>,
     /// What happened.
     pub event: Event,
 }
 
 impl Fact {
+    /// The same, caused by this person or client.
+    #[must_use]
+    pub fn by(self, by: Option<Arc<str>>) -> Self {
+        Self { by, ..self }
+    }
+
     /// The record of this fact.
     pub fn record(self, seq: Seq, at: Timestamp) -> Record {
         Record {
             seq,
             at,
             step: self.step,
-            by: None,
+            by: self.by,
             event: self.event,
         }
     }
@@ -74,7 +82,11 @@ impl Fact {
 impl From<Event> for Fact {
     /// An event of the run as a whole.
     fn from(event: Event) -> Self {
-        Self { step: None, event }
+        Self {
+            step: None,
+            by: None,
+            event,
+        }
     }
 }
 
@@ -176,7 +188,9 @@ pub enum Event {
     },
     /// The step is done; it never runs again.
     StepCompleted {
-        /// The output (JSON text).
+        /// The output (JSON text). Users do not see that of a step whose output follows from the steps
+        /// inside of it.
+        #[serde(default = "Json::null")]
         output: Json,
         /// How long the attempt took, in microseconds.
         #[serde(rename = "duration_ms", with = "as_milliseconds")]
@@ -224,6 +238,111 @@ pub enum Event {
         /// When the attempt fails if there is no report.
         until: Timestamp,
     },
+    /// The steps of a group, of an item or of a turn came into the run.
+    StepsAdded {
+        /// The items (from 0) or turns (from 1) that begin; 0 for a group.
+        numbers: Numbers,
+    },
+    /// The step waits.
+    StepWaiting {
+        /// For what.
+        kind: WaitKind,
+        /// The question, or the name of the signal.
+        text: Option<Arc<str>>,
+        /// When the time is over.
+        until: Option<Timestamp>,
+    },
+    /// A call or a turn has shown that the step is not done; the next one begins at this time.
+    StepRepeats {
+        /// The time.
+        at: Timestamp,
+    },
+    /// Somebody has sent something to the run, or to the step that asked for it.
+    SignalReceived {
+        /// Its name; of an answer the id of the step.
+        name: Arc<str>,
+        /// What was sent (JSON text).
+        data: Json,
+        /// Hash of the idempotency key of the request.
+        #[serde(default, rename = "_key")]
+        key: Option<u128>,
+    },
+}
+
+/// What a step waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum WaitKind {
+    /// A time.
+    Time,
+    /// A signal.
+    Signal,
+    /// A person's yes or no.
+    Approval,
+    /// A person's answer.
+    Ask,
+    /// The next attempt, or the next turn.
+    Retry,
+    /// A tool whose breaker is open.
+    Breaker,
+    /// A tool that has used up its rate, or has asked for a pause.
+    Rate,
+    /// A free place of a tool.
+    AllBusy,
+}
+
+impl WaitKind {
+    /// All kinds.
+    pub const ALL: [Self; 8] = [
+        Self::Time,
+        Self::Signal,
+        Self::Approval,
+        Self::Ask,
+        Self::Retry,
+        Self::Breaker,
+        Self::Rate,
+        Self::AllBusy,
+    ];
+
+    /// The kinds that end when somebody sends something. Stores number them in this order, so that new ones
+    /// go to the end.
+    pub const ANSWERABLE: [Self; 3] = [Self::Signal, Self::Approval, Self::Ask];
+
+    /// Whether such a wait ends when somebody sends something.
+    pub fn is_answerable(self) -> bool {
+        Self::ANSWERABLE.contains(&self)
+    }
+
+    /// The kind as users read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Time => "time",
+            Self::Signal => "signal",
+            Self::Approval => "approval",
+            Self::Ask => "ask",
+            Self::Retry => "retry",
+            Self::Breaker => "breaker",
+            Self::Rate => "rate",
+            Self::AllBusy => "all_busy",
+        }
+    }
+}
+
+named!(WaitKind);
+
+/// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Numbers {
+    /// The first.
+    pub first: u32,
+    /// How many.
+    pub count: u32,
+}
+
+impl Numbers {
+    /// All of them.
+    pub fn iter(self) -> impl Iterator<Item = u32> {
+        self.first..self.first.saturating_add(self.count)
+    }
 }
 
 impl Event {
@@ -234,6 +353,7 @@ impl Event {
     pub fn of(self, step: StepIndex, attempt: Attempt) -> Fact {
         Fact {
             step: Some((step, attempt)),
+            by: None,
             event: self,
         }
     }
@@ -279,8 +399,12 @@ impl Event {
             Self::StepCancelled { late } => json(late),
             Self::RunCompleted { result } => result.size(),
             Self::RunFailed { error, .. } => error.len(),
+            Self::StepWaiting { text, .. } => text.as_ref().map_or(0, |text| text.len()),
+            Self::SignalReceived { name, data, .. } => name.len() + data.size(),
             Self::RunStarted
             | Self::StepTaken { .. }
+            | Self::StepsAdded { .. }
+            | Self::StepRepeats { .. }
             | Self::StepAttemptLost { .. }
             | Self::StepSkipped
             | Self::RunCancelRequested

@@ -34,13 +34,14 @@ mod write;
 mod tests;
 
 pub use error::ExprError;
+pub use path::{StepRef, Word};
 pub use scope::{Scope, ScopeSource};
 pub use secret::SecretRef;
 pub use template::{Condition, Template};
 
 pub(crate) use compile::{Compiler, InputNames, Uses};
-pub(crate) use names::StepIds;
-pub(crate) use path::StepName;
+pub(crate) use names::Known;
+pub(crate) use path::{StepName, depth, items};
 
 /// Whether `text` is changed when it is resolved: it holds a `${`.
 pub(crate) fn is_templated(text: &str) -> bool {

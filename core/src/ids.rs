@@ -111,8 +111,17 @@ number! {
     Round(u32)
 }
 number! {
-    /// Position of a step in its plan, from 0.
+    /// Position of a step in its run, from 0: first those of the plan, then those that were added. In a
+    /// plan, the position in its list.
     StepIndex(u32)
+}
+number! {
+    /// Position of a list of steps in its plan; 0 is the plan's own.
+    BodyIndex(u32)
+}
+number! {
+    /// Position of a part in its run; 0 is the run itself.
+    PartIndex(u32)
 }
 
 impl StepIndex {
@@ -124,6 +133,12 @@ impl StepIndex {
     /// The index of a slice position; plans are limited to far fewer steps than `u32::MAX`.
     pub fn from_position(position: usize) -> Self {
         Self(u32::try_from(position).unwrap_or(u32::MAX))
+    }
+
+    /// The step so many places behind this one.
+    #[must_use]
+    pub fn plus(self, offset: Self) -> Self {
+        Self(self.0.saturating_add(offset.0))
     }
 }
 
@@ -185,8 +200,19 @@ macro_rules! name {
 }
 
 name! {
-    /// Name of a step inside its plan, `[A-Za-z_][A-Za-z0-9_-]{0,63}`.
+    /// Name of a step inside its list, `[A-Za-z_][A-Za-z0-9_-]{0,63}`.
     StepId
+}
+name! {
+    /// Name of a step inside its run: the ids of the steps around it and its own, with the numbers of
+    /// items and turns, as in `page.3.fetch`. Of a step of the plan itself its id.
+    Address
+}
+
+impl From<&StepId> for Address {
+    fn from(id: &StepId) -> Self {
+        Self(Arc::clone(&id.0))
+    }
 }
 name! {
     /// Name of a tool.

@@ -31,7 +31,8 @@ pub mod tool;
 
 pub use event::{Event, Record};
 pub use ids::{
-    Attempt, Epoch, Generation, NodeName, Round, RunId, Seq, ShardId, StepId, StepIndex, ToolName,
+    Address, Attempt, Epoch, Generation, NodeName, Round, RunId, Seq, ShardId, StepId, StepIndex,
+    ToolName,
 };
 pub use json::Json;
 pub use limits::Limits;

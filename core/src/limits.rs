@@ -22,6 +22,16 @@ pub const PLAN_NAME_CHARS: usize = 200;
 pub const PLAN_TEXT_CHARS: usize = 4_000;
 /// Largest factor of a retry policy.
 pub const RETRY_FACTOR: f64 = 100.0;
+/// Deepest nesting of groups, loops and other plans in a plan.
+pub const NESTED_LISTS: u32 = 8;
+/// Most turns that an `until` may ask for.
+pub const MOST_TURNS: u32 = 1_000_000;
+/// Turns of an `until` that names no number.
+pub const TURNS: u32 = 100;
+/// Items of a `for_each` in progress, unless it names a number.
+pub const PARALLEL_ITEMS: u32 = 10;
+/// Signals that a run keeps for waits that have not begun.
+pub const KEPT_SIGNALS: usize = 1_000;
 /// Longest step id, in bytes.
 pub const STEP_ID_BYTES: usize = 64;
 /// Longest prompt, in characters.
@@ -59,6 +69,9 @@ pub const LAZY_DELAY: Duration = Duration::from_millis(10);
 pub const UNSEEN_DELAY: Duration = Duration::from_millis(50);
 /// Most inputs of one run that are decided in one turn (and so in one batch).
 pub const TURN_INPUTS: usize = 512;
+/// Events of one turn after which nothing more follows in it: the next turn continues, so that a loop over
+/// 100,000 items that are all skipped neither blocks its thread nor makes one huge batch.
+pub const TURN_RECORDS: usize = 2_048;
 /// Compiled plans kept for runs that submit the same text again.
 pub const PLAN_CACHE: usize = 256;
 /// Batches of events that a reader of a run may be behind before the stream ends with `lagged`; the
@@ -74,7 +87,7 @@ pub const LONGEST_WAIT: Duration = Duration::from_secs(60);
 pub const REQUEST_KEY_BYTES: usize = 255;
 /// Connections that the kernel holds for a listener before they are accepted.
 pub const LISTEN_BACKLOG: u32 = 4_096;
-/// Most runs that one page of a list may hold.
+/// Most runs, or other things, that one page of a list may hold.
 pub const PAGE_RUNS: usize = 100;
 /// How often a stream of events sends a comment, so that the connection stays open.
 pub const STREAM_HEARTBEAT: Duration = Duration::from_secs(15);
@@ -154,10 +167,19 @@ pub const ROW_KEY_BYTES: usize = 512;
 pub const ROW_BYTES: usize = 64 << 10;
 /// Most rows that one write may name.
 pub const WRITE_ROWS: usize = 1_000;
-/// Largest write of rows, in bytes of the rows and of the remembered result.
-pub const WRITE_BYTES: usize = 2 << 20;
+/// Largest write of rows, in bytes of the rows and of the remembered result. The largest stored plan
+/// fits, whose text may double when it is escaped.
+pub const WRITE_BYTES: usize = 2 * STORED_PLAN_BYTES + (1 << 20);
 /// Most receipts of writes to one table that no run made; the oldest are forgotten first.
 pub const LOOSE_RECEIPTS: usize = 10_000;
+/// Largest stored plan, in bytes of JSON text.
+pub const STORED_PLAN_BYTES: usize = 4 << 20;
+/// Stored plans that one plan may use, with those that they use.
+pub const USED_PLANS: usize = 100;
+/// How often a stored plan is read again that another request replaces meanwhile.
+pub const STORED_PLAN_READS: u32 = 10;
+/// Stored plans among which the one nearest to an unknown name is looked for.
+pub const STORED_PLANS_COMPARED: usize = 1_000;
 /// How often a run is looked for again that moves, meanwhile, from one part of the store to another.
 pub const MOVED_RUN_TRIES: usize = 100;
 /// How often a write is tried again while the disk has no room for it.

@@ -8,36 +8,51 @@
 //! Here are the types; how they come about is in `check` and its neighbors, drawings in
 //! [`graph`], the published JSON Schema by [`schema()`]. Nothing here runs a step.
 
+mod call;
 mod check;
+mod definition;
 mod duration;
 mod fields;
 pub(crate) mod findings;
 pub mod graph;
+mod hints;
 mod ids;
 mod inputs;
+mod known;
 mod links;
+mod list;
+mod nesting;
+mod repeat;
+mod resolve;
 mod retry;
 mod schema;
 mod step;
+mod wait;
+mod work;
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use crate::expr::{Condition, InputNames, SecretRef, Template};
-use crate::ids::{StepId, StepIndex, ToolName};
+use crate::expr::{InputNames, SecretRef};
+use crate::ids::{BodyIndex, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{self, Limits};
-use crate::retry::RetryPolicy;
 use crate::tool::ToolCatalog;
 
+pub use definition::{
+    Action, Body, BodyKind, Delivery, NamedPlan, OnError, Repeat, Step, StepKind, Tolerance, Wait,
+    WaitFor,
+};
 pub use duration::parse_duration;
+pub use findings::nearest;
+pub use ids::check_id;
+pub use known::Answers;
+pub use resolve::{PlanResolver, with_plans};
 pub use schema::schema;
 
 /// One thing that is wrong with a plan or a request.
@@ -77,14 +92,16 @@ pub struct Plan {
     pub(crate) declares_input: bool,
     /// What it uses of its input.
     pub(crate) inputs: InputNames,
-    /// The steps, in the order in which they were written.
-    pub steps: Vec<Step>,
-    /// The result of the run; `None` means the output of the last step.
-    pub output: Option<Template>,
-    /// The same as written.
+    /// The plan's own steps, and the result of the run.
+    pub root: Body,
+    /// The steps of groups, loops and other plans, from [`BodyIndex`] 1.
+    pub(crate) nested: Vec<Body>,
+    /// The output as written.
     pub written_output: Option<Value>,
-    /// Where each step is.
-    pub(crate) index: HashMap<StepId, StepIndex>,
+    /// The plans that its steps may carry out, as written.
+    pub written_plans: Option<Value>,
+    /// The names under which a run of the plan can be answered.
+    pub answers: Answers,
 }
 
 impl Plan {
@@ -121,29 +138,87 @@ impl Plan {
         let unknown = given
             .keys()
             .filter(|name| !declared.contains_key(*name) && !self.inputs.may_use(name));
-        let unknown = unknown.take(limits::FINDINGS).map(|name| {
-            let known = declared.keys().map(String::as_str);
-            let hint = findings::nearest(name, known.clone());
-            let known: Vec<&str> = known.take(INPUTS_LISTED).collect();
-            let known = match known.as_slice() {
-                [] => "the plan declares none".to_owned(),
-                known => format!("known are {}", known.join(", ")),
-            };
-            let shown: String = name.chars().take(64).collect();
-            Finding {
-                path: findings::Place::ROOT.key("input").key(name).to_string(),
-                message: format!("unknown input \"{shown}\"{hint} ({known})"),
-            }
+        let unknown = unknown.take(limits::FINDINGS).map(|name| Finding {
+            path: findings::Place::ROOT.key("input").key(name).to_string(),
+            message: unknown_input(name, declared),
         });
         unknown.collect()
+    }
+
+    /// A list of steps.
+    pub fn body(&self, index: BodyIndex) -> &Body {
+        let nested = (index.0 as usize).checked_sub(1);
+        let body = nested.and_then(|nested| self.nested.get(nested));
+        body.unwrap_or(&self.root)
+    }
+
+    /// All steps, also those of groups, loops and other plans.
+    pub fn steps(&self) -> impl Iterator<Item = &Step> {
+        let bodies = std::iter::once(&self.root).chain(&self.nested);
+        bodies.flat_map(|body| &body.steps)
+    }
+
+    /// Whether the output of a step follows from the steps inside of it.
+    pub(crate) fn is_output_inside(&self, step: &Step) -> bool {
+        let has_own = |body| self.body(body).output.is_some() && step.repeat.is_none();
+        step.body().is_some_and(|body| !has_own(body))
+    }
+
+    /// What kind of step it is, as its author wrote it.
+    pub fn kind(&self, step: &Step) -> StepKind {
+        match &step.action {
+            Action::Call(_) => StepKind::Tool,
+            Action::Wait(_) => StepKind::Wait,
+            Action::Steps(body) => match self.body(*body) {
+                Body {
+                    kind: BodyKind::Single,
+                    steps,
+                    ..
+                } => steps
+                    .first()
+                    .map_or(StepKind::Group, |step| self.kind(step)),
+                Body {
+                    kind: BodyKind::Plan(..),
+                    ..
+                } => StepKind::Plan,
+                _ => StepKind::Group,
+            },
+        }
+    }
+
+    /// The tool that a step calls, be it in a loop.
+    pub fn tool<'p>(&'p self, step: &'p Step) -> Option<&'p ToolName> {
+        match &step.action {
+            Action::Call(tool) => Some(tool),
+            Action::Wait(_) => None,
+            Action::Steps(body) => match self.body(*body) {
+                Body {
+                    kind: BodyKind::Single,
+                    steps,
+                    ..
+                } => steps.first().and_then(|step| self.tool(step)),
+                _ => None,
+            },
+        }
+    }
+
+    /// The input of a step's tool or plan as written, be it in a loop.
+    pub fn written_input<'p>(&'p self, step: &'p Step) -> &'p Value {
+        let repeated = step.body().map(|body| self.body(body));
+        let repeated = repeated.filter(|body| matches!(body.kind, BodyKind::Single));
+        let repeated = repeated.and_then(|body| body.steps.first());
+        &repeated.unwrap_or(step).written_input
     }
 
     /// Adds what the tools declare about steps that leave it open.
     #[must_use]
     pub fn with_tools(mut self, catalog: &dyn ToolCatalog) -> Self {
-        for step in &mut self.steps {
-            let declared = || catalog.spec(step.tool.as_str()).map(|spec| spec.pure);
-            step.pure = step.pure.or_else(declared);
+        let bodies = std::iter::once(&mut self.root).chain(&mut self.nested);
+        for step in bodies.flat_map(|body| &mut body.steps) {
+            if let Action::Call(tool) = &step.action {
+                let declared = || catalog.spec(tool.as_str()).map(|spec| spec.pure);
+                step.pure = step.pure.or_else(declared);
+            }
         }
         self
     }
@@ -156,25 +231,36 @@ impl Plan {
         if !self.source.as_str().contains("secret://") {
             return Vec::new();
         }
-        let steps = self.steps.iter().enumerate();
-        let findings = steps.flat_map(|(position, step)| {
-            let allows = &allows;
-            let names = step.input.secrets().into_iter();
-            names.filter_map(move |name| {
-                let problem = match name {
-                    Some(name) => allows(name, &step.tool).err()?,
-                    None => "an expression cannot continue the name of a secret; put another \
-                             character between them"
-                        .to_owned(),
+        let mut findings: Vec<Finding> = self.secrets_of_input().collect();
+        self.visit(&mut |path, _, step| {
+            for (field, text) in step.texts() {
+                findings.extend(text.secrets().into_iter().flatten().map(|name| Finding {
+                    path: format!("{path}.{field}"),
+                    message: format!(
+                        "a secret works only in the input of a tool; write \"secret://{name}\" there"
+                    ),
+                }));
+            }
+            for name in step.input.secrets() {
+                let problem = match (name, &step.action) {
+                    (Some(name), Action::Call(tool)) => allows(name, tool).err(),
+                    (Some(name), _) => Some(format!(
+                        "a secret works only in the input of a tool; write \"secret://{name}\" there"
+                    )),
+                    (None, _) => Some(
+                        "an expression cannot continue the name of a secret; put another character \
+                         between them"
+                            .to_owned(),
+                    ),
                 };
-                Some(Finding {
-                    path: format!("steps[{position}].input"),
-                    message: problem,
-                })
-            })
+                findings.extend(problem.map(|message| Finding {
+                    path: format!("{path}.input"),
+                    message,
+                }));
+            }
         });
-        let all = self.secrets_of_input().chain(findings);
-        all.take(limits::FINDINGS).collect()
+        findings.truncate(limits::FINDINGS);
+        findings
     }
 
     /// References to secrets in the plan's own `input`, where they are ordinary strings.
@@ -193,83 +279,30 @@ impl Plan {
         })
     }
 
-    /// The place of a step.
+    /// The place of one of the plan's own steps.
     pub fn step_index(&self, id: &str) -> Option<StepIndex> {
-        self.index.get(id).copied()
+        self.root.index.get(id).copied()
     }
 
-    /// The steps in layers: each step in the first layer after all that it waits for; within a layer
-    /// in the order of the plan.
+    /// The plan's own steps in layers: each step in the first layer after all that it waits for; within
+    /// a layer in the order of the plan.
     pub fn layers(&self) -> Vec<Vec<StepIndex>> {
-        let depends_on: Vec<_> = self.steps.iter().map(|step| &*step.depends_on).collect();
-        let dependents: Vec<_> = self.steps.iter().map(|step| &*step.dependents).collect();
-        links::layers(&depends_on, &dependents)
+        self.root.layers()
     }
+}
+
+/// What is wrong with an input that a plan does not know; it declares the others.
+fn unknown_input(name: &str, declared: &Map<String, Value>) -> String {
+    let known = declared.keys().map(String::as_str);
+    let hint = findings::nearest(name, known.clone());
+    let known: Vec<&str> = known.take(INPUTS_LISTED).collect();
+    let known = match known.as_slice() {
+        [] => "the plan declares none".to_owned(),
+        known => format!("known are {}", known.join(", ")),
+    };
+    let shown: String = name.chars().take(64).collect();
+    format!("unknown input \"{shown}\"{hint} ({known})")
 }
 
 /// No more names of a plan's input than this are listed in a finding.
 const INPUTS_LISTED: usize = 20;
-
-/// One node of the DAG.
-#[derive(Debug)]
-pub struct Step {
-    /// Its name inside the plan.
-    pub id: StepId,
-    /// The tool it calls.
-    pub tool: ToolName,
-    /// The input as written.
-    pub written_input: Value,
-    /// The rules of the step (`when`, `timeout`, `retry` ...), as far as they are written.
-    pub written_options: Map<String, Value>,
-    /// The input, ready to be resolved.
-    pub input: Template,
-    /// The step is skipped when this is false.
-    pub when: Option<Condition>,
-    /// The steps it waits for: those it names and those it refers to, ascending, each once.
-    pub depends_on: Vec<StepIndex>,
-    /// The steps that wait for it, ascending.
-    pub dependents: Vec<StepIndex>,
-    /// Longest time of one attempt; `None` means what the tool declares.
-    pub timeout: Option<Duration>,
-    /// How long the step may wait until its tool is called: for a permit, the rate, an open breaker.
-    /// `None` means 10 minutes behind an open breaker, and no limit for the others.
-    pub start_within: Option<Duration>,
-    /// When and how often a failed attempt is repeated.
-    pub retry: RetryPolicy,
-    /// Whether an attempt of unknown outcome may be repeated.
-    pub delivery: Delivery,
-    /// Whether a repeat changes nothing and costs nothing; `None` when neither the step nor a known
-    /// tool declares it. Never true with [`Delivery::AtMostOnce`].
-    pub pure: Option<bool>,
-    /// What a failure of the step means for the run.
-    pub on_error: OnError,
-    /// Why the planner chose this step.
-    pub reasoning: Option<Arc<str>>,
-}
-
-impl Step {
-    /// Whether a repeat of the step changes nothing and costs nothing.
-    pub fn is_pure(&self) -> bool {
-        self.pure == Some(true)
-    }
-}
-
-/// Whether an attempt of unknown outcome may be repeated.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Delivery {
-    /// It may: the tool is idempotent or honors the idempotency key.
-    #[default]
-    AtLeastOnce,
-    /// It may not: the step fails with `outcome_unknown` instead.
-    AtMostOnce,
-}
-
-/// What a failure of a step means for its run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum OnError {
-    /// Nothing new starts, and the run fails.
-    #[default]
-    Fail,
-    /// The run continues; dependents may look at the status.
-    Continue,
-}

@@ -18,44 +18,61 @@
 //!   turn: all of the above for a batch of inputs, numbered and ready to be appended
 //! ```
 
+mod arrival;
 mod check;
 mod decide;
+mod early;
 mod ending;
 mod evaluate;
 mod fold;
+mod follow;
+pub mod graph;
+mod grow;
 mod hide;
+mod link;
 mod messages;
+mod open_waits;
 pub mod order;
+mod part;
 pub mod read;
 mod recover;
 mod reopen;
 mod report;
 mod rest;
 mod schedule;
+mod scope;
+mod signal;
+mod signals;
 mod step;
 #[cfg(test)]
 mod tests;
 mod turn;
 pub mod view;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 pub use check::FoldError;
 pub use decide::decide;
+pub use link::{LINK, LinkPlace, LinkRef, LinkTarget};
 pub use messages::{
-    Decision, Effect, Input, Outcome, Rejected, RetryOptions, StartStep, Submission, Turn,
+    Decision, Effect, Input, Outcome, Rejected, RetryOptions, Signal, SignalKind, SignalTo,
+    StartStep, Submission, Turn,
 };
+pub use open_waits::OpenWaits;
 pub use recover::resume;
 pub use rest::Rest;
 pub use step::{StepState, StepStatus};
 
-use crate::event::{Accepted, FailureReason};
-use crate::ids::{Round, RunId, Seq, StepIndex};
+use crate::event::{Accepted, FailureReason, WaitKind};
+use crate::ids::{Address, PartIndex, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::names::named;
-use crate::plan::Plan;
+use crate::plan::{Plan, Step};
 use crate::time::Timestamp;
+use graph::Graph;
+use part::{Group, Progress};
+use signals::Signals;
 
 /// What users see of a run's progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -163,7 +180,8 @@ pub struct Run {
     pub round: Round,
     /// Its last event.
     pub seq: Seq,
-    /// Its steps, in the order of the plan; empty before there is a plan.
+    /// Its steps: those of the plan in their order, then those that were added; empty before there is a
+    /// plan.
     pub steps: Vec<StepState>,
     /// Its result, once completed.
     pub result: Option<Json>,
@@ -177,22 +195,36 @@ pub struct Run {
     pub started_at: Option<Timestamp>,
     /// When it ended.
     pub completed_at: Option<Timestamp>,
-    /// Steps whose dependencies have ended and that have not started, in the order of release.
+    /// Where each step belongs.
+    graph: Graph,
+    /// How far each part is.
+    parts: Vec<Progress>,
+    /// The steps that have steps of their own and have begun.
+    groups: BTreeMap<StepIndex, Group>,
+    /// Calls whose dependencies have ended and that have not started, in the order of release.
     ready: VecDeque<StepIndex>,
-    /// Steps between two attempts, by the time when the next one is due.
+    /// Calls that wait for their next attempt, by the time when it is due.
     timers: BTreeSet<(Timestamp, StepIndex)>,
-    /// Running steps whose attempts continue outside the node, by the time when they fail.
-    taken: BTreeSet<(Timestamp, StepIndex)>,
-    /// Steps that are running.
+    /// Steps for which something happens at a time without a call: an attempt outside the node or a group
+    /// has taken too long, a wait is over, the next turn begins.
+    deadlines: BTreeSet<(Timestamp, StepIndex)>,
+    /// Steps of which something follows without an input: see [`Run::follows`].
+    unsettled: BTreeSet<StepIndex>,
+    /// Steps with a wait that somebody can end.
+    asking: BTreeMap<StepIndex, WaitKind>,
+    /// What was sent to it.
+    signals: Signals,
+    /// Steps that its loops will add for items that have not begun, at least. They were counted when the loops
+    /// began, and nobody else may take their place.
+    promised: usize,
+    /// Calls that are running.
     running: usize,
-    /// Whether a crash was counted against one of its steps.
+    /// Those of them that continue outside the node.
+    outside: usize,
+    /// Whether a crash was counted against one of its steps: its starts are eager from then on.
     is_suspect: bool,
-    /// Steps that have ended (completed, failed, skipped, cancelled).
-    ended: usize,
-    /// Bytes of payloads and events so far.
+    /// Bytes of all events so far, as the run's limit counts them.
     bytes: usize,
-    /// The step whose failure the run fails with.
-    first_failure: Option<StepIndex>,
     /// Whether the run was given a slot before it had a plan. The live actor remembers it and the
     /// journal does not: a run that is loaded again gets a slot again.
     slot: bool,
@@ -220,14 +252,20 @@ impl Run {
             created_at: Timestamp(0),
             started_at: None,
             completed_at: None,
+            graph: Graph::default(),
+            parts: Vec::new(),
+            groups: BTreeMap::new(),
             ready: VecDeque::new(),
             timers: BTreeSet::new(),
-            taken: BTreeSet::new(),
+            deadlines: BTreeSet::new(),
+            unsettled: BTreeSet::new(),
+            asking: BTreeMap::new(),
+            signals: Signals::default(),
+            promised: 0,
             running: 0,
+            outside: 0,
             is_suspect: false,
-            ended: 0,
             bytes: 0,
-            first_failure: None,
             slot: false,
             unsaved: Seq(0),
             attached: None,
@@ -258,13 +296,22 @@ impl Run {
         }
     }
 
+    /// Continues behind the next event, which is of a type that this version does not know. Only for readers of
+    /// another node: what that event has changed is missing in the run.
+    pub fn skip(&mut self, seq: Seq) {
+        if seq == self.seq.next() {
+            self.seq = seq;
+        }
+    }
+
     /// Shows a running attempt as waiting, since its tool has not taken the call yet. Only for readers:
     /// the journal knows nothing of it.
-    pub fn show_waiting(&mut self, step: StepIndex) {
+    pub fn show_waiting(&mut self, step: StepIndex, cause: WaitKind) {
         if let Some(state) = self.steps.get_mut(step.position())
             && state.status == StepStatus::Running
         {
             state.status = StepStatus::Waiting;
+            state.held_up = Some(cause);
             self.running -= 1;
         }
     }
@@ -274,7 +321,52 @@ impl Run {
         self.steps.get(step.position())
     }
 
-    /// The steps with this status, in the order of the plan.
+    /// The step as the plan has it; `None` before there is a plan.
+    pub fn definition(&self, step: StepIndex) -> Option<&Step> {
+        self.graph.definition(self.plan.as_deref()?, step)
+    }
+
+    /// Where each step belongs.
+    pub fn graph(&self) -> &Graph {
+        &self.graph
+    }
+
+    /// The name of a step for people, such as `page.3.fetch`.
+    pub fn address(&self, step: StepIndex) -> Option<Address> {
+        self.graph.address(self.plan.as_deref()?, step)
+    }
+
+    /// The step with this address.
+    pub fn find(&self, address: &str) -> Option<StepIndex> {
+        self.graph.find(self.plan.as_deref()?, address)
+    }
+
+    /// The item or turn with this address, such as `page.3`.
+    pub fn find_part(&self, address: &str) -> Option<PartIndex> {
+        self.graph.find_part(self.plan.as_deref()?, address)
+    }
+
+    /// How far the part of a step is.
+    fn part_of(&self, step: StepIndex) -> Progress {
+        self.part(self.graph.part_of(step))
+    }
+
+    fn part(&self, part: PartIndex) -> Progress {
+        self.parts.get(part.0 as usize).copied().unwrap_or_default()
+    }
+
+    /// The first failure that the plan does not allow for.
+    fn first_failure(&self) -> Option<StepIndex> {
+        self.part(PartIndex(0)).failed
+    }
+
+    /// The calls that are running, in the order of their steps.
+    fn running_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
+        let running = self.steps_that_are(StepStatus::Running);
+        running.filter(|(step, _)| !self.groups.contains_key(step))
+    }
+
+    /// The steps with this status, in their order.
     fn steps_that_are(&self, status: StepStatus) -> impl Iterator<Item = (StepIndex, &StepState)> {
         self.steps
             .iter()
@@ -290,7 +382,7 @@ impl PartialEq for Run {
     fn eq(&self, other: &Self) -> bool {
         let facts = |run: &Self| (run.id, run.phase, run.round, run.seq, run.failure);
         let times = |run: &Self| (run.created_at, run.started_at, run.completed_at);
-        let counts = |run: &Self| (run.running, run.ended, run.bytes, run.first_failure);
+        let counts = |run: &Self| (run.running, run.outside, run.bytes, run.promised);
         let text = |run: &Self| run.plan.as_ref().map(|plan| plan.source.clone());
         facts(self) == facts(other)
             && times(self) == times(other)
@@ -302,6 +394,12 @@ impl PartialEq for Run {
             && self.error == other.error
             && self.ready == other.ready
             && self.timers == other.timers
-            && self.taken == other.taken
+            && self.deadlines == other.deadlines
+            && self.unsettled == other.unsettled
+            && self.asking == other.asking
+            && self.signals == other.signals
+            && self.graph == other.graph
+            && self.parts == other.parts
+            && self.groups == other.groups
     }
 }

@@ -72,7 +72,18 @@ pub trait ToolCatalog {
     /// Everything in which `input` misses the tool's schema: a JSON pointer below the input
     /// (empty for the input itself) and a sentence.
     fn check_input(&self, tool: &str, input: &Value) -> Vec<(String, String)>;
+
+    /// Whether `schema` is a JSON Schema that data can be checked against.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    fn check_schema(&self, schema: &Value) -> Result<(), String>;
 }
+
+/// How the message of [`ErrorKind::Unavailable`] begins when a tool or its endpoint could not be called.
+pub const UNAVAILABLE: &str = "tool_unavailable: ";
+/// How it continues when that is because of an open breaker.
+pub const BREAKER: &str = "the breaker of ";
 
 /// The kinds of failure of a call; they decide over retries and the breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -102,11 +113,13 @@ pub enum ErrorKind {
     RateLimited,
     /// The connection to a service ended before its answer: the call may have had its effect.
     Disconnected,
+    /// A person has rejected it.
+    Rejected,
 }
 
 impl ErrorKind {
     /// All kinds.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::InvalidInput,
         Self::Transient,
         Self::Permanent,
@@ -119,6 +132,7 @@ impl ErrorKind {
         Self::Interrupted,
         Self::RateLimited,
         Self::Disconnected,
+        Self::Rejected,
     ];
 
     /// The kind as users read it in events.
@@ -136,6 +150,7 @@ impl ErrorKind {
             Self::Interrupted => "interrupted",
             Self::RateLimited => "rate_limited",
             Self::Disconnected => "disconnected",
+            Self::Rejected => "rejected",
         }
     }
 
@@ -153,7 +168,8 @@ impl ErrorKind {
             | Self::Permanent
             | Self::OutcomeUnknown
             | Self::Expression
-            | Self::Limit => false,
+            | Self::Limit
+            | Self::Rejected => false,
         }
     }
 }

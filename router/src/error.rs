@@ -22,6 +22,10 @@ pub enum ErrorKind {
     PageTooDeep,
     /// There is no such run.
     NotFound,
+    /// There is such a run, and it has no step or signal of that name.
+    NotInRun,
+    /// The sender lacks the right to do it.
+    Forbidden,
     /// The run is not in a state for it, or its key was used for another request.
     Conflict,
     /// The node holds as many runs as it may.
@@ -59,6 +63,8 @@ impl RouteError {
             ErrorKind::Invalid
             | ErrorKind::PageTooDeep
             | ErrorKind::NotFound
+            | ErrorKind::NotInRun
+            | ErrorKind::Forbidden
             | ErrorKind::Conflict
             | ErrorKind::Damaged
             | ErrorKind::Internal => None,
@@ -130,14 +136,25 @@ impl RouteError {
     pub(crate) fn unknown(run: RunId, request: &Request) -> Self {
         match request {
             Request::Submit(_) => SubmitError::Lost.into(),
-            Request::Cancel | Request::Retry(_) => ChangeError::Lost(run).into(),
-            Request::Load | Request::Summarize | Request::End { .. } | Request::Events(_) => {
-                Self::new(
-                    ErrorKind::Unavailable,
-                    "the node that has the run did not respond in time; try again",
-                )
-                .with(json!({ "run_id": run }))
+            Request::Cancel(_) | Request::Retry(..) | Request::Signal(_) => {
+                ChangeError::Lost(run).into()
             }
+            Request::Load
+            | Request::Summarize
+            | Request::Waits(_)
+            | Request::Steps(_)
+            | Request::Payload(_)
+            | Request::End { .. }
+            | Request::Events(_) => Self::new(
+                ErrorKind::Unavailable,
+                "the node that has the run did not respond in time; try again",
+            )
+            .with(json!({ "run_id": run })),
+            Request::Link(_) => Self::new(
+                ErrorKind::Unavailable,
+                "the node that has the run did not respond in time; open the link again to see whether \
+                 the answer was received",
+            ),
         }
     }
 }

@@ -1,5 +1,7 @@
 //! This node's own answers: from its runtime, rendered for users at once.
 
+mod link;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,7 +85,23 @@ impl Local {
 
     async fn summarize(&self, run: RunId, node: &NodeName) -> Answered {
         match self.runtime.load(run).await {
-            Ok(Some(run)) => Ok(response(&run, false, render::summary(&run, node.as_str()))),
+            Ok(Some(run)) => Ok(summarized(&run, node)),
+            Ok(None) => Ok(Response::NotFound),
+            Err(error) => self.of_read(error),
+        }
+    }
+
+    /// A part of the run.
+    async fn read(
+        &self,
+        run: RunId,
+        part: impl FnOnce(&Run) -> Result<Vec<u8>, RouteError>,
+    ) -> Answered {
+        match self.runtime.load(run).await {
+            Ok(Some(run)) => Ok(match part(&run) {
+                Ok(text) => response(&run, false, Ok(text)),
+                Err(error) => Response::Refused(error),
+            }),
             Ok(None) => Ok(Response::NotFound),
             Err(error) => self.of_read(error),
         }
@@ -145,9 +163,11 @@ impl Local {
             // An earlier try may have done it.
             Err(ChangeError::Read(error)) if self.was_closed(&error) => Err(Unanswered::Unknown),
             Err(ChangeError::Read(error)) => self.of_read(error),
-            Err(error @ (ChangeError::Rejected(_) | ChangeError::TooMany { .. })) => {
-                Ok(Response::Refused(error.into()))
-            }
+            Err(
+                error @ (ChangeError::Rejected(_)
+                | ChangeError::TooMany { .. }
+                | ChangeError::Invalid(_)),
+            ) => Ok(Response::Refused(error.into())),
         }
     }
 
@@ -191,12 +211,25 @@ impl Responder for Local {
                 Request::Submit(new) => self.submit(run, new, node).await,
                 Request::Load => self.load(run, node).await,
                 Request::Summarize => self.summarize(run, node).await,
-                Request::Cancel => self.changed(self.runtime.cancel(run).await, node),
-                Request::Retry(options) => {
-                    self.changed(self.runtime.retry(run, options.clone()).await, node)
+                Request::Cancel(by) => {
+                    self.changed(self.runtime.cancel_by(run, by.clone()).await, node)
                 }
+                Request::Retry(options, by) => {
+                    let retried = self.runtime.retry_by(run, options.clone(), by.clone());
+                    self.changed(retried.await, node)
+                }
+                Request::Signal(signal) => {
+                    match self.runtime.signal(run, (**signal).clone()).await {
+                        Ok(run) => Ok(summarized(&run, node)),
+                        Err(error) => self.changed(Err(error), node),
+                    }
+                }
+                Request::Steps(query) => self.read(run, |run| render::steps(run, query)).await,
+                Request::Payload(query) => self.read(run, |run| render::payload(run, query)).await,
+                Request::Waits(query) => self.read(run, |run| render::waits(run, query)).await,
                 Request::End { wait } => self.end(run, *wait, node).await,
                 Request::Events(after) => self.events(run, *after).await,
+                Request::Link(link) => self.link(link, node).await,
             }
         })
     }
@@ -315,6 +348,11 @@ impl Written {
 /// The answer with a run.
 fn rendered(run: &Run, node: &NodeName, created: bool) -> Answered {
     Ok(response(run, created, render::run(run, node.as_str())))
+}
+
+/// The answer with a run without payloads.
+fn summarized(run: &Run, node: &NodeName) -> Response {
+    response(run, false, render::summary(run, node.as_str()))
 }
 
 fn response(run: &Run, created: bool, text: Result<Vec<u8>, serde_json::Error>) -> Response {

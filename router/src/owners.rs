@@ -142,12 +142,21 @@ impl Owners {
     /// Answers about a run: what is stored is read here, its owner answers the rest.
     pub(crate) async fn send(&self, run: RunId, request: &Request) -> Result<Response, RouteError> {
         let budget = match request {
-            Request::Load | Request::Summarize => return self.stored(run, request).await,
+            Request::Load
+            | Request::Summarize
+            | Request::Waits(_)
+            | Request::Steps(_)
+            | Request::Payload(_) => {
+                return self.stored(run, request).await;
+            }
             Request::Events(after) if after.wait.is_zero() => {
                 return self.stored(run, request).await;
             }
-            Request::Submit(_) | Request::Cancel | Request::Retry(_) => self.budget,
+            Request::Submit(_) | Request::Cancel(_) | Request::Retry(..) | Request::Signal(_) => {
+                self.budget
+            }
             Request::End { .. } | Request::Events(_) => RetryBudget::of_poll(),
+            Request::Link(_) => self.budget,
         };
         let delivered = match self.forward(run, request, budget).await {
             Ok(delivered) => delivered,
@@ -155,7 +164,7 @@ impl Owners {
         };
         match (request, &delivered.response) {
             // An earlier attempt of this very request may have ended it.
-            (Request::Cancel, Response::Refused(error))
+            (Request::Cancel(_), Response::Refused(error))
                 if delivered.again && error.kind == ErrorKind::Conflict =>
             {
                 self.cancelled(run, delivered.response).await
@@ -191,8 +200,14 @@ impl Owners {
             Request::Submit(_)
             | Request::Load
             | Request::Summarize
-            | Request::Cancel
-            | Request::Retry(_) => {}
+            | Request::Waits(_)
+            | Request::Cancel(_)
+            | Request::Steps(_)
+            | Request::Payload(_)
+            | Request::Signal(_)
+            | Request::Retry(..) => {}
+            // Its owner makes sure that the link is valid.
+            Request::Link(_) => {}
         }
         Err(RouteError::undelivered(run, request, why))
     }

@@ -1,16 +1,23 @@
 //! Requests about runs and their responses: the same types for this node and for others.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
-use crane_core::run::RetryOptions;
-use crane_core::{NodeName, RunId, RunStatus, Seq, Timestamp};
+use crane_core::event::WaitKind;
+use crane_core::run::{RetryOptions, Signal, SignalTo};
+use crane_core::{Address, NodeName, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use crane_store::{Filter, Position, Summary};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
+use serde::{Deserialize, Serialize};
 
 use crate::error::RouteError;
+
+/// The name of the person or client that asks, if it has one.
+pub(crate) type By = Option<Arc<str>>;
 
 /// A request about one run.
 #[derive(Clone, Debug)]
@@ -22,9 +29,17 @@ pub(crate) enum Request {
     /// Return it without payloads.
     Summarize,
     /// Cancel it.
-    Cancel,
+    Cancel(By),
     /// Open it again.
-    Retry(Box<RetryOptions>),
+    Retry(Box<RetryOptions>, By),
+    /// Hand it what was sent to it, or to one of its steps.
+    Signal(Box<Signal>),
+    /// Return steps of it.
+    Steps(Box<StepQuery>),
+    /// Return the output of a step, or its input.
+    Payload(PayloadQuery),
+    /// Return its open waits that somebody can end.
+    Waits(Box<RunWaits>),
     /// Return the run when it has ended, or as it is after a while.
     End {
         /// How long at most, from now.
@@ -32,6 +47,51 @@ pub(crate) enum Request {
     },
     /// Return the events after a certain one.
     Events(After),
+    /// Return what a link to the run leads to, after what was sent through it.
+    Link(Box<LinkRequest>),
+}
+
+/// A link that was opened, or an answer through it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct LinkRequest {
+    /// The token of the link.
+    pub(crate) token: String,
+    /// The answer; `None` only looks.
+    pub(crate) answer: Option<LinkAnswer>,
+}
+
+/// Which steps of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepQuery {
+    /// Only those inside of this step, item or turn, at any depth, by its address; without it all but the
+    /// plan's own.
+    pub under: Option<String>,
+    /// Only those with one of these statuses; without any, all that have started.
+    pub statuses: Vec<StepStatus>,
+    /// How many at most.
+    pub limit: usize,
+    /// Only those that came into the run before this one, by its address.
+    pub before: Option<String>,
+}
+
+/// Which payload of which step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PayloadQuery {
+    /// The address of the step.
+    pub(crate) step: String,
+    /// The input instead of the output.
+    pub(crate) is_input: bool,
+}
+
+/// Which open waits of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RunWaits {
+    /// Only those of these kinds.
+    pub(crate) kinds: Vec<WaitKind>,
+    /// Only those of later steps than this one.
+    pub(crate) after: Option<Address>,
+    /// How many at most.
+    pub(crate) limit: usize,
 }
 
 /// A run to be accepted.
@@ -238,10 +298,19 @@ impl Request {
             Self::Submit(_)
             | Self::Load
             | Self::Summarize
-            | Self::Cancel
+            | Self::Cancel(_)
             | Self::End { .. }
-            | Self::Events(_) => true,
-            Self::Retry(_) => false,
+            | Self::Events(_)
+            | Self::Steps(_)
+            | Self::Payload(_)
+            | Self::Waits(_) => true,
+            Self::Retry(..) => false,
+            Self::Link(link) => {
+                let answer = link.answer.as_ref();
+                answer.is_none_or(|answer| answer.key.is_some() || answer.step.is_some())
+            }
+            // The answer to one step counts once, and so does a request with a key.
+            Self::Signal(signal) => signal.key.is_some() || matches!(signal.to, SignalTo::Step(_)),
         }
     }
 
@@ -254,7 +323,15 @@ impl Request {
             }
             Self::End { wait } => *wait,
             Self::Events(after) => after.wait,
-            Self::Load | Self::Summarize | Self::Cancel | Self::Retry(_) => Duration::ZERO,
+            Self::Load
+            | Self::Summarize
+            | Self::Cancel(_)
+            | Self::Retry(..)
+            | Self::Signal(_)
+            | Self::Steps(_)
+            | Self::Payload(_)
+            | Self::Waits(_)
+            | Self::Link(_) => Duration::ZERO,
         }
     }
 
@@ -263,7 +340,16 @@ impl Request {
         match self {
             Self::End { .. } => true,
             Self::Events(after) => !after.wait.is_zero(),
-            Self::Submit(_) | Self::Load | Self::Summarize | Self::Cancel | Self::Retry(_) => false,
+            Self::Submit(_)
+            | Self::Load
+            | Self::Summarize
+            | Self::Cancel(_)
+            | Self::Retry(..)
+            | Self::Signal(_)
+            | Self::Steps(_)
+            | Self::Payload(_)
+            | Self::Waits(_)
+            | Self::Link(_) => false,
         }
     }
 }

@@ -1,5 +1,8 @@
 //! The handle for everything that concerns a run, on whichever node the run is.
 
+mod links;
+mod waits;
+
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crane_actors::runs::Runs;
 use crane_actors::{Runtime, submit};
-use crane_core::run::RetryOptions;
+use crane_core::run::{RetryOptions, Signal};
 use crane_core::{NodeName, RunId, Seq, Timestamp, limits};
 use crane_store::{Filter, Page, Position};
 use serde::Deserialize;
@@ -21,9 +24,13 @@ use crate::error::{ErrorKind, RouteError};
 use crate::home_node::HomeNode;
 use crate::local::Local;
 use crate::owners::Owners;
-use crate::protocol::{After, Form, RenderedRun, Request, Response, RunPage, Wait};
+use crate::protocol::{
+    After, Form, PayloadQuery, RenderedRun, Request, Response, RunPage, StepQuery, Wait,
+};
 use crate::routing::Routing;
 use crate::tail::Tail;
+
+pub use waits::{WaitPage, WaitPosition, WaitQuery};
 
 /// How long the node that accepts a run waits for its end before the first response; shorter than a
 /// node that stops waits for its connections.
@@ -202,21 +209,59 @@ impl Router {
         Ok(run_of(id, response)?.map(|run| run.text))
     }
 
-    /// Cancels a run; the request is durable when this returns. Repeating it is harmless.
+    /// Cancels a run; the request is durable when this returns. Repeating it is harmless. `by` is the name of
+    /// the person or client that asks, if it has one.
     ///
     /// # Errors
     /// There is no such run, it has ended already, or no node can do it at the moment.
-    pub async fn cancel(&self, id: RunId) -> Result<Bytes, RouteError> {
-        self.change(id, Request::Cancel).await
+    pub async fn cancel(&self, id: RunId, by: Option<Arc<str>>) -> Result<Bytes, RouteError> {
+        self.change(id, Request::Cancel(by)).await
     }
 
-    /// Opens a failed or cancelled run again; that is durable when this returns.
+    /// Opens a failed or cancelled run again; that is durable when this returns. `by` as in [`Router::cancel`].
     ///
     /// # Errors
     /// There is no such run, it has not ended or completed, `options` lack a step of unknown outcome, or no
     /// node can do it at the moment.
-    pub async fn retry(&self, id: RunId, options: Box<RetryOptions>) -> Result<Bytes, RouteError> {
-        self.change(id, Request::Retry(options)).await
+    pub async fn retry(
+        &self,
+        id: RunId,
+        options: Box<RetryOptions>,
+        by: Option<Arc<str>>,
+    ) -> Result<Bytes, RouteError> {
+        self.change(id, Request::Retry(options, by)).await
+    }
+
+    /// Hands a run what was sent to it, or to one of its steps; durable when this returns. The answer is the
+    /// run without payloads.
+    ///
+    /// # Errors
+    /// There is no such run, nothing in it waits for that, it was answered otherwise before, the data is
+    /// not valid, or no node can do it at the moment.
+    pub async fn signal(&self, id: RunId, signal: Signal) -> Result<Bytes, RouteError> {
+        self.change(id, Request::Signal(Box::new(signal))).await
+    }
+
+    /// Steps of a run as a JSON array, the newest first.
+    ///
+    /// # Errors
+    /// As [`Router::load`]; there is no such run or step.
+    pub async fn steps(&self, id: RunId, query: StepQuery) -> Result<Bytes, RouteError> {
+        self.change(id, Request::Steps(Box::new(query))).await
+    }
+
+    /// The output of a step as JSON text, or its input.
+    ///
+    /// # Errors
+    /// As [`Router::load`]; there is no such run or step, or the step has none.
+    pub async fn payload(
+        &self,
+        id: RunId,
+        step: String,
+        is_input: bool,
+    ) -> Result<Bytes, RouteError> {
+        let query = PayloadQuery { step, is_input };
+        self.change(id, Request::Payload(query)).await
     }
 
     async fn change(&self, id: RunId, request: Request) -> Result<Bytes, RouteError> {

@@ -21,7 +21,7 @@ impl Runs for Routing {
 
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>> {
         Box::pin(async move {
-            match done(id, self.send(id, &Request::Cancel).await?) {
+            match done(id, self.send(id, &Request::Cancel(None)).await?) {
                 // It has ended.
                 Err(error) if error.kind == ErrorKind::Conflict => Ok(()),
                 done => Ok(done?),

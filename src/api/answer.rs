@@ -1,5 +1,7 @@
 //! Answers in JSON: made once, as bytes.
 
+use std::collections::BTreeSet;
+
 use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::extract::Path;
@@ -7,7 +9,8 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use bytes::Bytes;
-use crane_core::RunId;
+use crane_api_types::{ErrorType, UNREACHABLE};
+use crane_core::{NodeName, RunId};
 use futures_util::{Stream, StreamExt};
 use serde::Serialize;
 
@@ -24,6 +27,16 @@ pub(super) fn json(status: StatusCode, value: &impl Serialize) -> Result<Respons
         status,
         serde_json::to_vec(value).map_err(ApiError::internal)?,
     ))
+}
+
+/// Names the nodes whose runs are missing in a list, if there are any.
+pub(super) fn name_missing(response: &mut Response, nodes: &BTreeSet<NodeName>) {
+    let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
+    if !names.is_empty()
+        && let Ok(names) = HeaderValue::from_str(&names.join(","))
+    {
+        response.headers_mut().insert(UNREACHABLE, names);
+    }
 }
 
 /// Bytes that are JSON.
@@ -99,12 +112,33 @@ impl FromRequestParts<Api> for Named {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
-        let text = match Path::<String>::from_request_parts(parts, api).await {
-            Ok(Path(text)) => text,
-            Err(_) => return Err(ApiError::run_not_found("(not UTF-8)")),
-        };
-        // Other spellings of a UUID than the one that is answered are not taken.
-        let id = text.parse().ok().filter(|_| text.len() == 36);
-        id.map(Self).ok_or_else(|| ApiError::run_not_found(&text))
+        match Path::<String>::from_request_parts(parts, api).await {
+            Ok(Path(text)) => run_id(&text).map(Self),
+            Err(_) => Err(ApiError::run_not_found("(not UTF-8)")),
+        }
     }
+}
+
+/// The run that a path names, and what it names in that run: a step or a signal.
+#[derive(Clone, Debug)]
+pub(super) struct NamedInRun(pub(super) RunId, pub(super) String);
+
+impl FromRequestParts<Api> for NamedInRun {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
+        match Path::<(String, String)>::from_request_parts(parts, api).await {
+            Ok(Path((run, name))) => Ok(Self(run_id(&run)?, name)),
+            Err(_) => Err(ApiError::new(
+                ErrorType::NotFound,
+                "the path does not name a run and a part of it in UTF-8",
+            )),
+        }
+    }
+}
+
+fn run_id(text: &str) -> Result<RunId, ApiError> {
+    // Other spellings of a UUID than the one that is answered are not taken.
+    let id = text.parse().ok().filter(|_| text.len() == 36);
+    id.ok_or_else(|| ApiError::run_not_found(text))
 }

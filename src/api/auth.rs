@@ -1,20 +1,19 @@
 //! Access control on everything but the health of the node: no pages of other origins (see
-//! [`Doors`]), and `Authorization: Bearer TOKEN` where there are tokens, except for pages without data.
+//! [`Doors`]), and where there are tokens, `Authorization: Bearer TOKEN` with the role that the request
+//! needs (see [`roles`]).
 
 use axum::body::Body;
+use axum::extract::MatchedPath;
 use axum::http::{HeaderMap, Request, header};
 use crane_api_types::{BASE, ErrorType};
 
 use super::doors::Doors;
 use super::error::ApiError;
+use super::roles::{self, Need};
 use crate::config::ApiConfig;
-use crate::token::Tokens;
+use crate::token::{Caller, Tokens};
 
-/// Marks a request for the health of the node that has passed the checks.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Trusted;
-
-/// Refuses foreign pages and, where there are tokens, requests without one of them.
+/// Refuses foreign pages and, where there are tokens, requests without one that allows them.
 #[derive(Debug)]
 pub(super) struct Access {
     doors: Doors,
@@ -29,17 +28,27 @@ impl Access {
         }
     }
 
-    /// Whether a request may pass. One for the health of the node passes all the same, and gets less.
+    /// The caller of a request that may pass; `None` if it needs no token where others do. A request for
+    /// the health of the node passes all the same, and gets less.
     ///
     /// # Errors
     /// `forbidden` or `unauthorized`.
-    pub(super) fn check(&self, request: &Request<Body>) -> Result<(), ApiError> {
+    pub(super) fn check(&self, request: &Request<Body>) -> Result<Option<Caller>, ApiError> {
         self.doors.check(request)?;
-        if self.tokens.is_empty() || is_page(request.uri().path()) {
-            return Ok(());
+        if self.tokens.is_empty() {
+            return Ok(Some(Caller::admin()));
         }
-        admit(&self.tokens, request.headers())
-            .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))
+        let route = request.extensions().get::<MatchedPath>();
+        let need = roles::need(request.method(), route.map_or("", MatchedPath::as_str));
+        if need == Need::Nothing {
+            return Ok(None);
+        }
+        let caller = admit(&self.tokens, request.headers())
+            .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?;
+        if let Need::Role(role) = need {
+            roles::permit(caller, role)?;
+        }
+        Ok(Some(caller.clone()))
     }
 }
 
@@ -51,21 +60,14 @@ pub(super) fn is_health(path: &str) -> bool {
     health.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// A browser cannot send a token with the address of a page: the page asks for it.
-fn is_page(path: &str) -> bool {
-    path.strip_prefix(BASE).unwrap_or(path) == "/docs"
-}
-
-fn admit(tokens: &Tokens, headers: &HeaderMap) -> Result<(), &'static str> {
+fn admit<'t>(tokens: &'t Tokens, headers: &HeaderMap) -> Result<&'t Caller, &'static str> {
     let mut given = headers.get_all(header::AUTHORIZATION).iter();
     let (Some(value), None) = (given.next(), given.next()) else {
         return Err("one header is needed: Authorization: Bearer TOKEN");
     };
     let token = bearer(value.as_bytes()).ok_or("it must be: Authorization: Bearer TOKEN")?;
-    match tokens.admit(token) {
-        true => Ok(()),
-        false => Err("the token is not known to this node"),
-    }
+    let caller = tokens.admit(token);
+    caller.ok_or("the token is not known to this node")
 }
 
 /// The token of a header's value; the scheme is written in any case.

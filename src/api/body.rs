@@ -7,12 +7,16 @@
 //! A body that is too large, or of the wrong type, is refused unread; the listener
 //! makes sure that its sender can still read the answer.
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
+use axum::extract::Request;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue};
 use bytes::{Bytes, BytesMut};
 use crane_api_types::ErrorType;
+use crane_core::json::kind;
+use crane_core::plan::Finding;
 use http_body_util::BodyExt;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::error::{ApiError, shorten};
@@ -35,7 +39,49 @@ pub(super) async fn read(
     Ok((grammar, parse(grammar, &bytes, limit)?))
 }
 
-async fn collect(headers: &HeaderMap, mut body: Body, limit: usize) -> Result<Bytes, ApiError> {
+/// Reads a body in JSON of at most `limit` bytes; `None` if it is empty.
+pub(super) async fn read_json(request: Request, limit: usize) -> Result<Option<Value>, ApiError> {
+    let (parts, body) = request.into_parts();
+    if body.is_end_stream() {
+        return Ok(None);
+    }
+    let grammar = grammar(&parts.headers, &[Grammar::Json])?;
+    let bytes = collect(&parts.headers, body, limit).await?;
+    match bytes.is_empty() {
+        true => Ok(None),
+        false => parse(grammar, &bytes, limit).map(Some),
+    }
+}
+
+/// The same as options; an empty body and `null` have none.
+pub(super) async fn read_options<T: DeserializeOwned + Default>(
+    request: Request,
+    limit: usize,
+) -> Result<T, ApiError> {
+    let document = read_json(request, limit).await?;
+    let Some(document) = document.filter(|document| !document.is_null()) else {
+        return Ok(T::default());
+    };
+    let refuse = |message| {
+        let path = String::new();
+        ApiError::invalid(&[Finding { path, message }])
+    };
+    // Lists would do for objects otherwise.
+    if !document.is_object() {
+        return Err(refuse(format!(
+            "must be an object, not {}",
+            kind(&document)
+        )));
+    }
+    serde_json::from_value(document).map_err(|error| refuse(error.to_string()))
+}
+
+/// Reads a body of at most `limit` bytes as it is.
+pub(super) async fn collect(
+    headers: &HeaderMap,
+    mut body: Body,
+    limit: usize,
+) -> Result<Bytes, ApiError> {
     let announced = headers
         .get(CONTENT_LENGTH)
         .and_then(|length| length.to_str().ok()?.parse::<usize>().ok());

@@ -30,7 +30,7 @@ const SHARED: &str =
     "The nodes share a database: a run continues on another node when its own node ends.";
 const HOME: &str = "Each node keeps the runs that it has accepted in its own data directory: when a \
     node is down, its runs wait until it is back with its disk. Nobody else can take them over. What \
-    the tool todo_store keeps is each node's own as well.";
+    the tool todo_store keeps is each node's own as well, and so are stored plans.";
 
 /// Lists the nodes with their state and load, and the owners of shards, as this node knows them.
 #[utoipa::path(

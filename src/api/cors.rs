@@ -28,6 +28,7 @@ pub(super) fn layer(origins: &[String]) -> Option<CorsLayer> {
         .expose_headers([
             header::RETRY_AFTER,
             HeaderName::from_static("x-total-count"),
+            HeaderName::from_static(crane_api_types::NEXT),
             HeaderName::from_static("x-request-id"),
         ])
         .max_age(Duration::from_secs(600));

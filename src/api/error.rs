@@ -128,6 +128,8 @@ impl From<RouteError> for ApiError {
             ErrorKind::Invalid => ErrorType::ValidationError,
             ErrorKind::PageTooDeep => ErrorType::BadRequest,
             ErrorKind::NotFound => ErrorType::RunNotFound,
+            ErrorKind::NotInRun => ErrorType::NotFound,
+            ErrorKind::Forbidden => ErrorType::Forbidden,
             ErrorKind::Conflict => ErrorType::Conflict,
             ErrorKind::TooMany => ErrorType::TooManyRequests,
             ErrorKind::Unavailable => ErrorType::Unavailable,

@@ -28,12 +28,12 @@ use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::auth::Trusted;
 use super::middleware::NotAFailure;
 use super::openapi::under_base;
 use super::state::Api;
 use crate::cluster::Cluster;
 use crate::life::Phase;
+use crate::token::Caller;
 use crate::tool_view::milliseconds;
 
 /// How long calls of a tool wait before that is trouble, when none gets its turn.
@@ -118,7 +118,7 @@ fn probed(answer: Answer) -> Check {
         (status = SERVICE_UNAVAILABLE, description = "Unhealthy", body = Health),
     ),
 )]
-async fn get_health(State(api): State<Api>, trusted: Option<Extension<Trusted>>) -> Response {
+async fn get_health(State(api): State<Api>, caller: Option<Extension<Caller>>) -> Response {
     let runtime = api.node.runtime();
     let Probed { shards, journal } = runtime.probe().await;
     let mut checks = vec![
@@ -126,7 +126,7 @@ async fn get_health(State(api): State<Api>, trusted: Option<Extension<Trusted>>)
         ("shards", probed(shards)),
         ("journal", probed(journal)),
         ("storage", storage(&api)),
-        ("tools", tools(&api, trusted.is_some())),
+        ("tools", tools(&api, caller.is_some())),
     ];
     if let Some(cluster) = api.node.cluster() {
         let trouble = apart(cluster).or_else(|| lonely(&api));

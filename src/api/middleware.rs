@@ -26,8 +26,9 @@ use tokio::time::Instant;
 use tower::{Layer, Service};
 use utoipa::openapi::OpenApi;
 
-use super::auth::{self, Access, Trusted};
+use super::auth::{self, Access};
 use super::error::Failure;
+use super::links;
 use super::measure::{self, RouteMetrics};
 use super::query::Parameters;
 use super::request_id;
@@ -69,7 +70,11 @@ impl Middleware {
             let route = Route {
                 path: path.clone(),
                 metrics: RouteMetrics::of(path, item),
-                parameters: Parameters::of(item),
+                parameters: match path.as_str() {
+                    // Mail services and chats add parameters of their own to links.
+                    links::ROUTE => Parameters::default(),
+                    _ => Parameters::of(item),
+                },
             };
             (path.clone(), Arc::new(route))
         });
@@ -139,8 +144,9 @@ where
         let checked = match self.rules.access.check(&request) {
             Err(refusal) if !is_health => Err(refusal),
             access => {
-                if is_health && access.is_ok() {
-                    request.extensions_mut().insert(Trusted);
+                // For handlers; a request for the health of the node may have no caller.
+                if let Ok(Some(caller)) = access {
+                    request.extensions_mut().insert(caller);
                 }
                 route.parameters.check(request.method(), request.uri())
             }

@@ -42,6 +42,14 @@ pub(super) struct PlanDocument(BTreeMap<String, Value>);
 #[derive(ToSchema)]
 pub(super) struct StatusFilter(String);
 
+/// What runs wait for; empty means anything that somebody can send. Its shape is in [`super::openapi`].
+#[derive(ToSchema)]
+pub(super) struct WaitFilter(String);
+
+/// A status of steps to look for; empty means any. Its shape is in [`super::openapi`].
+#[derive(ToSchema)]
+pub(super) struct StepStatusFilter(String);
+
 /// A label to look for.
 #[derive(ToSchema)]
 #[schema(pattern = "^[^=]+=")]

@@ -12,11 +12,11 @@
 mod shapes;
 
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use crane_api_types::BASE;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use utoipa::OpenApi as _;
 use utoipa::openapi::OpenApi;
 use utoipa::openapi::path::Paths;
@@ -24,6 +24,7 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use super::error::ApiError;
+use super::roles::{self, Need};
 use super::state::Api;
 use super::{answer, models};
 
@@ -59,10 +60,13 @@ pub(super) fn under_base<S>(
         crane_api_types::RunSummary,
         models::LabelFilter,
         models::StatusFilter,
+        models::StepStatusFilter,
         models::View,
+        models::WaitFilter,
     )),
     tags(
         (name = "runs", description = "Submit, read and change runs"),
+        (name = "plans", description = "Plans that are stored under a name, to start runs with them"),
         (name = "tools", description = "The tools that steps can call, and their circuit breakers"),
         (name = "health", description = "Health checks"),
         (name = "operating", description = "Metrics, the supervision tree, and commands for operators"),
@@ -109,8 +113,10 @@ pub(super) fn text(
     shapes::open_objects(&mut document);
     if let Value::Object(paths) = &mut document["paths"] {
         for (path, item) in paths {
-            for operation in item.as_object_mut().into_iter().flat_map(Map::values_mut) {
-                complete(path, operation, secured);
+            for (method, operation) in item.as_object_mut().into_iter().flatten() {
+                let method = Method::try_from(method.to_ascii_uppercase().as_str());
+                let need = roles::need(&method.unwrap_or_default(), path);
+                complete(path, operation, Some(need).filter(|_| secured));
             }
         }
     }
@@ -121,8 +127,9 @@ pub(super) fn text(
     serde_json::to_vec(&document).map(Bytes::from)
 }
 
-/// Adds to an operation the errors that follow from what it takes.
-fn complete(path: &str, operation: &mut Value, secured: bool) {
+/// Adds to an operation the errors that follow from what it takes, and where there are tokens, the role
+/// that it needs.
+fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
     let Some(operation) = operation.as_object_mut() else {
         return;
     };
@@ -132,11 +139,14 @@ fn complete(path: &str, operation: &mut Value, secured: bool) {
     if !is_health {
         possible.push("403");
     }
-    if secured && !is_health && !path.ends_with("/docs") {
+    if let Some(roles) = need.filter(|_| !is_health).and_then(roles_of) {
         possible.push("401");
-        operation.insert("security".to_owned(), json!([{ "token": [] }]));
+        operation.insert("security".to_owned(), json!([{ "token": roles }]));
     }
-    if path.contains("/runs") || path.contains("/tools") {
+    if ["/runs", "/waits", "/plans", "/tools", "/answer"]
+        .iter()
+        .any(|part| path.contains(part))
+    {
         possible.push("503");
     }
     if path.contains('{') {
@@ -163,6 +173,15 @@ fn complete(path: &str, operation: &mut Value, secured: bool) {
     }
 }
 
+/// The roles that a token must have, as OpenAPI lists them; `None` if no token is needed.
+fn roles_of(need: Need) -> Option<Vec<&'static str>> {
+    match need {
+        Need::Nothing => None,
+        Need::Token => Some(Vec::new()),
+        Need::Role(role) => Some(vec![role.as_str()]),
+    }
+}
+
 /// The errors, by status.
 fn errors() -> Value {
     let all = [
@@ -173,7 +192,7 @@ fn errors() -> Value {
         ("401", "The token is missing or wrong"),
         (
             "403",
-            "The request comes from another origin or for an unknown host; details.setting names the setting that would allow it",
+            "The token lacks the role that details.needed names; or the request comes from another origin or for an unknown host, and details.setting names the setting that would allow it",
         ),
         ("404", "Not found"),
         ("413", "The body is too large"),

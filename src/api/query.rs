@@ -6,10 +6,14 @@ use std::collections::BTreeSet;
 
 use axum::http::{Method, Uri};
 use crane_api_types::ErrorType;
+use crane_core::limits;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::path::{Operation, ParameterIn, PathItem};
 
 use super::error::{ApiError, shorten};
+
+/// Length of a page when nothing else is asked for.
+const LIMIT: usize = 10;
 
 /// The query parameters that one route knows, by method.
 #[derive(Clone, Debug, Default)]
@@ -99,6 +103,39 @@ pub(super) fn once(slot: &mut Option<String>, name: &str, value: String) -> Resu
     match slot.replace(value) {
         None => Ok(()),
         Some(_) => Err(ApiError::parameter(name, "is given twice")),
+    }
+}
+
+/// Adds a label to look for, written NAME=VALUE.
+pub(super) fn label(labels: &mut Vec<(String, String)>, text: &str) -> Result<(), ApiError> {
+    if labels.len() == limits::LABELS {
+        let detail = format!("is given more than {} times", limits::LABELS);
+        return Err(ApiError::parameter("label", detail));
+    }
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => labels.push((key.to_owned(), value.to_owned())),
+        _ => return Err(ApiError::parameter("label", "must be written k=v")),
+    }
+    Ok(())
+}
+
+/// The length of a page of a list.
+pub(super) fn limit(given: Option<String>) -> Result<usize, ApiError> {
+    number(given, LIMIT)
+        .filter(|limit| (1..=limits::PAGE_RUNS).contains(limit))
+        .ok_or_else(|| ApiError::parameter("limit", "must be a number from 1 to 100"))
+}
+
+/// A number from 0, or `default` where none is given; `None` for anything else.
+pub(super) fn number(given: Option<String>, default: usize) -> Option<usize> {
+    match given {
+        None => Some(default),
+        // `+5` parses as a number too.
+        Some(text) if text.bytes().all(|byte| byte.is_ascii_digit()) => {
+            let number: i64 = text.parse().ok()?;
+            usize::try_from(number).ok()
+        }
+        Some(_) => None,
     }
 }
 

@@ -1,9 +1,11 @@
-//! Runs: submitting, reading, changing.
+//! Runs: submitting, reading, changing, and sending them what they wait for.
 
 mod change;
 mod list;
 mod message;
 mod read;
+mod signals;
+mod steps;
 mod submit;
 
 use utoipa_axum::router::OpenApiRouter;
@@ -17,4 +19,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(under_base(routes!(submit::post_run, list::get_runs)))
         .routes(under_base(routes!(read::get_run, change::delete_run)))
         .routes(under_base(routes!(change::post_retry)))
+        .routes(under_base(routes!(steps::get_steps)))
+        .routes(under_base(routes!(steps::get_output)))
+        .routes(under_base(routes!(steps::get_input)))
+        .routes(under_base(routes!(signals::post_signal)))
+        .routes(under_base(routes!(signals::post_approve)))
+        .routes(under_base(routes!(signals::post_reject)))
+        .routes(under_base(routes!(signals::post_answer)))
 }

@@ -1,15 +1,20 @@
 //! The API as a function from request to response, on a node that keeps nothing. What it takes a
 //! socket or a second process for is in tests/it/http.
 
+mod access;
 mod changing;
 mod cluster;
 mod documents;
 mod following;
 mod homes;
 mod life;
+mod links;
+mod plans;
 mod reading;
+mod signals;
 mod submitting;
 mod tools;
+mod waits;
 
 use std::sync::Arc;
 
@@ -146,6 +151,14 @@ impl Bench {
 
     async fn post(&self, path: &str, body: &Value) -> Answer {
         self.call(post(path, body)).await
+    }
+
+    /// Stores a plan, as JSON.
+    async fn put_plan(&self, name: &str, plan: &Value) -> Answer {
+        let request = Request::put(format!("{BASE}/plans/{name}"));
+        let request = request.header("content-type", "application/json");
+        self.call(request.body(Body::from(plan.to_string())).unwrap())
+            .await
     }
 
     /// Submits something that must be accepted, and gives its id.

@@ -166,7 +166,7 @@ mod tests {
         ] {
             for (source, steps) in shape.plans() {
                 let plan = Plan::check(&source, &catalog, &Limits::default()).unwrap();
-                assert_eq!(plan.steps.len(), steps);
+                assert_eq!(plan.root.steps.len(), steps);
             }
         }
         assert_eq!(Shape::Fanout(9_998).plans()[0].1, 10_000);

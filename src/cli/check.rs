@@ -75,7 +75,7 @@ enum Medium {
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     let checked = match arguments.store {
         Some(url) => attend(tables(&arguments.place.database(url)?)).await?,
-        None => match arguments.place.find()? {
+        None => match arguments.place.named()? {
             Found::Server(remote) => attend(api(&remote.client)).await?,
             Found::Data(data) => {
                 let config = data.find()?;

@@ -3,6 +3,7 @@
 use std::io::Read;
 
 use clap::{Args, Subcommand};
+use crane_api_types::Role;
 use serde_json::json;
 
 use super::failure::{Failure, USAGE};
@@ -19,7 +20,7 @@ pub(super) enum Command {
     Check(Question),
     /// Show all settings, each with the place where it was set
     Show(Question),
-    /// Create a token for the API, and the line for crane.toml that accepts it
+    /// Create a token for the API, and the lines for crane.toml that accept it
     Token(Token),
 }
 
@@ -145,19 +146,24 @@ fn token(arguments: &Token) -> Result<u8, Failure> {
         // A user who supplied the token has it already.
         (Shape::Json, true) => output::print_json(&json!({ "hash": hash }))?,
         (Shape::Json, false) => output::print_json(&json!({ "token": token, "hash": hash }))?,
-        (Shape::Text, true) => output::print(&line(&hash))?,
+        (Shape::Text, true) => output::print(&lines(&hash))?,
         (Shape::Text, false) => {
             output::print(&format!(
                 "# The token, for clients (CRANE_TOKEN, or the header \"Authorization: Bearer \
-                 TOKEN\").\n# It is stored nowhere: copy it now.\n{token}\n\n# The line for \
-                 crane.toml, below [api]:\n{}",
-                line(&hash)
+                 TOKEN\").\n# It is stored nowhere: copy it now.\n{token}\n\n# For crane.toml, \
+                 below [api]:\n{}",
+                lines(&hash)
             ))?;
         }
     }
     Ok(0)
 }
 
-fn line(hash: &str) -> String {
-    format!("tokens = [\"{hash}\"]")
+/// Both ways to accept the token: in a list, and as a comment, in a table with its name and role.
+fn lines(hash: &str) -> String {
+    let roles = Role::ALL.map(Role::as_str).join(", ");
+    format!(
+        "tokens = [\"{hash}\"]\n\n# Or, to give the token a name and a role ({roles}):\n\
+         # [api.tokens.NAME]\n# hash = \"{hash}\"\n# role = \"submit\""
+    )
 }

@@ -42,7 +42,7 @@ impl ConfigFile {
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct Data {
     /// Directory that holds the runs [default: ./crane-data]
-    #[arg(long = "data", value_name = "DIR")]
+    #[arg(long = "data", alias = "data-dir", value_name = "DIR")]
     directory: Option<PathBuf>,
 
     #[command(flatten)]
@@ -53,6 +53,11 @@ impl Data {
     /// A directory that the command has chosen, not the user.
     pub(super) fn at(path: PathBuf, config: ConfigFile) -> Self {
         let directory = Some(path);
+        Self { directory, config }
+    }
+
+    /// A directory that the user may have named by another option than `--data`.
+    pub(super) fn named(directory: Option<PathBuf>, config: ConfigFile) -> Self {
         Self { directory, config }
     }
 

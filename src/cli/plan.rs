@@ -1,21 +1,25 @@
-//! `crane plan`: checks and draws a plan. Neither needs a data directory.
+//! `crane plan`: checks and draws a plan. A data directory or a server is needed only for the stored plans that
+//! it uses.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
-use crane_core::plan::graph;
+use crane_core::plan::{PlanResolver, graph, with_plans};
 use serde_json::json;
 
 use super::failure::{Failure, USAGE};
 use super::format::Shape;
-use super::place::ConfigFile;
-use super::request;
+use super::remote::Place;
+use super::threads::block_on;
+use super::{plans, request};
+use crate::config::Config;
 use crate::output::{self, counted};
+use crate::plan_file::Document;
 
 /// Check and draw plans
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Check a plan and list all errors
+    /// Check a plan and list all errors, or hints if it is valid
     Check(Check),
     /// Draw a plan
     Graph(Graph),
@@ -32,7 +36,7 @@ pub(super) struct Check {
     output: Shape,
 
     #[command(flatten)]
-    config: ConfigFile,
+    place: Place,
 }
 
 #[derive(Debug, Args)]
@@ -46,7 +50,7 @@ pub(super) struct Graph {
     format: Drawing,
 
     #[command(flatten)]
-    config: ConfigFile,
+    place: Place,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
@@ -68,25 +72,47 @@ pub(super) fn run(command: &Command) -> Result<u8, Failure> {
     }
 }
 
+/// Reads a plan with the stored plans that it uses.
+fn read(path: &Path, place: &Place, config: &Config) -> Result<Document, Failure> {
+    let mut document = request::read_document(path, &config.limits)?;
+    if PlanResolver::new(&document.value).wanted().is_none() {
+        return Ok(document);
+    }
+    match block_on(plans::used(&document.value, place.clone()))? {
+        Ok(used) => {
+            document.value = with_plans(document.value, used);
+            Ok(document)
+        }
+        Err(problem) => Err(Failure::usage(format!("{}: {problem}", document.file))),
+    }
+}
+
 fn check(arguments: &Check) -> Result<u8, Failure> {
-    let config = arguments.config.load()?;
+    let config = arguments.place.config()?;
+    let document = read(&arguments.plan, &arguments.place, &config)?;
     match arguments.output {
         Shape::Text => {
-            let (document, plan) = request::read_plan(&arguments.plan, &config)?;
-            let (file, steps) = (document.file, counted(plan.steps.len(), "step"));
+            let plan = request::checked_plan(&document, &config)?;
+            let (file, steps) = (&document.file, counted(plan.root.steps.len(), "step"));
             output::print(&format!("{file} is valid, {steps}"))?;
+            for hint in document.locate(&plan.hints()) {
+                output::note(&format!("hint: {}", hint.line_of(file)));
+            }
             Ok(0)
         }
         Shape::Json => {
-            let document = request::read_document(&arguments.plan, &config.limits)?;
-            let (steps, findings) = match request::check_plan(&document, &config)? {
-                Ok(plan) => (Some(plan.steps.len()), Vec::new()),
-                Err(findings) => (None, findings),
+            let (steps, findings, hints) = match request::check_plan(&document, &config)? {
+                Ok(plan) => {
+                    let hints = document.locate(&plan.hints());
+                    (Some(plan.root.steps.len()), Vec::new(), hints)
+                }
+                Err(findings) => (None, findings, Vec::new()),
             };
             output::print_json(&json!({
                 "valid": findings.is_empty(),
                 "steps": steps,
                 "errors": findings,
+                "hints": hints,
             }))?;
             Ok(if findings.is_empty() { 0 } else { USAGE })
         }
@@ -94,8 +120,9 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
 }
 
 fn draw(arguments: &Graph) -> Result<u8, Failure> {
-    let config = arguments.config.load()?;
-    let (_, plan) = request::read_plan(&arguments.plan, &config)?;
+    let config = arguments.place.config()?;
+    let document = read(&arguments.plan, &arguments.place, &config)?;
+    let plan = request::checked_plan(&document, &config)?;
     output::print(&match arguments.format {
         Drawing::Text => graph::text(&plan),
         Drawing::Mermaid => graph::mermaid(&plan),

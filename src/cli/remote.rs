@@ -3,6 +3,7 @@
 //! ```text
 //!   --server ──> server        --data, --config ──> data directory
 //!        otherwise: CRANE_SERVER ──> server, else ./crane-data
+//!   data directory that another process has open ──> the node of that process
 //! ```
 //!
 //! Options take precedence over the environment, so that a command on a data directory works without
@@ -12,13 +13,15 @@ use std::path::PathBuf;
 
 use clap::Args;
 use crane_client::{Client, Error, Options, StatusCode};
+use crane_core::RunId;
 use crane_core::plan::Finding;
 
+use super::door::Contact;
 use super::failure::Failure;
 use super::interrupt::Interrupt;
-use super::place::{Data, quoted};
+use super::place::{ConfigFile, Data, quoted};
 use super::request::errors;
-use crate::config::{Hidden, PostgresConfig};
+use crate::config::{Config, Hidden, PostgresConfig};
 use crate::output;
 
 /// Names the server when no option does.
@@ -53,6 +56,34 @@ pub(super) struct Place {
     data: Data,
 }
 
+/// Where the runs are, for commands whose `--data` is what they send.
+#[derive(Clone, Debug, Args)]
+pub(super) struct SenderPlace {
+    #[command(flatten)]
+    server: ServerOptions,
+
+    /// Directory that holds the runs, which is `--data` in other commands [default: ./crane-data]
+    #[arg(long = "data-dir", value_name = "DIR")]
+    directory: Option<PathBuf>,
+
+    #[command(flatten)]
+    config: ConfigFile,
+}
+
+impl SenderPlace {
+    /// As [`Place::find`].
+    pub(super) fn find(self) -> Result<Found, Failure> {
+        if self.server.server.is_some() && self.directory.is_some() {
+            return Err(Failure::usage("--server cannot be used with --data-dir"));
+        }
+        let place = Place {
+            server: self.server,
+            data: Data::named(self.directory, self.config),
+        };
+        place.find()
+    }
+}
+
 /// A place that was found.
 #[derive(Debug)]
 pub(super) enum Found {
@@ -71,8 +102,26 @@ pub(super) struct Remote {
 }
 
 impl Place {
-    /// The place, and for a server a client of it.
+    /// The place, and for a server a client of it. A data directory that another process has open is reached
+    /// through the node of that process.
     pub(super) fn find(self) -> Result<Found, Failure> {
+        let data = match self.named()? {
+            Found::Data(data) => data,
+            server @ Found::Server(_) => return Ok(server),
+        };
+        Ok(match Remote::at_work_on(&data)? {
+            Some(remote) => Found::Server(remote),
+            None => Found::Data(data),
+        })
+    }
+
+    /// The configuration for work in this process.
+    pub(super) fn config(&self) -> Result<Config, Failure> {
+        self.data.find()
+    }
+
+    /// The place that was named, also if a data directory is in use.
+    pub(super) fn named(self) -> Result<Found, Failure> {
         match self.server.find(self.data.is_given())? {
             Some(server) => Ok(Found::Server(server)),
             None => Ok(Found::Data(self.data)),
@@ -91,10 +140,36 @@ impl Place {
 
     /// The data directory, for what only works there: `refusal` is the error when a server was named.
     pub(super) fn only_data(self, refusal: &str) -> Result<Data, Failure> {
-        match self.find()? {
+        match self.named()? {
             Found::Data(data) => Ok(data),
             Found::Server(_) => Err(Failure::usage(refusal)),
         }
+    }
+}
+
+impl Remote {
+    /// The node of another process that has this data directory open, if it can be reached.
+    fn at_work_on(data: &Data) -> Result<Option<Self>, Failure> {
+        let Some(contact) = Contact::find(&data.find()?.node.data) else {
+            return Ok(None);
+        };
+        let client = Client::new(Options {
+            token: Some(contact.token),
+            notify: output::note,
+            ..Options::new(contact.address)
+        })?;
+        let option = data.option();
+        Ok(Some(Self { client, option }))
+    }
+
+    /// Prints that the run continues on the server, and how to follow or cancel it.
+    pub(super) fn note_continues(&self, id: RunId) {
+        let (target, option) = (self.client.server(), &self.option);
+        output::note(&format!(
+            "interrupted; run {id} continues on {target}\n\
+             to follow it: crane runs events {id} --follow{option}\n\
+             to cancel it: crane runs cancel {id}{option}"
+        ));
     }
 }
 

@@ -4,15 +4,20 @@ use std::path::Path;
 
 use crane_actors::secrets::Secrets;
 use crane_actors::submit::SubmitError;
+use crane_client::Error;
 use crane_core::event::Labels;
-use crane_core::plan::Finding;
+use crane_core::plan::{Finding, PlanResolver};
 use crane_core::{Limits, Plan, number};
 use serde_json::{Map, Value};
 
 use super::failure::Failure;
+use super::session;
 use crate::config::Config;
 use crate::node;
 use crate::plan_file::{self, Document, Located};
+
+/// Longest file that is read for a server, whose own limit is not known here.
+const SERVER_BYTES: usize = 64 << 20;
 
 /// `NAME=VALUE` of `--input`: the value is JSON if it parses, else text. A number that would print
 /// differently is text as well: `1.10` is a version, and `007` an agent.
@@ -39,12 +44,26 @@ fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Reads a plan file and checks it as a node with this configuration would; all errors are reported
-/// together, each with its line.
-pub(super) fn read_plan(path: &Path, config: &Config) -> Result<(Document, Plan), Failure> {
+/// Reads a plan file and checks it as a node with this configuration would. If it uses stored plans, it is not
+/// checked: that takes a node which has the data directory open.
+pub(super) fn read_plan(path: &Path, config: &Config) -> Result<Document, Failure> {
     let document = read_document(path, &config.limits)?;
-    match check_plan(&document, config)? {
-        Ok(plan) => Ok((document, plan)),
+    if !needs_stored_plans(&document, config) {
+        checked_plan(&document, config)?;
+    }
+    Ok(document)
+}
+
+/// Whether a plan uses others that are not in its file, and the data directory may have them.
+pub(super) fn needs_stored_plans(document: &Document, config: &Config) -> bool {
+    let may_have_some = config.store.postgres.is_some() || !session::is_unused(&config.node.data);
+    may_have_some && PlanResolver::new(&document.value).wanted().is_some()
+}
+
+/// The plan in a document. All errors are reported together, each with its line.
+pub(super) fn checked_plan(document: &Document, config: &Config) -> Result<Plan, Failure> {
+    match check_plan(document, config)? {
+        Ok(plan) => Ok(plan),
         Err(findings) => {
             let lines = findings
                 .iter()
@@ -57,6 +76,14 @@ pub(super) fn read_plan(path: &Path, config: &Config) -> Result<(Document, Plan)
 /// Reads a file that may be as large as a request.
 pub(super) fn read_document(path: &Path, limits: &Limits) -> Result<Document, Failure> {
     plan_file::read(path, limits.request_bytes).map_err(|error| Failure::usage(error.to_string()))
+}
+
+/// The limits of files that a server gets, which checks them by its own.
+pub(super) fn server_limits() -> Limits {
+    Limits {
+        request_bytes: SERVER_BYTES,
+        ..Limits::default()
+    }
 }
 
 /// The plan in a document, or all its errors.
@@ -123,12 +150,10 @@ pub(super) fn labels(pairs: &[(String, String)]) -> Result<Labels, Failure> {
     Ok(labels)
 }
 
-/// The failure of the command when its run message was refused.
-pub(super) fn refused(error: SubmitError) -> Failure {
+/// The failure of the command when its run message, with the plan of this file, was refused.
+pub(super) fn refused(error: SubmitError, plan: Option<&Document>) -> Failure {
     match error {
-        SubmitError::Invalid(findings) => {
-            Failure::Usage(errors(findings.iter().map(Finding::to_string)))
-        }
+        SubmitError::Invalid(findings) => invalid(&findings, plan),
         SubmitError::Store(error) => error.into(),
         other @ (SubmitError::KeyReused(_)
         | SubmitError::Exists(_)
@@ -137,6 +162,45 @@ pub(super) fn refused(error: SubmitError) -> Failure {
         | SubmitError::NotOwner(_)
         | SubmitError::Lost) => Failure::failed(other.to_string()),
     }
+}
+
+/// The failure of the command when a request, with the plan of this file, is not valid.
+pub(super) fn invalid(findings: &[Finding], plan: Option<&Document>) -> Failure {
+    let lines = findings.iter().map(|finding| match plan {
+        Some(document) => line(finding, document),
+        None => finding.to_string(),
+    });
+    Failure::Usage(errors(lines))
+}
+
+/// The failure of the command when a server refused a request with the plan of this file.
+pub(super) fn refused_by_server(error: Error, document: &Document) -> Failure {
+    match error {
+        Error::Refused(refusal) if !refusal.findings.is_empty() => {
+            invalid(&refusal.findings, Some(document))
+        }
+        error => error.into(),
+    }
+}
+
+/// A finding as a line for people. For the server the plan is a part of the request; here a finding
+/// about the plan gets its line in the plan's file.
+fn line(finding: &Finding, document: &Document) -> String {
+    let Some(rest) = finding.path.strip_prefix("plan") else {
+        return finding.to_string();
+    };
+    let path = match rest.strip_prefix('.') {
+        Some(path) => path,
+        None if rest.is_empty() || rest.starts_with('[') => rest,
+        None => return finding.to_string(),
+    };
+    let inside = Finding {
+        path: path.to_owned(),
+        message: finding.message.clone(),
+    };
+    let located = document.locate(&[inside]);
+    let lines = located.iter().map(|found| found.line_of(&document.file));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Several errors, one a line; the first one gets its mark from [`Failure::message`].
@@ -176,5 +240,26 @@ mod tests {
         assert_eq!(input(&[]).unwrap(), None);
         let label = ("a".to_owned(), "b".to_owned());
         assert!(labels(&[label.clone(), label]).is_err());
+    }
+
+    #[test]
+    fn findings_about_the_plan_become_lines_of_its_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("p.yaml");
+        std::fs::write(&path, "steps:\n  - id: a\n    tool: ecko\n").unwrap();
+        let document = crate::plan_file::read(Path::new(&path), 1_000).unwrap();
+        let file = path.display();
+        let line = |path: &str| {
+            let path = path.to_owned();
+            let message = "wrong".to_owned();
+            line(&Finding { path, message }, &document)
+        };
+        assert_eq!(
+            line("plan.steps[0].tool"),
+            format!("{file}:3:5: steps[0].tool: wrong")
+        );
+        assert!(line("plan").starts_with(&format!("{file}")));
+        assert_eq!(line("labels.x"), "labels.x: wrong");
+        assert_eq!(line("planet"), "planet: wrong");
     }
 }

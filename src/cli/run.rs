@@ -11,7 +11,6 @@ mod resume;
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
 use clap::Args;
 use crane_actors::submit::Request;
@@ -24,17 +23,13 @@ use super::format::Shape;
 use super::place::Data;
 use super::remote::{Found, Place};
 use super::runs::Reference;
-use super::{request, session, watch};
+use super::screen::Screen;
+use super::{door, request, session, watch};
 use crate::config::LOCAL_NAME;
 use crate::live::Live;
 use crate::node::Node;
 use crate::output;
 use crate::plan_file::Document;
-
-pub(super) use remote::note_continues;
-
-/// Longest file that is read for a server, whose own limit is not known here.
-const SERVER_BYTES: usize = 64 << 20;
 
 /// Execute a plan or a prompt, with a live view, and print its result
 #[derive(Debug, Args)]
@@ -71,6 +66,10 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "ID", num_args = 0..=1,
         conflicts_with_all = ["plan", "inputs", "input_file", "labels"])]
     resume: Option<Option<Reference>>,
+
+    /// Show each step inside of loops as well, and not only how far the loops are
+    #[arg(short, long)]
+    verbose: bool,
 
     /// Submit the run to a server, print its id and exit
     #[arg(long)]
@@ -114,7 +113,7 @@ impl Order {
 
 /// Executes the command.
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
-    let shape = arguments.output;
+    let (shape, is_verbose) = (arguments.output, arguments.verbose);
     if let Some(id) = arguments.resume {
         let data = arguments.place.only_data(
             "--resume works on a data directory; a server resumes its runs automatically",
@@ -122,7 +121,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         if arguments.detach {
             return Err(detach_needs_a_server());
         }
-        return resume::resume(id, shape, &data).await;
+        return resume::resume(id, shape, is_verbose, &data).await;
     }
     if arguments.plan.is_none() && arguments.prompt.is_none() {
         return Err(Failure::usage(
@@ -136,22 +135,21 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     let order = match &found {
         Found::Data(data) => {
             let config = data.find()?;
-            let read = |path: &Path| Ok(request::read_plan(path, &config)?.0);
+            let read = |path: &Path| request::read_plan(path, &config);
             Order::read(&arguments, read, &config.limits)?
         }
         // The server checks the plan: its tools and limits may differ.
         Found::Server(_) => {
-            let limits = Limits {
-                request_bytes: SERVER_BYTES,
-                ..Limits::default()
-            };
+            let limits = request::server_limits();
             let read = |path: &Path| request::read_document(path, &limits);
             Order::read(&arguments, read, &limits)?
         }
     };
     match &found {
-        Found::Data(data) => here(order, data, shape).await,
-        Found::Server(server) => remote::start(order, server, arguments.detach, shape).await,
+        Found::Data(data) => here(order, data, shape, is_verbose).await,
+        Found::Server(server) => {
+            remote::start(order, server, arguments.detach, shape, is_verbose).await
+        }
     }
 }
 
@@ -163,22 +161,27 @@ fn detach_needs_a_server() -> Failure {
 }
 
 /// Executes a new run with a node in this process.
-async fn here(order: Order, data: &Data, shape: Shape) -> Result<u8, Failure> {
-    let request = Request {
+async fn here(order: Order, data: &Data, shape: Shape, is_verbose: bool) -> Result<u8, Failure> {
+    let plan = order.plan;
+    let mut request = Request {
         prompt: order.prompt,
-        plan: order.plan.map(|document| document.value),
+        plan: plan.as_ref().map(|document| document.value.clone()),
         input: order.input,
         labels: order.labels,
+        by: door::user(),
         ..Request::default()
     };
     let accepted = Cell::new(None);
     let outcome = session::with_node(data, async |node: &Node| {
         mention_others(node, data);
-        let live = Mutex::new(Live::of_one());
+        let screen = Screen::new(Live::of_one().verbose(is_verbose));
+        node.runtime().complete(&mut request).await?;
         let submitted = node.runtime().submit(request, false).await;
-        let id = submitted.map_err(request::refused)?.run.id;
+        let submitted = submitted.map_err(|error| request::refused(error, plan.as_ref()))?;
+        let id = submitted.run.id;
         accepted.set(Some(id));
-        watch::to_the_end(node, id, Seq(0), &live).await
+        let following = watch::to_the_end(node, id, Seq(0), &screen);
+        screen.attend(node, data, following).await
     })
     .await;
     match outcome {

@@ -6,6 +6,7 @@
 mod local;
 mod reference;
 mod remote;
+mod send;
 mod show;
 
 use clap::{Args, Subcommand};
@@ -19,6 +20,7 @@ use super::format::{Format, Shape};
 use super::remote::{Found, Place};
 use super::{request, watch};
 use crate::output;
+use send::{Answer, Decide, SendSignal, Sending};
 use show::Row;
 
 pub(super) use local::find;
@@ -31,10 +33,13 @@ pub(super) use reference::Reference;
     crane runs show last\n  \
     crane runs show 0199d3a0 --step draft\n  \
     crane runs events ID --follow --server http://127.0.0.1:8080\n  \
+    crane runs approve last --comment 'checked the invoice'\n  \
+    crane runs signal ID paid --data '{\"cents\": 4200}'\n  \
     CRANE_SERVER=http://127.0.0.1:8080 crane runs list -o ids\n\n\
     ID is the id of a run, its first characters, or `last` for the newest run.\n\n\
-    Without a server the commands work on --data. There `retry` executes the run in this process,\n\
-    and `cancel` only records that the run is cancelled."
+    Without a server the commands work on --data. There `retry` executes the run in this process.\n\
+    `cancel`, `approve`, `reject`, `answer` and `signal` only save what you ask for; `crane run --resume ID`\n\
+    continues the run."
 )]
 pub(super) enum Command {
     /// List runs, newest first
@@ -52,6 +57,14 @@ pub(super) enum Command {
     Retry(Retry),
     /// Print the result of a completed run
     Result(Outcome),
+    /// Approve what a step of a run asks for
+    Approve(Decide),
+    /// Reject what a step of a run asks for: the step fails
+    Reject(Decide),
+    /// Answer the question of a step
+    Answer(Answer),
+    /// Send a signal to a run that waits for it, or will
+    Signal(SendSignal),
 }
 
 #[derive(Debug, Args)]
@@ -177,7 +190,9 @@ impl Retry {
             |step: &str| options.assume.contains_key(step) || options.repeat.contains(step);
         let unnamed = run.unknown_outcomes().find(|step| !is_named(step.as_str()));
         match unnamed {
-            Some(step) => Err(Failure::failed(watch::unknown_outcome(run.id, step, place))),
+            Some(step) => Err(Failure::failed(watch::unknown_outcome(
+                run.id, &step, place,
+            ))),
             None => Ok(Box::new(options)),
         }
     }
@@ -238,6 +253,21 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
             Found::Data(data) => local::result(&id, &data).await,
             Found::Server(server) => remote::result(&id, &server.client).await,
         },
+        Command::Approve(arguments) => {
+            send(&arguments.sending(true), arguments.place.find()?).await
+        }
+        Command::Reject(arguments) => {
+            send(&arguments.sending(false), arguments.place.find()?).await
+        }
+        Command::Answer(arguments) => send(&arguments.sending(), arguments.place.find()?).await,
+        Command::Signal(arguments) => send(&arguments.sending(), arguments.place.find()?).await,
+    }
+}
+
+async fn send(sending: &Sending, place: Found) -> Result<u8, Failure> {
+    match place {
+        Found::Data(data) => local::send(sending, &data).await,
+        Found::Server(server) => remote::send(sending, &server.client).await,
     }
 }
 

@@ -22,6 +22,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
 
 use super::config::warn;
+use super::door::Door;
 use super::failure::Failure;
 use super::interrupt::Interrupt;
 use super::place::Service;
@@ -71,11 +72,15 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
         // No run was accepted yet, and recovery may be interrupted at any point.
         () = interrupt.next() => return Ok(0),
     };
+    // Steps that were restored may need it already, and wait.
+    node.runtime().set_public_url(&public_url(config, address));
     let life = Life::default();
     let node = node.join(life.clone()).await?;
     let listener = bound
         .listen()
         .map_err(|error| cannot_listen(address, &error))?;
+    let mut access = config.api.clone();
+    let _door = Door::of_server(&node, config, address, &mut access.tokens, life.clone());
     greet(&loaded, &node, address)?;
     let (url, version) = (config.api.url(address), env!("CARGO_PKG_VERSION"));
     let unfinished = node.runtime().unfinished_at_start();
@@ -84,10 +89,10 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
         node: node.clone(),
         name: config.node.name.clone(),
         limits: config.limits.clone(),
-        config: config.api.clone(),
+        config: access.clone(),
         life: life.clone(),
     });
-    let server = Server::new(api::router(api), &config.api, tls.clone(), life.clone());
+    let server = Server::new(api::router(api), &access, tls.clone(), life.clone());
     let mut serving = JoinSet::new();
     serving.spawn(server.run(listener));
     let stopped = tokio::select! {
@@ -188,6 +193,16 @@ fn url(config: &Config, address: SocketAddr) -> String {
             config.api.url(format_args!("{host}:{}", address.port()))
         }
         _ => config.api.url(address),
+    }
+}
+
+/// The URL at which people reach the API: `api.public_url`, else the address where it listens.
+fn public_url(config: &Config, address: SocketAddr) -> String {
+    match &config.api.public_url {
+        Some(url) => url.clone(),
+        // Nobody can open the address that stands for all addresses of a machine.
+        None if address.ip().is_unspecified() => url(config, address),
+        None => config.api.url(address),
     }
 }
 

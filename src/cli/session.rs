@@ -18,7 +18,7 @@ use crane_store::embedded;
 use super::failure::Failure;
 use super::interrupt::Interrupt;
 use super::place::Data;
-use crate::config::DEFAULT_DATA;
+use crate::config::{Config, DEFAULT_DATA};
 use crate::node::Node;
 use crate::output;
 
@@ -31,12 +31,33 @@ pub(super) async fn with_node<T>(
     data: &Data,
     work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let config = data.find()?;
+    with_config(&data.find()?, work).await
+}
+
+/// Works with a node on `data`, which must exist, that starts no step: what is sent to a run is saved, and the
+/// run continues when a process executes it.
+pub(super) async fn to_save<T>(
+    data: &Data,
+    work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let mut config = data.find()?;
+    if config.store.postgres.is_none() {
+        require(&config.node.data)?;
+    }
+    // A run needs one of these places for its steps, and none to save something.
+    config.limits.active_runs = 0;
+    with_config(&config, work).await
+}
+
+async fn with_config<T>(
+    config: &Config,
+    work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     if config.store.postgres.is_none() {
         refuse_parent(&config.node.data)?;
     }
     let mut interrupt = Interrupt::listen()?;
-    let opening = Node::open(&config, Restore::None);
+    let opening = Node::open(config, Restore::None);
     let node = tokio::select! {
         node = opening => node?,
         () = interrupt.next() => {

@@ -3,21 +3,21 @@
 use super::failure::Failure;
 
 /// Runs a command that needs a node.
-pub(super) fn block_on(command: impl Future<Output = Result<u8, Failure>>) -> Result<u8, Failure> {
+pub(super) fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     run_on(&mut tokio::runtime::Builder::new_multi_thread(), command)
 }
 
 /// Runs a command on this thread alone.
-pub(super) fn block_on_one_thread(
-    command: impl Future<Output = Result<u8, Failure>>,
-) -> Result<u8, Failure> {
+pub(super) fn block_on_one_thread<T>(
+    command: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     run_on(&mut tokio::runtime::Builder::new_current_thread(), command)
 }
 
-fn run_on(
+fn run_on<T>(
     threads: &mut tokio::runtime::Builder,
-    command: impl Future<Output = Result<u8, Failure>>,
-) -> Result<u8, Failure> {
+    command: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     let runtime = threads
         .enable_all()
         .build()

@@ -2,26 +2,25 @@
 //! which are folded here from their events.
 
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
 
 use crane_api_types::ErrorType;
 use crane_client::{Client, Error};
 use crane_core::event::FailureReason;
 use crane_core::run::view::run_view;
-use crane_core::{Record, Run, RunId, RunStatus, Seq, StepId};
+use crane_core::{Address, Run, RunId, RunStatus, Seq};
 
 use super::failure::{FAILED, Failure};
 use super::format::Shape;
-use crate::live::Live;
+use super::screen::Screen;
 use crate::node::Node;
 use crate::output;
 
-/// Follows a run from the event after `seen` until it ends, showing what happens.
+/// Follows a run from the event after `seen` until it ends, and shows what happens.
 pub(super) async fn to_the_end(
     node: &Node,
     id: RunId,
     seen: Seq,
-    live: &Mutex<Live>,
+    screen: &Screen,
 ) -> Result<Run, Failure> {
     let mut follower = node
         .runtime()
@@ -29,7 +28,7 @@ pub(super) async fn to_the_end(
         .await?
         .ok_or_else(|| not_found(id))?;
     while let Some(record) = follower.next().await? {
-        show(live, follower.run(), &record);
+        screen.event(follower.run(), &record);
     }
     let run = follower.run().clone();
     if run.status().is_ended() {
@@ -46,15 +45,15 @@ pub(super) async fn remote_to_the_end(
     client: &Client,
     id: RunId,
     seen: Seq,
-    live: Option<&Mutex<Live>>,
+    screen: Option<&Screen>,
 ) -> Result<Run, Failure> {
     let mut follower = client.follow(id);
     while let Some(record) = follower.next().await.map_err(about(id))? {
         if record.seq <= seen {
             continue;
         }
-        if let Some(live) = live {
-            show(live, follower.run(), &record);
+        if let Some(screen) = screen {
+            screen.event(follower.run(), &record);
         }
         // The outcome is known; it does not matter if the server stops now.
         if record.event.is_terminal() {
@@ -70,11 +69,6 @@ pub(super) async fn remote_to_the_end(
             "{server} sends no more events of run {id}, which may still be running"
         )))
     }
-}
-
-fn show(live: &Mutex<Live>, run: &Run, record: &Record) {
-    let mut live = live.lock().unwrap_or_else(PoisonError::into_inner);
-    live.event(run, record);
 }
 
 /// Prints the outcome of a run and returns its exit code. `node` is the node that has the run, and
@@ -97,10 +91,10 @@ pub(super) fn report(run: &Run, node: &str, shape: Shape, option: &str) -> Resul
 fn advise(run: &Run, option: &str) {
     let id = run.id;
     if let Some(step) = run.unknown_outcomes().next() {
-        output::note(&format!("warning: {}", unknown_outcome(id, step, option)));
+        output::note(&format!("warning: {}", unknown_outcome(id, &step, option)));
         return;
     }
-    let unanswered: Vec<&str> = run.unanswered().map(|step| step.id.as_str()).collect();
+    let unanswered: Vec<String> = run.unanswered().map(|step| step.to_string()).collect();
     if !unanswered.is_empty() {
         output::note(&format!(
             "warning: the last call of {} got no answer and may have had its effect; a retry sends it \
@@ -117,7 +111,7 @@ fn advise(run: &Run, option: &str) {
 }
 
 /// How to continue after a step that must not be repeated and may have had its effect.
-pub(super) fn unknown_outcome(id: RunId, step: &StepId, option: &str) -> String {
+pub(super) fn unknown_outcome(id: RunId, step: &Address, option: &str) -> String {
     format!(
         "step {step} may have had its effect, and it is at_most_once. Find out, then continue with\n  \
          crane runs retry {id}{option} --assume {step}=OUTPUT   if it had; OUTPUT becomes its output\n  \

@@ -2,7 +2,9 @@
 //!
 //! `sections` reads each setting once, with its name, default and range. That one line determines its
 //! value, its origin and how it is shown. It also makes the name known: after everything is read, all
-//! other names in the layers are errors.
+//! other names in the layers are errors (`unknown.rs`).
+
+mod unknown;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -11,13 +13,15 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 
-use super::file::{Entry, File};
-use super::nearest::nearest;
+use super::file::File;
 use super::origin::{Finding, Origin};
 use super::value::{Value, duration_text, size_text};
 
 /// The prefix of the environment variables for settings.
 pub(super) const PREFIX: &str = "CRANE__";
+
+/// What a table is called where a value is expected.
+const TABLE: &str = "table";
 
 /// The sources of settings; a later one wins.
 #[derive(Clone, Debug, Default)]
@@ -87,6 +91,12 @@ impl Reader {
             .filter(|name| !name.contains('.'))
             .map(str::to_owned)
             .collect()
+    }
+
+    /// Whether the file has a table in place of a value, and no later layer replaces it.
+    pub(super) fn is_table(&self, name: &str) -> bool {
+        let given = self.given(name).map(|(value, _)| value);
+        given == Some(Value::Other(TABLE))
     }
 
     /// Where a setting was set.
@@ -168,101 +178,11 @@ impl Reader {
         }
         let file = &self.layers.file;
         if let Some(entry) = file.entries.iter().find(|entry| entry.name == name) {
-            let value = entry.value.clone().unwrap_or(Value::Other("table"));
+            let value = entry.value.clone().unwrap_or(Value::Other(TABLE));
             return Some((value, file.origin(entry)));
         }
         let (variable, value) = self.layers.ambient.get(name)?;
         Some((value.clone(), Origin::Environment(variable.clone())))
-    }
-
-    fn refuse_unknown(&mut self) {
-        let file = std::mem::take(&mut self.layers.file);
-        let mut unknown_tables: Vec<&str> = Vec::new();
-        for entry in &file.entries {
-            let below = |table: &&str| is_below(&entry.name, table);
-            if unknown_tables.iter().any(below) || self.is_known(&entry.name) {
-                continue;
-            }
-            let problem = match &entry.value {
-                None if self.is_section(&entry.name) => continue,
-                None => {
-                    unknown_tables.push(&entry.name);
-                    self.unknown_section(entry)
-                }
-                Some(_) if self.is_section(&entry.name) => {
-                    format!("{:?} is a section; write it as [{0}]", entry.name)
-                }
-                Some(_) => self.unknown_setting(&entry.name),
-            };
-            self.findings.push(Finding {
-                origin: file.origin(entry),
-                name: String::new(),
-                problem,
-            });
-        }
-        for variable in std::mem::take(&mut self.layers.environment).into_keys() {
-            let known = self
-                .settings
-                .iter()
-                .map(|known| self::variable(&known.name));
-            let meant = known
-                .into_iter()
-                .find(|known| known.eq_ignore_ascii_case(&variable));
-            let problem = match meant {
-                Some(meant) if meant == variable => None,
-                Some(meant) => Some(format!("unknown variable; write it in upper case: {meant}")),
-                None => Some(self.unknown_setting(&setting(&variable))),
-            };
-            if let Some(problem) = problem {
-                self.findings.push(Finding {
-                    origin: Origin::Environment(variable),
-                    name: String::new(),
-                    problem,
-                });
-            }
-        }
-    }
-
-    /// Whether this is a setting, or a member of the value of one.
-    fn is_known(&self, name: &str) -> bool {
-        let mut settings = self.settings.iter();
-        settings.any(|setting| setting.name == name || is_below(name, &setting.name))
-    }
-
-    fn is_section(&self, name: &str) -> bool {
-        let mut settings = self.settings.iter();
-        settings.any(|setting| is_below(&setting.name, name))
-    }
-
-    /// The problem of an environment variable that names no setting. Names are in upper case; on other
-    /// systems `CRANE__api__listen` would be the same variable.
-    fn unknown_setting(&self, name: &str) -> String {
-        let names = self.settings.iter().map(|setting| setting.name.as_str());
-        match nearest(name, names) {
-            Some(meant) => format!("unknown setting {name:?}; did you mean {meant:?}?"),
-            None => format!("unknown setting {name:?}; `crane config show` lists all settings"),
-        }
-    }
-
-    fn unknown_section(&self, entry: &Entry) -> String {
-        let mut sections: Vec<&str> = self
-            .settings
-            .iter()
-            .filter_map(|setting| Some(setting.name.rsplit_once('.')?.0))
-            .collect();
-        sections.dedup();
-        let name = &entry.name;
-        if name == "secrets" {
-            return "a secret needs a section of its own; write [secrets.NAME] with env or file"
-                .to_owned();
-        }
-        match nearest(name, sections.iter().copied()) {
-            Some(meant) => format!("unknown section [{name}]; did you mean [{meant}]?"),
-            None => format!(
-                "unknown section [{name}]; the sections are {}",
-                sections.join(", ")
-            ),
-        }
     }
 }
 
@@ -418,6 +338,30 @@ impl Section<'_> {
             |value| Json::from(value.iter().map(&show).collect::<Vec<String>>()),
         )
     }
+
+    /// A list without a default. It cannot be empty: that could mean everything or nothing.
+    pub(super) fn optional_list<T>(
+        &mut self,
+        key: &str,
+        parse: impl Fn(&str) -> Result<T, String>,
+        show: impl Fn(&T) -> String,
+    ) -> Option<Vec<T>> {
+        self.read(
+            key,
+            None,
+            |value| match value.list()?.as_slice() {
+                [] => Err("must have at least one member; leave it out for no limit".to_owned()),
+                members => {
+                    let members = members.iter().map(|member| parse(member));
+                    members.collect::<Result<Vec<T>, String>>().map(Some)
+                }
+            },
+            |value| {
+                let shown = |members: &Vec<T>| members.iter().map(&show).collect::<Vec<String>>();
+                Json::from(value.as_ref().map(shown))
+            },
+        )
+    }
 }
 
 fn path(text: &str) -> Result<PathBuf, String> {
@@ -435,24 +379,4 @@ fn is_below(name: &str, section: &str) -> bool {
 /// The environment variable of a setting.
 fn variable(name: &str) -> String {
     format!("{PREFIX}{}", name.replace('.', "__").to_ascii_uppercase())
-}
-
-/// The name of the setting for an environment variable.
-fn setting(variable: &str) -> String {
-    let name = variable.strip_prefix(PREFIX).unwrap_or(variable);
-    name.replace("__", ".").to_ascii_lowercase()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_and_variables_go_both_ways() {
-        assert_eq!(variable("tools.http.allow"), "CRANE__TOOLS__HTTP__ALLOW");
-        assert_eq!(
-            setting("CRANE__API__MAX_CONNECTIONS"),
-            "api.max_connections"
-        );
-    }
 }

@@ -13,12 +13,13 @@ use crane_store::{Retention, codec};
 use crane_tools::ToolsConfig;
 use crane_tools::http::{Allowed, AllowedError, HttpConfig, Proxy, ProxyError, Recipients};
 
-use super::origin::Origin;
 use super::reader::{Reader, Section};
 use super::secrets::{self, Variables};
-use super::{ApiConfig, Config, LOCAL_NAME, LogConfig, NodeConfig, StoreConfig, TlsFiles, cluster};
+use super::{
+    ApiConfig, Config, LOCAL_NAME, LogConfig, NodeConfig, StoreConfig, TlsFiles, cluster, tokens,
+};
 use crate::telemetry;
-use crate::token::{self, Tokens};
+use crate::token::Tokens;
 
 /// The default data directory.
 pub(crate) const DEFAULT_DATA: &str = "./crane-data";
@@ -86,17 +87,12 @@ pub(super) fn is_name(text: &str) -> bool {
 fn api(reader: &mut Reader, warnings: &mut Vec<String>) -> ApiConfig {
     let mut api = reader.section("api");
     let listen = api.text("listen", DEFAULT_LISTEN, address);
-    let entries = api.list(
-        "tokens",
-        |text| text.parse::<token::Entry>(),
-        |_| "***".to_owned(),
-    );
     let insecure_no_auth = api.boolean("insecure_no_auth", false);
     let tls_cert = api.optional_path("tls_cert");
     let tls_key = api.optional_path("tls_key");
     let config = ApiConfig {
         listen,
-        tokens: entries.iter().map(|entry| entry.hash).collect::<Tokens>(),
+        tokens: Tokens::default(),
         insecure_no_auth,
         tls: tls_cert
             .zip(tls_key)
@@ -113,16 +109,11 @@ fn api(reader: &mut Reader, warnings: &mut Vec<String>) -> ApiConfig {
         public_url: api.optional("public_url", public_url, String::clone),
         hosts: api.list("hosts", host, String::clone),
     };
-    let origin = reader.origin("api.tokens");
-    if let Origin::File { .. } = origin
-        && entries.iter().any(|entry| entry.is_plain)
-    {
-        warnings.push(format!(
-            "{origin}: api.tokens contains a token in plain text; store its hash instead, which \
-             `crane config token --stdin` prints"
-        ));
+    // After all other settings of the section: a table of tokens has sections of its own.
+    ApiConfig {
+        tokens: tokens::read(reader, warnings),
+        ..config
     }
-    config
 }
 
 fn limits(mut section: Section<'_>) -> Limits {

@@ -2,6 +2,7 @@
 
 mod bad;
 mod clusters;
+mod tokens;
 
 use crane_actors::secrets::Source;
 use serde_json::json;
@@ -112,7 +113,7 @@ fn every_field_is_read_from_the_file() {
         (node.name.as_str(), node.drain_timeout.as_secs()),
         ("n1", 5)
     );
-    assert!(api.tokens.admit(b"secret"));
+    assert!(api.tokens.admit(b"secret").is_some());
     assert_eq!(api.tls.unwrap().key, Path::new("k.pem"));
     assert_eq!((api.body_rate, api.max_header_bytes), (1_024, 8_192));
     assert_eq!(api.cors_origins, ["https://console.example.com"]);

@@ -1,11 +1,14 @@
-//! Progress bars on a terminal: one for the whole run, one for each step in progress.
+//! Progress bars on a terminal: one for the whole run, one for each step or loop in progress.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use crane_core::{Record, Run, RunId, StepIndex, StepStatus};
-use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use crane_core::plan::{Action, WaitFor};
+use crane_core::{Attempt, Record, Run, RunId, StepIndex, StepStatus};
+use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
+use super::loops::{Key, Standing};
+use super::sentence;
 use crate::output::{self, one_line};
 
 /// Steps that have a bar of their own at a time; more would scroll.
@@ -15,11 +18,25 @@ const TICK: Duration = Duration::from_millis(120);
 /// Longest text beside a bar, in characters.
 const TEXT_CHARS: usize = 60;
 
-/// A step of a run.
-type Key = (RunId, StepIndex);
+/// What a step's bar shows.
+#[derive(Debug)]
+struct Text {
+    name: String,
+    what: String,
+    /// Of a loop: items that have ended, and all.
+    progress: Option<(u32, u32)>,
+}
 
-/// The text of a step's bar: its name and its state.
-type Text = (String, String);
+impl Text {
+    /// Shows it on a bar, but for the name, which does not change.
+    fn show_on(&self, bar: &ProgressBar) {
+        if let Some((ended, all)) = self.progress {
+            bar.set_length(u64::from(all));
+            bar.set_position(u64::from(ended));
+        }
+        bar.set_message(self.what.clone());
+    }
+}
 
 /// The progress bars of a terminal.
 #[derive(Debug)]
@@ -27,8 +44,10 @@ pub(super) struct Bars {
     all: MultiProgress,
     whole: ProgressBar,
     steps: HashMap<Key, ProgressBar>,
-    /// Steps in progress that have no bar, with the text that it would have, oldest first.
-    hidden: VecDeque<(Key, Text)>,
+    /// Steps in progress that have no bar, with what it would show.
+    hidden: HashMap<Key, Text>,
+    /// Their order, oldest first; some may have ended since.
+    order: VecDeque<Key>,
     /// Number of runs, if there are several.
     runs: Option<usize>,
 }
@@ -48,7 +67,8 @@ impl Bars {
             all,
             whole,
             steps: HashMap::new(),
-            hidden: VecDeque::new(),
+            hidden: HashMap::new(),
+            order: VecDeque::new(),
             runs,
         }
     }
@@ -58,6 +78,20 @@ impl Bars {
         self.whole.set_position(ended as u64);
     }
 
+    /// Takes the bars off the terminal, or draws them again.
+    pub(super) fn hide(&self, is_hidden: bool) {
+        let target = match is_hidden {
+            true => {
+                // A terminal that is gone shows nothing anyway.
+                let _ = self.all.clear();
+                ProgressDrawTarget::hidden()
+            }
+            false => ProgressDrawTarget::stderr(),
+        };
+        self.all.set_draw_target(target);
+    }
+
+    /// Shows an event that is about no loop.
     pub(super) fn event(&mut self, run: &Run, record: &Record) {
         let Some((step, attempt)) = record.step else {
             if record.event.is_terminal() {
@@ -65,56 +99,74 @@ impl Bars {
             }
             return;
         };
-        let key = (run.id, step);
         let status = run
             .step(step)
             .map_or(StepStatus::Pending, |state| state.status);
         match status {
-            StepStatus::Running if attempt.0 == 1 => self.show(key, run, "running"),
-            StepStatus::Running => self.show(key, run, &format!("running, attempt {attempt}")),
-            StepStatus::Waiting => {
-                let refused = run
-                    .step(step)
-                    .is_some_and(|state| state.refused_since.is_some());
-                let text = match refused {
-                    true => "waiting for its tool".to_owned(),
-                    false => format!("waiting for attempt {}", attempt.next()),
-                };
-                self.show(key, run, &text);
+            StepStatus::Running if attempt.0 <= 1 => self.show(run, step, "running", None),
+            StepStatus::Running => {
+                self.show(run, step, &format!("running, attempt {attempt}"), None);
             }
+            StepStatus::Waiting => self.show(run, step, &waiting(run, step, attempt), None),
             StepStatus::Pending
             | StepStatus::Completed
             | StepStatus::Failed
             | StepStatus::Skipped
-            | StepStatus::Cancelled => self.remove(key),
+            | StepStatus::Cancelled => self.remove((run.id, step)),
         }
     }
 
-    fn show(&mut self, key: Key, run: &Run, what: &str) {
-        let what = one_line(what, TEXT_CHARS);
+    /// Shows how far a loop is.
+    pub(super) fn repeats(&mut self, run: &Run, step: StepIndex, standing: &Standing) {
+        let status = run.step(step).map(|state| state.status);
+        match status.is_none_or(StepStatus::is_ended) {
+            true => self.remove((run.id, step)),
+            false => self.show(run, step, &standing.text, Some(standing.progress)),
+        }
+    }
+
+    fn show(&mut self, run: &Run, step: StepIndex, what: &str, progress: Option<(u32, u32)>) {
+        let key = (run.id, step);
+        let mut text = Text {
+            name: String::new(),
+            what: one_line(what, TEXT_CHARS),
+            progress,
+        };
         if let Some(bar) = self.steps.get(&key) {
-            bar.set_message(what);
+            text.show_on(bar);
             return;
         }
-        let plan = run.plan.as_deref();
-        let step = plan.and_then(|plan| plan.steps.get(key.1.position()));
-        let text = (step.map_or(String::new(), |step| step.id.to_string()), what);
-        self.hidden.retain(|(hidden, _)| *hidden != key);
-        self.hidden.push_back((key, text));
-        self.fill();
+        match self.hidden.get_mut(&key) {
+            Some(hidden) => {
+                text.name = std::mem::take(&mut hidden.name);
+                *hidden = text;
+            }
+            None => {
+                text.name = sentence::address(run, step).to_string();
+                self.hidden.insert(key, text);
+                self.order.push_back(key);
+                self.fill();
+            }
+        }
     }
 
     /// Gives bars to steps that wait for one.
     fn fill(&mut self) {
         while self.steps.len() < STEP_BARS
-            && let Some((key, (name, what))) = self.hidden.pop_front()
+            && let Some(key) = self.order.pop_front()
         {
+            let Some(text) = self.hidden.remove(&key) else {
+                continue;
+            };
             let bar = self
                 .all
                 .insert_before(&self.whole, ProgressBar::new_spinner());
-            bar.set_style(style("{spinner} {prefix}: {msg}, {elapsed}"));
-            bar.set_prefix(name);
-            bar.set_message(what);
+            bar.set_style(style(match text.progress {
+                Some(_) => "{spinner} {prefix}: [{bar:20}] {msg}, {elapsed}",
+                None => "{spinner} {prefix}: {msg}, {elapsed}",
+            }));
+            text.show_on(&bar);
+            bar.set_prefix(text.name);
             bar.enable_steady_tick(TICK);
             self.steps.insert(key, bar);
         }
@@ -127,12 +179,12 @@ impl Bars {
                 self.all.remove(&bar);
                 self.fill();
             }
-            None => self.hidden.retain(|(hidden, _)| *hidden != key),
+            None => _ = self.hidden.remove(&key),
         }
     }
 
     fn run_ended(&mut self, run: RunId) {
-        self.hidden.retain(|(key, _)| key.0 != run);
+        self.hidden.retain(|key, _| key.0 != run);
         let steps: Vec<_> = self
             .steps
             .keys()
@@ -156,6 +208,26 @@ impl Drop for Bars {
             bar.finish_and_clear();
         }
         self.whole.finish_and_clear();
+    }
+}
+
+/// What a step waits for, in a few words.
+fn waiting(run: &Run, step: StepIndex, attempt: Attempt) -> String {
+    let action = run.definition(step).map(|step| &step.action);
+    let state = run.step(step);
+    let question = state.and_then(|state| state.question.as_deref());
+    if let Some(Action::Wait(wait)) = action {
+        return match (&wait.on, question) {
+            (WaitFor::Signal(name), _) => format!("waiting for the signal {name}"),
+            (WaitFor::Approval(_) | WaitFor::Answer(_), Some(question)) => {
+                format!("waiting for an answer: {question}")
+            }
+            (_, _) => "waiting".to_owned(),
+        };
+    }
+    match state.is_some_and(|state| state.refused_since.is_some()) {
+        true => "waiting for its tool".to_owned(),
+        false => format!("waiting for attempt {}", attempt.next()),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Each event as one line for people.
 
-use crane_core::event::Event;
+use crane_core::event::{Event, WaitKind};
 use crane_core::tool::{ErrorKind, ToolError};
-use crane_core::{Attempt, Record, Run, StepIndex, StepStatus};
+use crane_core::{Address, Attempt, Record, Run, StepIndex, StepStatus};
 
 use crate::output::{Paint, counted, duration, micros, one_line};
 
@@ -15,7 +15,10 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
     let (step, attempt) = record.step.unwrap_or_default();
     let text = match &record.event {
         Event::RunAccepted(_) => match run.plan.as_deref() {
-            Some(plan) => format!("run {id} accepted: {}", counted(plan.steps.len(), "step")),
+            Some(plan) => format!(
+                "run {id} accepted: {}",
+                counted(plan.root.steps.len(), "step")
+            ),
             None => format!("run {id} accepted"),
         },
         Event::RunPlanned { .. } => {
@@ -67,11 +70,39 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             let status = paint.step(StepStatus::Failed);
             format!("{status}{}: {}", again(attempt), message(error))
         }
+        // The steps that come into the run have lines of their own.
+        Event::StepsAdded { .. } => return None,
+        Event::StepWaiting { kind, text, until } => {
+            let status = paint.step(StepStatus::Waiting);
+            let text = text.as_deref().map(|text| one_line(text, ERROR_CHARS));
+            let text = text.unwrap_or_default();
+            let what = match kind {
+                WaitKind::Time => String::new(),
+                WaitKind::Signal => format!(" for the signal {text}"),
+                WaitKind::Approval => format!(" for a yes or no: {text}"),
+                WaitKind::Ask => format!(" for an answer: {text}"),
+                WaitKind::Retry => " for its next attempt".to_owned(),
+                WaitKind::Breaker | WaitKind::Rate | WaitKind::AllBusy => {
+                    " for its tool".to_owned()
+                }
+            };
+            let limit =
+                until.map(|until| format!(", at most {}", duration(until.since(record.at))));
+            format!("{status}{what}{}", limit.unwrap_or_default())
+        }
+        Event::StepRepeats { at } => {
+            let status = paint.step(StepStatus::Waiting);
+            format!("not done yet, {status} {}", duration(at.since(record.at)))
+        }
+        Event::SignalReceived { name, .. } => {
+            let by = record.by.as_deref().map(|by| format!(" from {by}"));
+            format!("got {name}{}", by.unwrap_or_default())
+        }
         Event::StepSkipped => paint.step(StepStatus::Skipped),
         Event::StepCancelled { .. } => paint.step(StepStatus::Cancelled),
     };
     Some(match record.step {
-        Some(_) => format!("{}: {text}", paint.bold(id_of(run, step))),
+        Some(_) => format!("{}: {text}", paint.bold(address(run, step))),
         None => text,
     })
 }
@@ -85,11 +116,9 @@ fn ended(run: &Run, paint: Paint) -> String {
     format!("run {} {status} after {}", run.id, duration(took))
 }
 
-fn id_of(run: &Run, index: StepIndex) -> &str {
-    run.plan
-        .as_deref()
-        .and_then(|plan| plan.steps.get(index.position()))
-        .map_or("?", |step| step.id.as_str())
+/// The name of a step for people.
+pub(super) fn address(run: &Run, index: StepIndex) -> Address {
+    run.address(index).unwrap_or_else(|| Address::new("?"))
 }
 
 /// The number of the attempt, unless it is the first.

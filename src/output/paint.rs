@@ -1,9 +1,9 @@
-//! How durations, statuses and long texts look.
+//! How times, durations, statuses and long texts look.
 
 use std::fmt::Display;
 use std::time::Duration;
 
-use crane_core::{RunStatus, StepStatus};
+use crane_core::{RunStatus, StepStatus, Timestamp};
 use owo_colors::{OwoColorize, Style};
 
 /// Colors, or their absence.
@@ -76,6 +76,15 @@ impl Paint {
             RunStatus::Running => self.bold(text),
             RunStatus::Pending => self.dim(text),
         }
+    }
+}
+
+/// A time without its fraction of a second, for lists.
+pub fn seconds(at: Timestamp) -> String {
+    let text = at.to_string();
+    match text.split_once('.') {
+        Some((seconds, _)) => format!("{seconds}Z"),
+        None => text,
     }
 }
 

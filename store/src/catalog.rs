@@ -6,30 +6,36 @@
 //!   slots:  pages of 64-byte rows                  summary, place, labels
 //!   all:    chunks of slot numbers in list order   each chunk counts its runs by status
 //!   labels: the same kind of chunks, per label     (key, value) -> runs that carry it
+//!   waits:  the same for runs that ask somebody    kinds of open waits -> runs
 //! ```
 //!
 //! A list skips whole chunks by their counts, so that totals are exact and a page deep inside a
 //! million runs costs a few thousand additions. A change of status changes two counters and moves
-//! nothing. Only a filter with several labels looks at single runs: at those of its rarest label.
+//! nothing. Only a filter with several labels, or with labels and waits, looks at single runs: at those
+//! of its rarest criterion.
 //!
 //! What never lives here: locks (the store has one around it), files, events.
 
 mod labels;
+mod list;
 mod order;
 mod slots;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
 use crane_core::event::Labels;
+use crane_core::run::OpenWaits;
 use crane_core::{RunId, RunStatus};
 use hashbrown::HashTable;
 
 use crate::history::Place;
-use crate::{Filter, Listing, Page, Summary, Unfinished};
+use crate::{Summary, Unfinished};
 use labels::LabelIndex;
 use order::{Mask, Order, Selection};
 use slots::{Row, SlotId, Slots};
+use waits::WaitIndex;
 
 /// The hash table is divided, so that growing one part never holds up a writer for long.
 const PARTS: usize = 64;
@@ -50,6 +56,7 @@ pub struct Catalog {
     slots: Slots,
     all: Order,
     labels: LabelIndex,
+    waits: WaitIndex,
 }
 
 impl Default for Catalog {
@@ -60,6 +67,7 @@ impl Default for Catalog {
             slots: Slots::default(),
             all: Order::default(),
             labels: LabelIndex::default(),
+            waits: WaitIndex::default(),
         }
     }
 }
@@ -108,10 +116,10 @@ impl Catalog {
 
     /// What is known of a run.
     pub fn get(&self, run: RunId) -> Option<Entry> {
-        let row = self.slots.row(self.find(run)?);
+        let slot = self.find(run)?;
         Some(Entry {
-            summary: row.summary(),
-            place: row.place,
+            summary: self.summary(slot),
+            place: self.slots.row(slot).place,
         })
     }
 
@@ -132,58 +140,10 @@ impl Catalog {
         };
         let slot = found.remove().0;
         self.unlink(slot);
+        self.waits.remove(&self.slots, slot);
         self.labels.drop_set(self.slots.row(slot).labels);
         self.slots.free(slot);
         true
-    }
-
-    /// A page of the runs that match `filter`, ordered by (created_at, run_id) descending, and how
-    /// many match in all.
-    pub fn list(&self, filter: &Filter, page: Page) -> Listing {
-        let mask = Mask::of(&filter.statuses);
-        let selection = Selection::of(filter);
-        let Some(mut wanted) = self.labels.ids(&filter.labels) else {
-            return Listing::default();
-        };
-        // The rarest label is walked, the others are looked up run by run.
-        wanted.sort_by_key(|label| self.labels.order(*label).count(mask));
-        let order = wanted
-            .first()
-            .map_or(&self.all, |label| self.labels.order(*label));
-        let runs = |slots: Vec<SlotId>| {
-            slots
-                .into_iter()
-                .map(|slot| self.slots.row(slot))
-                .map(|row| (row.run, row.summary()))
-                .collect()
-        };
-        if wanted.len() <= 1 {
-            return Listing {
-                total: order.count_within(&self.slots, selection),
-                runs: runs(order.page(&self.slots, selection, page)),
-            };
-        }
-        let (mut total, mut skipped) = (0, 0);
-        let mut hits = Vec::new();
-        for slot in order.descending(&self.slots, selection) {
-            let row = self.slots.row(slot);
-            if !self.labels.has_all(row.labels, &wanted[1..]) {
-                continue;
-            }
-            total += 1;
-            if page.before.is_some_and(|before| row.key() >= before) {
-                continue;
-            }
-            if skipped < page.offset {
-                skipped += 1;
-            } else if hits.len() < page.limit {
-                hits.push(slot);
-            }
-        }
-        Listing {
-            total,
-            runs: runs(hits),
-        }
     }
 
     /// Number of runs by status; every status is present.
@@ -194,15 +154,19 @@ impl Catalog {
             .collect()
     }
 
+    /// The open waits of all runs, by kind.
+    pub fn waits(&self) -> Vec<OpenWaits> {
+        self.waits.sum()
+    }
+
     /// Every run that has not ended, oldest first.
     pub fn unfinished(&self) -> Vec<Unfinished> {
         let mut all: Vec<Unfinished> = self
             .all
             .descending(&self.slots, Selection::all(Mask::UNFINISHED))
-            .map(|slot| self.slots.row(slot))
-            .map(|row| Unfinished {
-                run: row.run,
-                summary: row.summary(),
+            .map(|slot| Unfinished {
+                run: self.slots.row(slot).run,
+                summary: self.summary(slot),
             })
             .collect();
         all.reverse();
@@ -212,7 +176,8 @@ impl Catalog {
     /// Bytes the catalog holds, estimated from its capacities (allocator overhead not counted).
     pub fn memory(&self) -> usize {
         let ids: usize = self.ids.iter().map(HashTable::allocation_size).sum();
-        ids + self.slots.memory() + self.all.memory() + self.labels.memory()
+        let orders = self.all.memory() + self.labels.memory() + self.waits.memory();
+        ids + self.slots.memory() + orders
     }
 
     fn find(&self, run: RunId) -> Option<SlotId> {
@@ -220,6 +185,15 @@ impl Catalog {
         self.ids[part(hash)]
             .find(hash, |slot| self.slots.row(*slot).run == run)
             .copied()
+    }
+
+    fn summary(&self, slot: SlotId) -> Summary {
+        let row = self.slots.row(slot);
+        let waits = match row.waits.is_empty() {
+            true => Box::default(),
+            false => self.waits.of(slot),
+        };
+        row.summary(waits)
     }
 
     fn put(
@@ -236,17 +210,19 @@ impl Catalog {
         let row = self.slots.row_mut(slot);
         row.place = place;
         let before = row.status;
-        if row.created_at == summary.created_at {
-            row.update(summary);
-            if before != summary.status {
-                self.recount(slot, before, summary.status);
-            }
-            return;
-        }
         // Never seen from a correct writer; the order must hold all the same.
-        self.unlink(slot);
+        let moves = row.created_at != summary.created_at;
+        if moves {
+            self.unlink(slot);
+        }
+        self.waits.remove(&self.slots, slot);
         self.slots.row_mut(slot).update(summary);
-        self.link(slot);
+        self.waits.insert(&self.slots, slot, &summary.waits);
+        if moves {
+            self.link(slot);
+        } else if before != summary.status {
+            self.recount(slot, before, summary.status);
+        }
     }
 
     fn insert(
@@ -263,9 +239,10 @@ impl Catalog {
         self.ids[part(hash)]
             .insert_unique(hash, slot, |slot| hasher.hash_one(slots.row(*slot).run));
         self.link(slot);
+        self.waits.insert(&self.slots, slot, &summary.waits);
     }
 
-    /// Adds a slot to the orders it belongs to.
+    /// Adds a slot to the order of all runs and to those of its labels.
     fn link(&mut self, slot: SlotId) {
         self.all.insert(&self.slots, slot);
         let set = self.slots.row(slot).labels;
@@ -273,7 +250,7 @@ impl Catalog {
             .each_order(set, |order| order.insert(&self.slots, slot));
     }
 
-    /// Takes a slot out of the orders it belongs to.
+    /// Takes a slot out of these orders.
     fn unlink(&mut self, slot: SlotId) {
         self.all.remove(&self.slots, slot);
         let set = self.slots.row(slot).labels;

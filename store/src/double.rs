@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::run::OpenWaits;
 use crane_core::{Json, RunId, RunStatus, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -68,6 +69,10 @@ impl<D: Double> RunStore for D {
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {
         self.inner().counts()
+    }
+
+    fn waits(&self) -> BoxFuture<'_, Result<Vec<OpenWaits>, Error>> {
+        self.inner().waits()
     }
 
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {

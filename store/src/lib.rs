@@ -35,14 +35,15 @@ pub mod metrics;
 pub mod postgres;
 pub mod rows;
 mod waiter;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::event::Labels;
-use crane_core::run::Rest;
+use crane_core::event::{Labels, WaitKind};
+use crane_core::run::{OpenWaits, Rest};
 use crane_core::{Epoch, Json, Record, Round, Run, RunId, RunStatus, Seq, ShardId, Timestamp};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -76,6 +77,10 @@ pub struct Summary {
     pub completed_at: Option<Timestamp>,
     /// When its earliest timer is due, while it waits.
     pub wake_at: Option<Timestamp>,
+    /// Its open waits that somebody can end, as [`Run::count_waits`] gives them. Nearly all runs have none,
+    /// and then nothing is written. It must always be written once another field follows.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub waits: Box<[OpenWaits]>,
 }
 
 impl Summary {
@@ -148,6 +153,7 @@ impl Append {
                 created_at: run.created_at,
                 completed_at: run.completed_at,
                 wake_at: run.wake_at(),
+                waits: run.count_waits(),
             },
             labels,
             events: codec::encode(records),
@@ -198,6 +204,8 @@ pub struct Filter {
     pub since: Option<Timestamp>,
     /// Only runs that were accepted before.
     pub until: Option<Timestamp>,
+    /// Only runs with an open wait of one of these kinds; empty means any run.
+    pub waits: Vec<WaitKind>,
 }
 
 /// A place in a list of runs: when a run was accepted, and its id.
@@ -253,6 +261,9 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
 
     /// Number of runs by status.
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>>;
+
+    /// The open waits of all runs that somebody can end, by kind.
+    fn waits(&self) -> BoxFuture<'_, Result<Vec<OpenWaits>, Error>>;
 
     /// Every unfinished run of these shards, oldest first.
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>>;

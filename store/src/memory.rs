@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 
 use crane_core::ids::SHARD_COUNT;
+use crane_core::run::OpenWaits;
 use crane_core::{Epoch, Json, RunId, RunStatus, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -169,6 +170,10 @@ impl RunStore for MemoryStore {
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {
         future::ready(Ok(self.lock().catalog.counts())).boxed()
+    }
+
+    fn waits(&self) -> BoxFuture<'_, Result<Vec<OpenWaits>, Error>> {
+        future::ready(Ok(self.lock().catalog.waits())).boxed()
     }
 
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {

@@ -72,8 +72,13 @@ pub(crate) fn check(
             wrong.push(format!("the stream of {id}: {why}"));
         }
     }
-    let completed = completed(&seen.events, &mut wrong);
-    let tally = effects(&seen.effects, &completed, disturbances, &mut wrong);
+    for (id, events) in &seen.events {
+        let sent = seen.signals.iter().filter(|(run, _)| run == id);
+        let sent: Vec<&str> = sent.map(|(_, mark)| &**mark).collect();
+        signals(id, events, &sent, &mut wrong);
+    }
+    let journaled = journaled(&seen.events, &mut wrong);
+    let tally = effects(&seen.effects, &journaled, disturbances, &mut wrong);
     (wrong, tally)
 }
 
@@ -137,32 +142,72 @@ fn runs(seen: &Observed, wrong: &mut Vec<String>) {
     }
 }
 
-/// By key: the number of the effect whose completion is journaled.
-fn completed(events: &[(String, Vec<Value>)], wrong: &mut Vec<String>) -> HashMap<String, usize> {
-    let mut completed = HashMap::new();
+/// Every signal that a run has received counts once and has ended one wait, and none that was acknowledged is
+/// missing.
+fn signals(id: &str, events: &[Value], sent: &[&str], wrong: &mut Vec<String>) {
+    let marks = |kind: &str, field: &str| -> Vec<&str> {
+        let events = events.iter().filter(|event| event["type"] == *kind);
+        let marks = events.filter_map(|event| event["data"][field]["mark"].as_str());
+        marks.collect()
+    };
+    let received = marks("signal_received", "data");
+    let taken = marks("step_completed", "output");
+    let distinct: BTreeSet<&str> = received.iter().copied().collect();
+    if received != taken || distinct.len() < received.len() {
+        wrong.push(format!(
+            "{id} has received the signals {received:?}, and its waits have taken {taken:?}"
+        ));
+    }
+    for mark in sent.iter().filter(|mark| !distinct.contains(*mark)) {
+        wrong.push(format!(
+            "{id} has acknowledged the signal {mark}, and it is gone"
+        ));
+    }
+}
+
+/// What is journaled of effects.
+#[derive(Default)]
+struct Journaled {
+    /// By key: the number of the effect whose completion is journaled.
+    completed: HashMap<String, usize>,
+    /// The keys of looks after which a poll continued: nothing else is journaled of them.
+    looks: BTreeSet<String>,
+}
+
+fn journaled(events: &[(String, Vec<Value>)], wrong: &mut Vec<String>) -> Journaled {
+    let mut journaled = Journaled::default();
     for (id, events) in events {
-        for event in events
-            .iter()
-            .filter(|event| event["type"] == "step_completed")
-        {
+        let mut looks: HashMap<&str, u32> = HashMap::new();
+        for event in events {
+            let step = event["step"].as_str().unwrap_or_default();
+            let round = &event["round"];
+            if event["type"] == "step_repeats" {
+                let look = looks.entry(step).or_default();
+                *look += 1;
+                let key = format!("{id}/{step}.{look}/{round}");
+                journaled.looks.insert(key);
+            }
             let effect = event["data"]["output"]["json"]["effect"].as_u64();
+            let effect = effect.filter(|_| event["type"] == "step_completed");
             let Some(effect) = effect.and_then(|effect| usize::try_from(effect).ok()) else {
                 continue;
             };
-            let step = event["step"].as_str().unwrap_or_default();
-            let key = format!("{id}/{step}/{}", event["round"]);
-            if completed.insert(key.clone(), effect).is_some() {
+            let key = match looks.get(step) {
+                Some(before) => format!("{id}/{step}.{}/{round}", before + 1),
+                None => format!("{id}/{step}/{round}"),
+            };
+            if journaled.completed.insert(key.clone(), effect).is_some() {
                 wrong.push(format!("{key} is completed twice"));
             }
         }
     }
-    completed
+    journaled
 }
 
 /// Each effect is the one whose completion is journaled, or a disturbance explains it.
 fn effects(
     effects: &[Effect],
-    completed: &HashMap<String, usize>,
+    Journaled { completed, looks }: &Journaled,
     disturbances: &[Disturbance],
     wrong: &mut Vec<String>,
 ) -> Tally {
@@ -170,7 +215,7 @@ fn effects(
         effects: effects.len(),
         ..Tally::default()
     };
-    let mut keys = BTreeSet::new();
+    let (mut keys, mut looks) = (BTreeSet::new(), looks.clone());
     for (number, effect) in effects.iter().enumerate() {
         keys.insert(&*effect.key);
         if completed.get(&effect.key) == Some(&number) {
@@ -179,6 +224,7 @@ fn effects(
         let (key, node) = (&effect.key, effect.node);
         match disturbances.iter().find(|one| one.explains(effect)) {
             Some(one) => *tally.explained.entry(one.what.clone()).or_default() += 1,
+            None if looks.remove(key) => {}
             None => wrong.push(format!(
                 "{key} was done by {node} and is not what was journaled ({:?}); nothing explains it",
                 completed.get(key).and_then(|number| effects.get(*number)).map(|other| other.node)
@@ -198,6 +244,8 @@ fn effects(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::history::History;
 
@@ -228,8 +276,12 @@ mod tests {
             })
             .into_iter()
             .collect();
+        let journaled = Journaled {
+            completed,
+            looks: BTreeSet::from(["p/s.1/1".to_owned()]),
+        };
         let mut wrong = Vec::new();
-        effects(&made(keys, now), &completed, &disturbances, &mut wrong);
+        effects(&made(keys, now), &journaled, &disturbances, &mut wrong);
         wrong.len()
     }
 
@@ -249,6 +301,45 @@ mod tests {
         assert_eq!(found(&["a/s/1"], &[], None), 1);
         assert_eq!(found(&[], &[("a/s/1", 0)], None), 1);
         assert_eq!(found(&["b/s/1"], &[("a/s/1", 0)], None), 2);
+    }
+
+    #[test]
+    fn a_look_of_a_poll_is_made_once() {
+        assert_eq!(found(&["p/s.1/1"], &[], None), 0);
+        assert_eq!(found(&["p/s.1/1", "p/s.1/1"], &[], None), 1);
+        assert_eq!(found(&["p/s.2/1"], &[], None), 1);
+        let event = |kind: &str, data: Value| json!({ "type": kind, "step": "s", "round": 1, "data": data });
+        let events = vec![
+            event("step_repeats", json!({})),
+            event(
+                "step_completed",
+                json!({ "output": { "json": { "effect": 7 } } }),
+            ),
+        ];
+        let journaled = journaled(&[("p".to_owned(), events)], &mut Vec::new());
+        assert!(journaled.looks.contains("p/s.1/1"));
+        assert_eq!(journaled.completed.get("p/s.2/1"), Some(&7));
+    }
+
+    #[test]
+    fn finds_signals_that_are_gone_or_count_twice() {
+        let found = |received: &[&str], taken: &[&str], sent: &[&str]| {
+            let event = |kind: &str, field: &str, mark: &str| json!({ "type": kind, "data": { field: { "mark": mark } } });
+            let received = received
+                .iter()
+                .map(|mark| event("signal_received", "data", mark));
+            let taken = taken
+                .iter()
+                .map(|mark| event("step_completed", "output", mark));
+            let events: Vec<Value> = received.chain(taken).collect();
+            let mut wrong = Vec::new();
+            signals("run", &events, sent, &mut wrong);
+            wrong.len()
+        };
+        assert_eq!(found(&["a", "b"], &["a", "b"], &["a", "b"]), 0);
+        assert_eq!(found(&["a"], &["a"], &["a", "b"]), 1);
+        assert_eq!(found(&["a", "a"], &["a", "a"], &["a"]), 1);
+        assert_eq!(found(&["a", "b"], &["a"], &["a", "b"]), 1);
     }
 
     #[test]

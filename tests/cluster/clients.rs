@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::history::History;
 use crate::system::Random;
@@ -16,6 +16,8 @@ use crate::wire::{self, Answer, Failure};
 
 /// Pause before the next try.
 const PAUSE: Duration = Duration::from_millis(100);
+/// The signal that plans wait for.
+pub(crate) const SIGNAL: &str = "go";
 /// A stream that has not got through by then never will.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -32,6 +34,8 @@ pub(crate) struct Shared {
     pub(crate) unexpected: Mutex<Vec<String>>,
     /// By client's name of the run: the id that was acknowledged.
     pub(crate) info: Mutex<BTreeMap<String, String>>,
+    /// The signals that were acknowledged: the run, and the mark of the signal.
+    pub(crate) signals: Mutex<Vec<(String, String)>>,
     /// Tries that had to be repeated.
     pub(crate) repeated: AtomicUsize,
 }
@@ -46,6 +50,7 @@ impl Shared {
             over: Mutex::default(),
             unexpected: Mutex::default(),
             info: Mutex::default(),
+            signals: Mutex::default(),
             repeated: AtomicUsize::new(0),
         }
     }
@@ -105,31 +110,58 @@ impl Submitter {
             }
             let name = format!("c{}-{number}", self.number);
             let body = (self.message)(number, &name).to_string();
-            if let Some(id) = self.submit(&name, &body) {
+            let waits = body.contains(r#""signal":"#);
+            let run = self.submit(&name, &body, !waits);
+            if let Some(id) = run.clone() {
                 self.shared.info.lock().unwrap().insert(name, id.clone());
                 // Nobody follows any more.
                 let _ = self.to_follow.send(id);
             }
+            // The first signal comes before its wait, as a rule, and the second wakes the run.
+            let run = run.filter(|_| waits);
+            if let Some(id) = &run {
+                self.signal(id, "first");
+            }
             thread::sleep(self.every);
+            if let Some(id) = &run {
+                self.signal(id, "second");
+            }
         }
     }
 
     /// The id of the run that was acknowledged.
-    fn submit(&mut self, name: &str, body: &str) -> Option<String> {
-        let begun = Instant::now();
-        let headers = [format!("idempotency-key: {name}")];
-        let path = match self.wait {
+    fn submit(&mut self, name: &str, body: &str, may_wait: bool) -> Option<String> {
+        let path = match self.wait.filter(|_| may_wait) {
             Some(wait) => format!("/api/v1/runs?wait={}ms", wait.as_millis()),
             None => "/api/v1/runs".to_owned(),
         };
+        let answer = self.post(&path, name, body, &[200, 201])?;
+        self.acknowledged(name, &answer)
+    }
+
+    /// Sends a signal to a run.
+    fn signal(&mut self, run: &str, mark: &str) {
+        let path = format!("/api/v1/runs/{run}/signals/{SIGNAL}");
+        let body = json!({ "mark": mark }).to_string();
+        if self
+            .post(&path, &format!("{run}-{mark}"), &body, &[202])
+            .is_some()
+        {
+            let mut signals = self.shared.signals.lock().unwrap();
+            signals.push((run.to_owned(), mark.to_owned()));
+        }
+    }
+
+    /// Sends a request to any node, again and again until it is acknowledged with one of these statuses.
+    fn post(&mut self, path: &str, key: &str, body: &str, wanted: &[u16]) -> Option<Answer> {
+        let begun = Instant::now();
+        let headers = [format!("idempotency-key: {key}")];
         while begun.elapsed() < self.patience && !self.shared.is_gone() {
             let node = self.shared.any(&mut self.random);
-            match wire::ask(node, "POST", &path, &headers, body) {
-                Ok(answer) if [200, 201].contains(&answer.status) => {
-                    return self.acknowledged(name, &answer);
-                }
+            match wire::ask(node, "POST", path, &headers, body) {
+                Ok(answer) if wanted.contains(&answer.status) => return Some(answer),
                 Ok(answer) if answer.status < 500 => {
-                    self.shared.wrong(format!("{name} at {node}: {answer:?}"));
+                    self.shared.wrong(format!("{key} at {node}: {answer:?}"));
                     return None;
                 }
                 Ok(_) | Err(_) => {
@@ -138,7 +170,7 @@ impl Submitter {
                 }
             }
         }
-        self.shared.wrong(format!("{name} was not taken in time"));
+        self.shared.wrong(format!("{key} was not taken in time"));
         None
     }
 

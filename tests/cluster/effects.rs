@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// A request that was carried out.
 #[derive(Clone, Debug)]
 pub(crate) struct Effect {
-    /// `RUN/STEP/ROUND`
+    /// `RUN/STEP/ROUND`, and of a poll `RUN/STEP.LOOK/ROUND`
     pub(crate) key: String,
     /// The node that sent it.
     pub(crate) node: Ipv4Addr,
@@ -68,7 +68,8 @@ impl Drop for Effects {
     }
 }
 
-/// Serves one connection for as long as requests come; the answer has the number of the effect.
+/// Serves one connection for as long as requests come; the answer has the number of the effect, and which look
+/// of a poll it is.
 fn serve(stream: TcpStream, made: &Mutex<Vec<Effect>>) -> Option<()> {
     let IpAddr::V4(node) = stream.peer_addr().ok()?.ip() else {
         return None;
@@ -92,7 +93,7 @@ fn serve(stream: TcpStream, made: &Mutex<Vec<Effect>>) -> Option<()> {
             }
         }
         std::io::copy(&mut (&mut reader).take(length), &mut std::io::sink()).ok()?;
-        let at = Instant::now();
+        let (at, look) = (Instant::now(), look(&key));
         let number = {
             let mut made = made.lock().unwrap();
             made.push(Effect { key, node, at });
@@ -101,10 +102,17 @@ fn serve(stream: TcpStream, made: &Mutex<Vec<Effect>>) -> Option<()> {
         let takes = first.split(' ').nth(1)?.trim_start_matches('/').parse();
         // Not a wait for anything: the work that the effect is.
         thread::sleep(Duration::from_millis(takes.ok()?));
-        let body = format!("{{\"effect\":{number}}}");
+        let body = format!("{{\"effect\":{number},\"look\":{look}}}");
         let length = body.len();
         let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json";
         let answer = format!("{head}\r\ncontent-length: {length}\r\n\r\n{body}");
         writer.write_all(answer.as_bytes()).ok()?;
     }
+}
+
+/// Which look of a poll has this key; 0 for other steps.
+fn look(key: &str) -> u32 {
+    let step = key.split('/').nth(1).unwrap_or_default();
+    let number = step.rsplit_once('.').map(|(_, number)| number);
+    number.and_then(|number| number.parse().ok()).unwrap_or(0)
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::clients::{self, EndOfClients, Shared, Submitter};
+use crate::clients::{self, EndOfClients, SIGNAL, Shared, Submitter};
 use crate::effects::{Effect, Effects};
 use crate::fleet::Fleet;
 use crate::history::History;
@@ -69,6 +69,8 @@ pub(crate) struct Observed {
     /// Events of every run.
     pub(crate) events: Vec<(String, Vec<Value>)>,
     pub(crate) effects: Vec<Effect>,
+    /// The signals that were acknowledged: the run, and the mark of the signal.
+    pub(crate) signals: Vec<(String, String)>,
     pub(crate) unexpected: Vec<String>,
     pub(crate) repeated: usize,
 }
@@ -156,6 +158,7 @@ impl Load {
             events: events.collect(),
             listed: listed.clone(),
             effects: self.effects.made(),
+            signals: self.shared.signals.lock().unwrap().clone(),
             unexpected,
             repeated: self.shared.repeated.load(Ordering::Relaxed),
         }
@@ -171,12 +174,12 @@ pub(crate) fn effect(id: &str, url: &str, after: &[String]) -> Value {
     })
 }
 
-/// Chains, diamonds and fans of effects, and runs that take their time.
+/// Chains, diamonds and fans of effects, runs that grow and wait, and runs that take their time.
 fn mixed(number: usize, name: &str, urls: &[String; 3]) -> Value {
     let [short, longer, _] = urls;
     let after = |id: &str| vec![id.to_owned()];
     let mut steps = vec![effect("s0", short, &[])];
-    match number % 4 {
+    match number % 5 {
         0 => {
             for n in 1..6 {
                 steps.push(effect(
@@ -196,8 +199,30 @@ fn mixed(number: usize, name: &str, urls: &[String; 3]) -> Value {
             let all: Vec<String> = (1..6).map(|n| format!("f{n}")).collect();
             steps.push(effect("join", short, &all));
         }
+        3 => return growing(name, short),
         _ => return slow(5, name, urls),
     }
+    message(name, &steps)
+}
+
+/// Effects for each item of a list, a poll, and turns that each wait for a signal.
+fn growing(name: &str, url: &str) -> Value {
+    let after = |id: &str| vec![id.to_owned()];
+    let mut poll = effect("poll", url, &after("page"));
+    // It is never done at the first look: the checker knows polls by that.
+    poll["until"] = json!("output.json.look >= 2");
+    poll["every"] = json!("50ms");
+    let steps = [
+        json!({ "id": "page", "for_each": [1, 2, 3], "max_parallel": 2, "steps": [
+            effect("fetch", url, &[]),
+            effect("summary", url, &after("fetch")),
+        ] }),
+        poll,
+        json!({ "id": "chat", "depends_on": ["poll"], "until": "turn == 2", "steps": [
+            { "id": "word", "wait": { "signal": SIGNAL } },
+            effect("made", url, &after("word")),
+        ] }),
+    ];
     message(name, &steps)
 }
 

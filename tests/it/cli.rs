@@ -6,12 +6,14 @@
 )]
 
 mod broken;
+mod doors;
 mod hints;
 mod interruptions;
 mod outputs;
 mod refusals;
 mod secrets;
 mod showing;
+mod waits;
 
 use serde_json::{Value, json};
 

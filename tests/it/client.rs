@@ -8,10 +8,13 @@
 
 mod check;
 mod outages;
+mod plans;
 mod refusals;
 mod security;
+mod signals;
 mod tools;
 mod verbs;
+mod waits;
 
 use crate::program::Home;
 use crate::program::process::Process;

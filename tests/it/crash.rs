@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   test ── spawns ──> child (this binary again): a node that runs a mix of plans
-//!    │ kill -9 / SIGSTOP                │ effects file, accepted file (written after the ack)
+//!    │ kill -9 / SIGSTOP                │ a file for each: effects, what was accepted, sent, received
 //!    └── checker <── what is stored ────┘
 //! ```
 //!
@@ -16,9 +16,12 @@
 
 mod checker;
 mod child;
+mod client;
 mod disk;
 mod failing;
+mod plans;
 mod power;
+mod signals;
 mod soak;
 
 use std::path::{Path, PathBuf};

@@ -1,7 +1,9 @@
-//! The examples in docs/plans.md: every plan is valid, and prints what its comment states.
+//! The examples in docs/plans.md: every plan is valid, and prints what its comment states. Its lists have
+//! every filter and every type of event.
 
 use std::collections::BTreeSet;
 
+use crane_core::event::Event;
 use serde_json::{Map, Value, json};
 
 use crate::program::{Home, repository};
@@ -79,5 +81,16 @@ fn every_filter_is_documented_with_a_true_example() {
     let known: BTreeSet<&str> = list.split('"').skip(1).step_by(2).collect();
     let documented = filters.iter().flat_map(|(names, _, _)| names);
     let documented: BTreeSet<&str> = documented.map(String::as_str).collect();
+    assert_eq!(documented, known);
+}
+
+#[test]
+fn every_type_of_event_is_documented() {
+    let document = document();
+    let (_, events) = document.split_once("\n## Events\n").unwrap();
+    let events = events.split("\n## ").next().unwrap();
+    let rows = events.lines().filter_map(|line| line.strip_prefix("| `"));
+    let documented: BTreeSet<&str> = rows.filter_map(|row| row.split('`').next()).collect();
+    let known: BTreeSet<&str> = Event::NAMES.iter().copied().collect();
     assert_eq!(documented, known);
 }

@@ -32,7 +32,7 @@ fn every_example_is_a_valid_plan_that_can_be_drawn() {
         }
         names.push(path);
     }
-    assert!(names.len() >= 5, "{names:?}");
+    assert!(names.len() >= 10, "{names:?}");
     assert!(
         !home.path("crane-data").exists(),
         "checking a plan stores nothing"
@@ -130,6 +130,48 @@ fn todos_stay_from_run_to_run() {
     assert_eq!(first, json!({"done": "water the plants", "in_all": 1}));
     let second = result(&home, "todo.yaml", "--input text=milk");
     assert_eq!(second, json!({"done": "milk", "in_all": 2}));
+}
+
+#[test]
+fn a_large_refund_waits_for_an_approval() {
+    let home = Home::new();
+    let unanswered = json!({"approval": "completed", "refund": "skipped"});
+    assert_eq!(result(&home, "refund.yaml", ""), unanswered);
+    let small = json!({"approval": "skipped", "refund": "completed"});
+    assert_eq!(result(&home, "refund.yaml", "--input amount=20"), small);
+}
+
+#[test]
+fn each_order_is_added_up_and_one_may_fail() {
+    let totals = json!({
+        "totals": [{"id": "A-1", "total": 287.0}, {"id": "A-3", "total": 25.0}],
+        "failed": [1],
+    });
+    assert_eq!(result(&Home::new(), "totals.yaml", ""), totals);
+}
+
+#[test]
+fn a_loop_ends_when_its_condition_holds() {
+    let home = Home::new();
+    let root = json!({"root": 1.414, "turns": 3});
+    assert_eq!(result(&home, "root.yaml", ""), root);
+    let root = result(&home, "root.yaml", "--input number=1000");
+    assert_eq!(root["root"], json!(31.623));
+}
+
+#[test]
+fn a_job_is_looked_at_until_it_is_done() {
+    let done = json!({"job": "export the data", "completed": true});
+    assert_eq!(result(&Home::new(), "export.yaml", ""), done);
+}
+
+#[test]
+fn a_plan_is_carried_out_for_each_guest_and_the_host() {
+    let sent = json!({
+        "guests": ["ben@example.com", "carla@example.com", "dora@example.com"],
+        "host": "3 invitations are out",
+    });
+    assert_eq!(result(&Home::new(), "invitations.yaml", ""), sent);
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod endpoints;
 mod errors;
 mod hostile;
 mod limits;
+mod links;
 mod rounds;
 mod streams;
 mod submits;

@@ -8,6 +8,7 @@
 
 pub(crate) mod process;
 pub(crate) mod serving;
+pub(crate) mod terminal;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -67,6 +68,8 @@ impl Home {
         command
             .args(arguments)
             .env("CRANE__TOOLS__HTTP__ALLOW_PRIVATE", "true")
+            .env_remove("USER")
+            .env_remove("LOGNAME")
             .current_dir(self.directory.path())
             .stdin(Stdio::null());
         command
@@ -192,6 +195,7 @@ pub(crate) struct Server {
 /// A request that waits for its answer.
 pub(crate) struct Request {
     pub(crate) head: String,
+    pub(crate) body: String,
     stream: TcpStream,
 }
 
@@ -203,16 +207,26 @@ impl Server {
         thread::spawn(move || {
             for stream in listener.incoming() {
                 let stream = stream.unwrap();
-                let mut lines = BufReader::new(stream.try_clone().unwrap()).lines();
+                let mut reader = BufReader::new(stream.try_clone().unwrap());
                 let mut head = String::new();
-                while let Some(Ok(line)) = lines.next()
+                while let Some(Ok(line)) = reader.by_ref().lines().next()
                     && !line.is_empty()
                 {
                     head.push_str(&line.to_lowercase());
                     head.push('\n');
                 }
+                let mut request = Request {
+                    head,
+                    body: String::new(),
+                    stream,
+                };
+                let length = request.header("content-length");
+                let length = length.and_then(|length| length.parse().ok());
+                let mut body = reader.take(length.unwrap_or(0));
+                // The client may be gone.
+                let _ = body.read_to_string(&mut request.body);
                 // The test that asked for it may be over.
-                let _ = sender.send(Request { head, stream });
+                let _ = sender.send(request);
             }
         });
         Self { url, requests }
@@ -225,6 +239,12 @@ impl Server {
 }
 
 impl Request {
+    /// The body as JSON.
+    #[track_caller]
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.body).unwrap()
+    }
+
     pub(crate) fn answer_json(mut self, body: &Value) {
         let body = body.to_string();
         let length = body.len();

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crane_actors::tool::{CallContext, Followers, Origin, Outcome};
 use crane_actors::tools::ToolSet;
 use crane_core::tool::{ToolCatalog, ToolError};
-use crane_core::{Attempt, Round, RunId, StepId, StepIndex, Timestamp};
+use crane_core::{Address, Attempt, Round, RunId, StepIndex, Timestamp};
 use futures_util::future::{BoxFuture, FutureExt};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -56,7 +56,8 @@ pub(crate) fn attempt(attempt: u32) -> CallContext {
     CallContext {
         origin: Some(Origin {
             run: RunId::from_bytes([7; 16]),
-            step: StepId::new("step"),
+            step: Address::new("step"),
+            turn: None,
             index: StepIndex(0),
             round: Round(1),
             attempt: Attempt(attempt),

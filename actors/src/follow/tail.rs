@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
+use crane_core::run::graph::Graph;
 use crane_core::run::view::Rounds;
-use crane_core::{Plan, Record, RunId, Seq, limits};
+use crane_core::{Event, Plan, Record, RunId, Seq, limits};
 use crane_store::{RunImage, codec};
 use tokio::sync::broadcast::error::RecvError;
 
@@ -33,6 +34,8 @@ pub struct Piece {
     pub batch: Arc<EventBatch>,
     /// The plan of the run, once there is one.
     pub plan: Option<Arc<Plan>>,
+    /// Where each step belongs.
+    pub graph: Arc<Graph>,
     /// The round before the first of the events.
     pub rounds: Rounds,
 }
@@ -50,6 +53,7 @@ pub struct Tail {
     /// Whether that one ended a round.
     ended: bool,
     plan: Option<Arc<Plan>>,
+    graph: Arc<Graph>,
     rounds: Rounds,
     /// Read from the store and not handed out yet.
     ready: Vec<Record>,
@@ -93,6 +97,7 @@ impl Tail {
             seen: Seq(0),
             ended: false,
             plan: None,
+            graph: Arc::default(),
             rounds: Rounds::default(),
             ready: Vec::new(),
             behind: false,
@@ -235,6 +240,7 @@ impl Tail {
         Piece {
             batch,
             plan: self.plan.clone(),
+            graph: self.graph.clone(),
             rounds,
         }
     }
@@ -246,6 +252,12 @@ impl Tail {
         self.rounds.of(record);
         if let Some(source) = record.event.plan() {
             self.plan = self.services.load_plan(source);
+            self.graph = Arc::new(self.plan.as_deref().map(Graph::of).unwrap_or_default());
+        }
+        if let (Event::StepsAdded { numbers }, Some((step, _))) = (&record.event, record.step)
+            && let Some(plan) = &self.plan
+        {
+            Arc::make_mut(&mut self.graph).add(plan, step, *numbers);
         }
     }
 }

@@ -9,6 +9,10 @@ const COUNTERS: &[(&str, &str)] = &[
         "crane_runs_reopened_total",
         "Ended runs that were opened again by a retry.",
     ),
+    (
+        "crane_signals_total",
+        "Signals, approvals and answers that runs have received.",
+    ),
     ("crane_runs_finished_total", "Runs that ended, by outcome."),
     (
         "crane_runs_rejected_total",
@@ -66,6 +70,14 @@ const GAUGES: &[(&str, &str)] = &[
     (
         "crane_runs_active",
         "Unfinished runs by status: pending, running, waiting.",
+    ),
+    (
+        "crane_waits",
+        "Steps that wait for a signal, an approval or an answer, by kind.",
+    ),
+    (
+        "crane_wait_oldest_seconds",
+        "How long the oldest of these steps has waited, by kind; 0 without any.",
     ),
     ("crane_actors", "Actors alive, by kind."),
     (

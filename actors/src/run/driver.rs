@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crane_core::run::{Input, Outcome, Rest};
-use crane_core::{Limits, Run, RunStatus, limits};
+use crane_core::{Address, Limits, Run, RunStatus, limits};
 use crane_store::Error;
 use ractor::{ActorId, ActorProcessingErr};
 
@@ -65,8 +65,8 @@ impl RunState {
         let count = self.queue.len().min(limits::TURN_INPUTS);
         let mut replies = Vec::with_capacity(count);
         let mut inputs = Vec::with_capacity(count);
-        for Queued { input, reply } in self.queue.drain(..count) {
-            inputs.push(input);
+        for Queued { input, by, reply } in self.queue.drain(..count) {
+            inputs.push((by, input));
             replies.push(reply);
         }
         let now = self.services.clock.now();
@@ -80,7 +80,11 @@ impl RunState {
             };
             &nothing_starts
         };
-        let (turn, verdicts) = self.run.turn(inputs, now, limits);
+        let (turn, verdicts) = self.run.turn_by(inputs, now, limits);
+        if turn.is_full() {
+            // Brings the next turn, together with all that arrives until this one is on disk.
+            self.queue.push_back(Queued::silent(Input::TimerFired));
+        }
         let mut replies: Replies = replies.into_iter().zip(verdicts).collect();
         replies.retain(|(reply, _)| !matches!(reply, Reply::None));
         self.hold(turn.records);
@@ -110,7 +114,7 @@ impl RunState {
     /// Whether steps may start. When it is for want of a lease that they may not, the run will hear
     /// when there is one again.
     fn may_start(&mut self) -> bool {
-        if self.term.is_closing() {
+        if self.term.is_closing() || !self.has_slot {
             return false;
         }
         if !self.term.is_put_off() {
@@ -255,7 +259,7 @@ impl RunState {
     /// A step actor has failed: its tool panicked.
     pub(super) fn step_failed(&self, actor: ActorId, error: &str) {
         let step = self.steps.get(&actor).map(|running| running.step);
-        let name = step.map_or("?", |step| self.step_name(step));
+        let name = step.map_or_else(|| Address::new("?"), |step| self.step_name(step));
         let (now, run) = (self.services.clock.now(), Some(self.run.id));
         let failure = Failure::new(now, format!("step {name}"), run, error);
         self.services.metrics.kind(ActorKind::Step).failed(failure);
@@ -298,7 +302,7 @@ impl RunState {
         }
         let now = self.services.clock.now();
         let sleeps = match self.run.rest() {
-            Rest::Busy => false,
+            Rest::Busy => !self.has_slot,
             Rest::Until(at) => at.since(now) >= limits::PASSIVATE_AFTER,
             Rest::UntilTold => true,
         };
@@ -314,6 +318,9 @@ impl RunState {
             return;
         }
         if self.is_idle() {
+            if !self.has_slot && self.run.rest() == Rest::Busy {
+                self.ending = Ending::NeedsSlot;
+            }
             self.stop();
         } else {
             let me = self.me.actor().get_id();

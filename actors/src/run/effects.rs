@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use crane_core::event::Event;
+use crane_core::plan::Action;
 use crane_core::run::{Effect, Input, Outcome, StartStep};
-use crane_core::{Attempt, Record, StepIndex};
+use crane_core::{Address, Attempt, Record, StepIndex};
 use ractor::ActorProcessingErr;
 
 use super::{RunMsg, RunState, Running};
@@ -44,16 +45,12 @@ impl RunState {
     }
 
     async fn start_step(&mut self, start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
-        let Some(plan) = &self.run.plan else {
-            return Err("a step is to start, but the run has no plan".into());
-        };
         let (step, attempt) = (start.step, start.attempt);
         let since = tokio::time::Instant::now();
         let work = Box::new(Work {
             term: self.term.if_leased(),
             tool: self.services.tools.get(start.tool.as_str()),
             run: self.run.id,
-            step: plan.steps[step.position()].id.clone(),
             start,
             trace_id: self.run.accepted.as_ref().and_then(|a| a.trace_id.clone()),
             followers: Followers::behind(&self.services.progress, &self.durable, self.run.seq),
@@ -171,8 +168,12 @@ impl RunState {
 
     /// Counts the end of a step for its tool.
     fn count_end(&self, step: StepIndex, end: fn(&StepCounts) -> &Count) {
-        let definition = self.run.definition(step);
-        let tool = definition.and_then(|step| self.services.tools.get(step.tool.as_str()));
+        let definition = self.run.definition(step).map(|step| &step.action);
+        // The others call no tool.
+        let Some(Action::Call(tool)) = definition else {
+            return;
+        };
+        let tool = self.services.tools.get(tool.as_str());
         let counts = match &tool {
             Some(tool) => &tool.metrics.steps,
             None => &self.services.metrics.unknown_tool,
@@ -180,10 +181,9 @@ impl RunState {
         end(counts).one();
     }
 
-    pub(super) fn step_name(&self, step: StepIndex) -> &str {
-        self.run
-            .definition(step)
-            .map_or("?", |step| step.id.as_str())
+    pub(super) fn step_name(&self, step: StepIndex) -> Address {
+        let address = self.run.address(step);
+        address.unwrap_or_else(|| Address::new("?"))
     }
 
     fn trace_id(&self) -> Option<&str> {

@@ -116,7 +116,9 @@ impl Runtime {
         self.services.metrics.show(self.shards.depth(), |status| {
             counts.get(&status).copied().unwrap_or(0)
         });
+        let waits = self.services.store.waits().await?;
         let now = self.services.clock.now();
+        self.services.metrics.show_waits(&waits, now);
         for tool in self.services.tools.current().entries() {
             tool.metrics.show(tool.gates.load(now));
         }

@@ -50,11 +50,12 @@ impl Runtime {
         if self.services.is_elsewhere(id.shard()) {
             return Err(SubmitError::NotOwner(id.shard()));
         }
-        let checked = submit::check(&self.services, request).await?;
-        let hash = checked.submission.accepted.request_hash;
+        let hash = keyed.then(|| submit::fingerprint(request));
+        // Before the checks, which may have another outcome by now: tools and stored plans change.
         if keyed && let Some(run) = self.load(id).await.map_err(read_to_submit)? {
             return self.known(run, hash);
         }
+        let checked = submit::check(&self.services, request, hash).await?;
         if let Some(error) = self.services.store.refusing() {
             return Err(error.into());
         }
@@ -71,6 +72,7 @@ impl Runtime {
             ShardMsg::Submit(Box::new(Submit {
                 run: id,
                 submission: Box::new(checked.submission),
+                by: request.by.clone(),
                 planned: checked.planned,
                 reply,
                 watcher,
@@ -96,7 +98,7 @@ impl Runtime {
 
     /// Everything that is wrong with a request; nothing comes of it.
     pub async fn findings(&self, request: &Request) -> Vec<Finding> {
-        match submit::check(&self.services, request).await {
+        match submit::check(&self.services, request, None).await {
             Err(SubmitError::Invalid(findings)) => findings,
             _ => Vec::new(),
         }

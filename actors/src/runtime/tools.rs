@@ -114,7 +114,7 @@ impl Runtime {
             },
             duration_us: u64::try_from(took.as_micros()).unwrap_or(u64::MAX),
         };
-        self.change(attempt.run, input).await.map(drop)
+        self.change(attempt.run, input, None).await.map(drop)
     }
 
     /// Calls a tool once, outside any run; `None` when there is no such tool. It gets no secrets: only
@@ -128,6 +128,7 @@ impl Runtime {
             let call = Call {
                 input,
                 secrets: Vec::new(),
+                links: Vec::new(),
                 origin: None,
                 trace_id: None,
                 followers: Followers::default(),

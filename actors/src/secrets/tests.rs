@@ -24,7 +24,7 @@ async fn fill(secrets: &Secrets, tool: &str, written: Value) -> Result<Filled, T
     let written = Json::from_value(&written);
     let references = SecretRef::all(&written);
     secrets
-        .fill(&ToolName::new(tool), &written, &references)
+        .fill(&ToolName::new(tool), &written, &references, &[])
         .await
 }
 
@@ -43,6 +43,22 @@ async fn puts_secrets_into_the_input_of_a_call() {
     assert_eq!(names, ["KEY", "OTHER"]);
     assert!(filled.secrets[1].is_in("x other") && !filled.secrets[1].is_in("s3cr\"et"));
     assert!(!format!("{filled:?} {secrets:?}").contains("s3cr"));
+}
+
+#[tokio::test]
+async fn puts_links_beside_secrets() {
+    let secrets = secrets(&[("KEY", value("s3cret"), &["http"])]);
+    let written = Json::from_trusted(r#"["answer://a secret://KEY answer://b"]"#);
+    let link = |at, url: &str| GivenLink {
+        at,
+        url: url.to_owned(),
+    };
+    let links = [link(2..12, "http://a"), link(26..36, "http://b")];
+    let references = SecretRef::all(&written);
+    let http = ToolName::new("http");
+    let filled = secrets.fill(&http, &written, &references, &links);
+    let filled = filled.await.unwrap();
+    assert_eq!(filled.value, json!(["http://a s3cret http://b"]));
 }
 
 #[tokio::test]

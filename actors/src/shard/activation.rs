@@ -33,6 +33,7 @@ impl ShardState {
             shards: self.shards.clone(),
             term: hold.term().clone(),
             shard: self.me.clone(),
+            has_slot: hold.permit.is_some(),
             run,
             inputs,
             watcher,
@@ -73,8 +74,9 @@ impl ShardState {
                     });
                     return;
                 }
-                // Cancelling does not wait for a slot: it must work on a full node. So the run does not
-                // wait any more, either.
+                // Cancelling does not wait for a slot: it must work on a full node. Nor does what is sent to
+                // a run: it is recorded, and what follows waits for a slot. So the run itself does not wait
+                // any more.
                 self.pending.remove(run);
                 let mut hold = Hold::new(term, permit);
                 hold.buffer.push_back(queued);

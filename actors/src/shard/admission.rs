@@ -52,6 +52,7 @@ impl ShardState {
         let mut inputs = VecDeque::with_capacity(3);
         inputs.push_back(Queued {
             input: Input::Submit(submit.submission),
+            by: submit.by,
             reply: Reply::Accepted(submit.reply),
         });
         if let Some(planned) = submit.planned {
@@ -72,9 +73,13 @@ impl ShardState {
             return;
         };
         let mut run = Run::empty(submit.run);
-        let mut inputs = vec![Input::Submit(submit.submission)];
-        inputs.extend(submit.planned.map(Input::Planned));
-        let (turn, _) = run.turn(inputs, self.services.clock.now(), &self.services.limits);
+        let mut inputs = vec![(submit.by, Input::Submit(submit.submission))];
+        inputs.extend(
+            submit
+                .planned
+                .map(|planned| (None, Input::Planned(planned))),
+        );
+        let (turn, _) = run.turn_by(inputs, self.services.clock.now(), &self.services.limits);
         let epoch = term.epoch();
         let append = Append::new(epoch, &run, &turn.records);
         let (services, shards) = (Arc::clone(&self.services), self.shards.clone());

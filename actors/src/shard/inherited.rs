@@ -72,6 +72,7 @@ mod tests {
                 created_at: Timestamp(created_at),
                 completed_at: None,
                 wake_at: None,
+                waits: Box::default(),
             },
         }
     }

@@ -9,6 +9,7 @@ use crane_store::{Append, Error, Write, commit};
 use ractor::actor::messages::BoxedState;
 use ractor::{ActorId, ActorProcessingErr};
 
+use super::queue::Rank;
 use super::{Hold, ShardState, Slot};
 use crate::background::background;
 use crate::error::LoadError;
@@ -30,6 +31,10 @@ impl ShardState {
             Some(Slot::Passivating(_, hold)) => {
                 self.services.store.passivate(run);
                 match hold.buffer.is_empty() {
+                    true if run::ending(left) == Ending::NeedsSlot => {
+                        drop(hold);
+                        self.enqueue(run, Rank::UnderWay, None);
+                    }
                     true => drop(hold),
                     false if hold.term().wakes() => self.load(run, hold),
                     false => hold.turn_away(),
@@ -43,7 +48,7 @@ impl ShardState {
                 }
                 // While this actor was there, nobody else took the run up.
                 Ending::RunExisted if hold.term().wakes() => self.load(run, hold),
-                Ending::RunExisted | Ending::Other => {
+                Ending::RunExisted | Ending::NeedsSlot | Ending::Other => {
                     if hold.term().is_closing() && hold.term().is_leased() {
                         // It continues on another node; a node that goes down makes its whole store durable.
                         self.services.store.passivate(run);

@@ -4,9 +4,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crane_core::RunStatus;
 use crane_core::breaker::{Mode, State};
+use crane_core::run::view::run_view;
 use crane_core::tool::ErrorKind;
+use crane_core::{RunId, RunStatus};
 use serde_json::{Value, json};
 
 use super::Node;
@@ -112,12 +113,49 @@ async fn a_run_behind_a_breaker_that_is_forced_open_sleeps() {
     let node = Node::start().await;
     node.runtime.force_breaker("web", Mode::ForcedOpen);
     let id = node.submit(call("fine")).await;
-    tokio::time::sleep(Duration::from_secs(20)).await;
-    let run = node.runtime.load(id).await.unwrap().unwrap();
-    assert_eq!(run.status(), RunStatus::Waiting);
-    assert!(run.wake_at().is_some(), "it needs no actor meanwhile");
+    loop {
+        let run = node.runtime.load(id).await.unwrap().unwrap();
+        // It needs no actor meanwhile.
+        if run.status() == RunStatus::Waiting && run.wake_at().is_some() {
+            break;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
     node.runtime.force_breaker("web", Mode::Auto);
     assert_eq!(node.ended(id).await.status(), RunStatus::Completed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_shows_why_its_tool_does_not_take_it() {
+    let node = Node::start().await;
+    let waits_for = async |id: RunId| loop {
+        let run = node.runtime.load(id).await.unwrap().unwrap();
+        let view = serde_json::to_value(run_view(&run, "north")).unwrap();
+        if let Some(kind) = view["waiting_for"]["kind"].as_str() {
+            assert_eq!(view["execution_log"][0]["waiting_for"]["kind"], kind);
+            break kind.to_owned();
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    };
+    for _ in 0..4 {
+        node.submit(call("slow")).await;
+    }
+    while web(&node).running < 4 {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    let busy = node.submit(call("slow")).await;
+    assert_eq!(waits_for(busy).await, "all_busy");
+    node.world.refusals.store(1, Ordering::SeqCst);
+    let limited = node.submit(call("limited")).await;
+    assert_eq!(waits_for(limited).await, "rate");
+    node.runtime.force_breaker("web", Mode::ForcedOpen);
+    let refused = node.submit(call("fine")).await;
+    assert_eq!(waits_for(refused).await, "breaker");
+    // Also when its run sleeps meanwhile.
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let run = node.runtime.load(refused).await.unwrap().unwrap();
+    assert!(run.wake_at().is_some(), "{run:?}");
+    assert_eq!(waits_for(refused).await, "breaker");
 }
 
 #[tokio::test(start_paused = true)]

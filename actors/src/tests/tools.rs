@@ -162,10 +162,9 @@ async fn steps_that_wait_for_a_tool_call_the_one_that_replaces_it() {
         let mut tools = node.runtime.tools().into_iter();
         tools.find(|tool| tool.spec.name.as_str() == "web").unwrap()
     };
-    while web().running < 4 {
+    while (web().running, web().waiting) != (4, 1) {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert_eq!(web().waiting, 1);
     node.runtime
         .put_tool(super::world::web(&node.world))
         .unwrap();

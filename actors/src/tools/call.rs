@@ -24,6 +24,8 @@ pub(crate) struct Call {
     pub(crate) input: Value,
     /// The secrets in the input.
     pub(crate) secrets: Vec<GivenSecret>,
+    /// The links in the input, to find them in every encoding.
+    pub(crate) links: Vec<GivenSecret>,
     /// The attempt that makes it; `None` for a dry run.
     pub(crate) origin: Option<Origin>,
     pub(crate) trace_id: Option<Arc<str>>,
@@ -96,7 +98,8 @@ pub(crate) async fn call(
             Some(permit) => Ok(permit),
             // Boxed, since few calls wait, and a future is moved as a whole.
             None => {
-                let _shown = call.origin.as_ref().map(|of| services.waiting.enter(of));
+                let origin = call.origin.as_ref();
+                let _shown = origin.map(|of| services.waiting.enter(of, entry, &endpoint));
                 let patience = call.patience.after(begun.elapsed());
                 Box::pin(admit(services, term, entry, &endpoint, patience)).await
             }
@@ -152,7 +155,7 @@ async fn once(
     let timeout = call.timeout.unwrap_or(entry.spec().timeout);
     let future = entry.tool().call(input, context);
     let result = match tokio::time::timeout(timeout, future).await {
-        Ok(result) => services.secrets.mask_outcome(result),
+        Ok(result) => hide_links(services.secrets.mask_outcome(result), &call.links),
         Err(_) => {
             if call.origin.is_some() {
                 services.metrics.timeouts.increment(1);
@@ -177,6 +180,22 @@ async fn once(
         took,
         reached: true,
         is_put_off: false,
+    }
+}
+
+/// Hides what is left of the links of a call in its output: encoded ones, since all others have their
+/// placeholders again.
+fn hide_links(
+    result: Result<Outcome, ToolError>,
+    links: &[GivenSecret],
+) -> Result<Outcome, ToolError> {
+    match result {
+        Ok(Outcome::Done { output, usage }) => {
+            let links = links.iter();
+            let output = links.fold(output, |output, link| link.hide_in(output));
+            Ok(Outcome::Done { output, usage })
+        }
+        Ok(Outcome::Later) | Err(_) => result,
     }
 }
 
@@ -217,6 +236,7 @@ fn verdict(result: &Result<Outcome, ToolError>) -> Verdict {
         | ErrorKind::Permanent
         | ErrorKind::Expression
         | ErrorKind::Limit
+        | ErrorKind::Rejected
         | ErrorKind::Interrupted => CallOutcome::Ignored.into(),
         ErrorKind::RateLimited => Verdict {
             outcome: CallOutcome::Ignored,

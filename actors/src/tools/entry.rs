@@ -14,8 +14,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use crane_core::breaker::{CallOutcome, Mode};
-use crane_core::limits;
-use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
+use crane_core::event::WaitKind;
+use crane_core::tool::{BREAKER, ErrorKind, ToolError, ToolSpec, UNAVAILABLE};
+use crane_core::{Timestamp, limits};
 use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -277,6 +278,15 @@ impl ToolEntry {
         })
     }
 
+    /// What a call to this endpoint waits for, as readers see it.
+    pub(crate) fn waits_for(&self, endpoint: &Endpoint, now: Timestamp) -> WaitKind {
+        match self.gates.obstacle(endpoint, now).cause {
+            Cause::Busy => WaitKind::AllBusy,
+            Cause::Rate | Cause::Pause => WaitKind::Rate,
+            Cause::Breaker => WaitKind::Breaker,
+        }
+    }
+
     /// The error of a call whose endpoint asks for a longer pause than it may wait.
     pub(super) fn paused(&self, endpoint: &Endpoint, clock: &Clock) -> ToolError {
         let wait = self.gates.obstacle(endpoint, clock.now());
@@ -302,11 +312,11 @@ impl ToolEntry {
         });
         let reason = match wait.cause {
             Cause::Breaker if view.breaker.mode == Mode::Auto => {
-                format!("the breaker of {name} is open{again}")
+                format!("{BREAKER}{name} is open{again}")
             }
             // No time lets calls through again.
             Cause::Breaker => format!(
-                "the breaker of {name} is forced open by an operator; `crane tools reset {tool}` \
+                "{BREAKER}{name} is forced open by an operator; `crane tools reset {tool}` \
                  gives it back to its own rules"
             ),
             Cause::Pause => format!("{name} has asked for a pause{again}"),
@@ -321,7 +331,7 @@ impl ToolEntry {
             retry_after,
             ..ToolError::new(
                 ErrorKind::Unavailable,
-                format!("tool_unavailable: {reason}{last}"),
+                format!("{UNAVAILABLE}{reason}{last}"),
             )
         }
     }

@@ -167,6 +167,10 @@ impl Gate {
             (Cause::Breaker, self.breaker.open_until())
         } else if let Some(until) = self.paused_until.filter(|until| *until > now) {
             (Cause::Pause, Some(until))
+        } else if self.running < self.places()
+            && let Some(until) = self.bucket.as_mut().and_then(|bucket| bucket.empty(now))
+        {
+            (Cause::Rate, Some(until))
         } else {
             (Cause::Busy, None)
         };

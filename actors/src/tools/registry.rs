@@ -91,6 +91,12 @@ impl ToolCatalog for ToolSet {
             .map(|entry| entry.schema().findings(input))
             .unwrap_or_default()
     }
+
+    fn check_schema(&self, schema: &Value) -> Result<(), String> {
+        let compiled = Schema::compile(schema);
+        compiled.map_err(|detail| format!("is not a valid JSON Schema: {detail}"))?;
+        Ok(())
+    }
 }
 
 fn compile(tool: Arc<dyn Tool>) -> Result<Arc<ToolEntry>, Error> {

@@ -1,13 +1,14 @@
 //! Calls: what is repeated, what is not, and what the user is notified of.
 
-use crane_api_types::ErrorType;
+use crane_api_types::{ErrorType, Role};
+use crane_core::event::WaitKind;
 use crane_core::run::RetryOptions;
-use crane_core::{RunId, RunStatus, Seq};
+use crane_core::{RunId, RunStatus, Seq, StepStatus};
 use serde_json::json;
 
 use super::server::{Act, Server, answer};
 use super::{client, notifications_about, options};
-use crate::{Client, Error, NewRun, Options, RunQuery};
+use crate::{Client, Error, NewRun, Options, RunQuery, StepFilter, WaitQuery};
 
 const ID: &str = "0199d3a0-1f2e-7c3b-9a4d-5e6f708192a3";
 
@@ -62,6 +63,16 @@ async fn calls_share_a_connection_and_carry_the_token() {
     client.summaries(&query).await.unwrap();
     let list = "get /proxy/api/v1/runs?view=summary&limit=7&offset=14&status=";
     assert!(server.requests()[2].starts_with(list));
+}
+
+#[tokio::test]
+async fn reads_what_the_token_allows() {
+    let identity = r#"{"name":"ci","role":"submit","tools":null,"token_required":true}"#;
+    let server = Server::start([Act::Say(answer(200, identity))]).await;
+    let identity = client(&server).me().await.unwrap();
+    assert_eq!(identity.name.as_deref(), Some("ci"));
+    assert_eq!(identity.role, Role::Submit);
+    assert!(server.requests()[0].starts_with("get /api/v1/me "));
 }
 
 #[tokio::test]
@@ -260,4 +271,143 @@ async fn a_lost_retry_has_happened_when_the_run_has_new_events() {
         assert_eq!(retried.is_ok(), happened);
         assert!(server.requests()[0].starts_with(&format!("post /api/v1/runs/{ID}/retry ")));
     }
+}
+
+fn stored(name: &str) -> String {
+    json!({ "name": name, "version": "1f", "steps": 2, "stored_at": "2026-01-02T03:04:05.000006Z" })
+        .to_string()
+}
+
+#[tokio::test]
+async fn stored_plans_are_listed_over_all_pages() {
+    let page = format!("[{}]", stored("a"));
+    let first = answer(200, &page).replacen("\r\n", "\r\nx-next: a\r\n", 1);
+    let last = format!("[{}]", stored("b"));
+    let server = Server::start([
+        Act::Say(first),
+        Act::Say(answer(200, &last)),
+        Act::Say(answer(201, &stored("c"))),
+        Act::Say(answer(200, &stored("c"))),
+    ])
+    .await;
+    let client = client(&server);
+    let plans = client.plans().await.unwrap();
+    let names: Vec<&str> = plans.iter().map(|plan| plan.name.as_str()).collect();
+    assert_eq!(names, ["a", "b"]);
+    let plan = json!({ "steps": [] });
+    assert_eq!(client.put_plan("c", &plan).await.unwrap().steps, 2);
+    assert_eq!(client.delete_plan("c").await.unwrap().name, "c");
+    let requests = server.requests();
+    let starts = [
+        "get /api/v1/plans?limit=100 ",
+        "get /api/v1/plans?limit=100&before=a ",
+        "put /api/v1/plans/c ",
+        "delete /api/v1/plans/c ",
+    ];
+    for (request, start) in requests.iter().zip(starts) {
+        assert!(request.starts_with(start), "{request}");
+    }
+    assert!(requests[2].ends_with("\r\n\r\n{\"steps\":[]}"));
+}
+
+#[tokio::test]
+async fn open_waits_are_read_with_what_continues_the_list() {
+    let wait = json!({
+        "run_id": ID, "step": "page.3.ok", "kind": "approval", "text": "Pay?", "schema": null,
+        "since": "2026-01-02T03:04:05.000006Z", "expires_at": null, "labels": {},
+        "of_a_later_version": 1,
+    });
+    let page = answer(200, &json!([wait]).to_string());
+    let page = page.replacen(
+        "\r\n",
+        "\r\nx-next: 17.a\r\nx-crane-unreachable: b, c\r\n",
+        1,
+    );
+    let server = Server::start([Act::Say(page)]).await;
+    let query = WaitQuery {
+        kinds: vec![WaitKind::Ask, WaitKind::Approval],
+        labels: vec![("team".to_owned(), "a".to_owned())],
+        limit: 5,
+        before: Some("16.a".to_owned()),
+    };
+    let page = client(&server).waits(&query).await.unwrap();
+    assert_eq!(page.waits[0].step.as_str(), "page.3.ok");
+    assert_eq!(page.waits[0].kind, WaitKind::Approval);
+    assert_eq!(page.next.as_deref(), Some("17.a"));
+    assert_eq!(page.missing, ["b", "c"]);
+    let list = "get /api/v1/waits?limit=5&kind=ask%2capproval&label=team%3da&before=16.a ";
+    assert!(server.requests()[0].starts_with(list));
+}
+
+fn summary() -> String {
+    json!({
+        "run_id": ID, "goal": "g", "status": "running", "labels": {}, "seq": 5, "node": "n1",
+        "steps": {"pending": 0, "running": 1, "waiting": 0, "completed": 0, "failed": 0, "skipped": 0,
+            "cancelled": 0},
+        "created_at": "2026-01-02T03:04:05.000006Z",
+    })
+    .to_string()
+}
+
+#[tokio::test]
+async fn a_signal_has_the_same_key_when_it_is_repeated() {
+    let ok = Act::Say(answer(200, &summary()));
+    let server = Server::start([
+        Act::SayAndClose(String::new()),
+        ok.clone(),
+        ok.clone(),
+        ok.clone(),
+        ok,
+    ])
+    .await;
+    let client = client(&server);
+    let run = client.signal(id(), "paid", &json!(7), None).await.unwrap();
+    assert_eq!(run.seq, Seq(5));
+    client.approve(id(), "page.3.pay", None).await.unwrap();
+    client.reject(id(), "pay", Some("no")).await.unwrap();
+    client.answer(id(), "q", &json!("yes")).await.unwrap();
+    let requests = server.requests();
+    let key = header(&requests[0], "idempotency-key");
+    assert!(key.is_some());
+    assert_eq!(header(&requests[1], "idempotency-key"), key);
+    for (request, route, body) in [
+        (&requests[1], "signals/paid", "7"),
+        (&requests[2], "steps/page.3.pay/approve", "{}"),
+        (&requests[3], "steps/pay/reject", "{\"comment\":\"no\"}"),
+        (&requests[4], "steps/q/answer", "\"yes\""),
+    ] {
+        let start = format!("post /api/v1/runs/{ID}/{route} ");
+        assert!(request.starts_with(&start), "{request}");
+        assert!(request.ends_with(&format!("\r\n\r\n{body}")), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn steps_are_read_page_by_page_and_payloads_as_they_are() {
+    let step = json!({"step_number": 4, "id": "page.0.q", "kind": "wait", "tool_name": null,
+        "status": "waiting", "success": false, "attempts": 1,
+        "waiting_for": {"kind": "ask", "since": "2026-01-02T03:04:05.000006Z", "text": "1?"}});
+    let page = answer(200, &format!("[{step}]"));
+    let server = Server::start([
+        Act::Say(page.replacen("\r\n", "\r\nx-next: page.0.q\r\n", 1)),
+        Act::Say(answer(200, "[1.50]")),
+    ])
+    .await;
+    let client = client(&server);
+    let filter = StepFilter {
+        under: Some("page".to_owned()),
+        statuses: vec![StepStatus::Waiting, StepStatus::Failed],
+        limit: 1,
+        before: Some("page.1.q".to_owned()),
+    };
+    let page = client.steps(id(), &filter).await.unwrap();
+    assert_eq!(page.next.as_deref(), Some("page.0.q"));
+    assert_eq!(page.steps[0].waiting_for.as_ref().unwrap().kind, "ask");
+    let output = client.step_output(id(), "page.0.q").await.unwrap();
+    assert_eq!(output.as_str(), "[1.50]");
+    let requests = server.requests();
+    let list = format!(
+        "get /api/v1/runs/{ID}/steps?limit=1&status=waiting&status=failed&under=page&before=page.1.q "
+    );
+    assert!(requests[0].starts_with(&list), "{}", requests[0]);
 }

@@ -94,6 +94,28 @@ async fn a_run_is_folded_from_its_stream() {
 }
 
 #[tokio::test]
+async fn events_of_unknown_types_are_passed_over() {
+    // An event with another number.
+    let moved = |from: u64, to: u64| {
+        let event = event(from);
+        let event = event.replacen(&format!("id: {from}\n"), &format!("id: {to}\n"), 1);
+        event.replacen(&format!("\"seq\":{from},"), &format!("\"seq\":{to},"), 1)
+    };
+    let mut all = events(1..=2);
+    all.push(moved(2, 3).replace("run_started", "run_painted"));
+    all.extend((3..=5).map(|seq| moved(seq, seq + 1)));
+    let server = Server::start([Act::Say(whole_stream(&all))]).await;
+    let mut follower = client(&server).follow(ID.parse().unwrap());
+    let mut seen = Vec::new();
+    while let Some(record) = follower.next().await.unwrap() {
+        seen.push(record.seq.0);
+    }
+    assert_eq!(seen, [1, 2, 4, 5, 6]);
+    let run = follower.run();
+    assert_eq!((run.status(), run.seq), (RunStatus::Completed, Seq(6)));
+}
+
+#[tokio::test]
 async fn a_stream_that_was_cut_continues_without_gap_or_repeat() {
     let half = &event(3)[..20];
     let mut first = events(1..=2);

@@ -11,7 +11,7 @@ use serde::de::{
 use serde::ser::{Error as _, Impossible, SerializeStruct, SerializeStructVariant};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::Event;
+use super::{Event, Numbers};
 
 impl Event {
     /// What the event carries, as users see it: an object, empty when there is nothing to tell.
@@ -175,6 +175,29 @@ impl<S: SerializeStruct> SerializeStructVariant for Fields<S> {
 
     fn end(self) -> Result<S::Ok, S::Error> {
         self.0.end()
+    }
+}
+
+impl Serialize for Numbers {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match serializer.is_human_readable() {
+            true => serializer.collect_seq(self.iter()),
+            false => (self.first, self.count).serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Numbers {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        if !deserializer.is_human_readable() {
+            let (first, count) = Deserialize::deserialize(deserializer)?;
+            return Ok(Self { first, count });
+        }
+        let list = Vec::<u32>::deserialize(deserializer)?;
+        Ok(Self {
+            first: list.first().copied().unwrap_or_default(),
+            count: u32::try_from(list.len()).unwrap_or(u32::MAX),
+        })
     }
 }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::expression::Expression;
-use super::names::StepIds;
-use super::path::{Root, Segment, StepName};
+use super::names::Known;
+use super::path::{Root, Segment, StepName, StepRef};
 use super::split::{Part as Piece, split};
 use super::template::{Body, Condition, Part, Template, Test};
 use super::write::Writer;
@@ -16,10 +16,10 @@ use crate::json::Json;
 use crate::limits;
 use crate::plan::findings::{Findings, Place};
 
-/// Compiles the expressions of one plan; equal ones are compiled once.
+/// Compiles the expressions of one place of a plan; equal ones are compiled once.
 pub(crate) struct Compiler<'a> {
-    steps: &'a dyn StepIds,
-    known: HashMap<Box<str>, Arc<Expression>>,
+    here: &'a dyn Known,
+    compiled: HashMap<Box<str>, Arc<Expression>>,
     expressions: usize,
     /// What the expressions take of the run's input.
     pub(crate) inputs: InputNames,
@@ -59,6 +59,8 @@ pub(crate) struct Uses {
     pub(crate) myself: Option<StepIndex>,
     /// Steps named as `steps.X`: they imply a dependency.
     pub(crate) implied: Vec<StepIndex>,
+    /// Steps of the lists around, and where they are named: those around it wait for them.
+    pub(crate) outer: Vec<(StepName, String)>,
     /// Steps named as `steps['X']`, and where: they need a written dependency.
     pub(crate) computed: Vec<(StepName, String)>,
     /// Where the first reference is whose step is known only at run time.
@@ -118,14 +120,29 @@ impl Draft {
 type Found = Option<Arc<Expression>>;
 
 impl<'a> Compiler<'a> {
-    /// A compiler for the plan with these steps.
-    pub(crate) fn new(steps: &'a dyn StepIds) -> Self {
+    /// A compiler for a place where this is known.
+    pub(crate) fn new(here: &'a dyn Known) -> Self {
         Self {
-            steps,
-            known: HashMap::new(),
+            here,
+            compiled: HashMap::new(),
             expressions: 0,
             inputs: InputNames::default(),
         }
+    }
+
+    /// Compiles what is at another place of the same plan.
+    pub(crate) fn at<T>(
+        &mut self,
+        there: &dyn Known,
+        compile: impl FnOnce(&mut Compiler<'_>) -> T,
+    ) -> T {
+        let mut inner = Compiler::new(there);
+        inner.expressions = self.expressions;
+        let compiled = compile(&mut inner);
+        self.expressions = inner.expressions;
+        self.inputs.any |= inner.inputs.any;
+        self.inputs.names.extend(inner.inputs.names);
+        compiled
     }
 
     /// Compiles the JSON value at `place`. When something is wrong with it, `findings`
@@ -270,16 +287,16 @@ impl<'a> Compiler<'a> {
             }
             return None;
         }
-        if let Some(known) = self.known.get(source) {
+        if let Some(known) = self.compiled.get(source) {
             let known = Arc::clone(known);
             note(&known, place, uses, findings);
             return Some(known);
         }
-        match Expression::compile(source, self.steps) {
+        match Expression::compile(source, self.here) {
             Ok(expression) => {
                 self.inputs.note(&expression);
                 let expression = Arc::new(expression);
-                self.known.insert(source.into(), Arc::clone(&expression));
+                self.compiled.insert(source.into(), Arc::clone(&expression));
                 note(&expression, place, uses, findings);
                 Some(expression)
             }
@@ -326,18 +343,44 @@ fn note(expression: &Expression, place: &Place<'_>, uses: &mut Uses, findings: &
         let Some(step) = reference.path.root.step() else {
             continue;
         };
-        if uses.myself == Some(step.index) {
-            findings.add(
-                place,
-                format!(
-                    "step \"{}\" refers to itself: refer to a step that comes before it",
-                    step.id
-                ),
-            );
-        } else if reference.computed {
+        if step.at.up > 0 {
+            uses.outer.push((step.clone(), place.to_string()));
+        } else if reference.computed && uses.myself != Some(step.at.index) {
             uses.computed.push((step.clone(), place.to_string()));
         } else {
-            uses.implied.push(step.index);
+            uses.note(step, || place.to_string(), findings);
+        }
+    }
+}
+
+impl Uses {
+    /// Notes a reference to a step of the same list.
+    fn note(&mut self, step: &StepName, path: impl FnOnce() -> String, findings: &mut Findings) {
+        if self.myself != Some(step.at.index) {
+            self.implied.push(step.at.index);
+            return;
+        }
+        findings.add_at(
+            path,
+            format!(
+                "step \"{}\" refers to itself: refer to a step that comes before it",
+                step.id
+            ),
+        );
+    }
+
+    /// Notes what the steps inside of this one refer to in the lists around them.
+    pub(crate) fn take_outer(&mut self, outer: Vec<(StepName, String)>, findings: &mut Findings) {
+        for (step, path) in outer {
+            let at = StepRef {
+                up: step.at.up - 1,
+                ..step.at
+            };
+            let step = StepName { at, ..step };
+            match at.up {
+                0 => self.note(&step, || path, findings),
+                _ => self.outer.push((step, path)),
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use minijinja::{Error, ErrorKind};
 use super::engine::Program;
 use super::error::ExprError;
 use super::missing::Missing;
-use super::names::{Reference, StepIds};
+use super::names::{Known, Reference};
 use super::path::{Path, StepName};
 use super::scope::{Piece, Scope};
 use super::syntax::{self, Refused};
@@ -33,7 +33,7 @@ impl fmt::Debug for Expression {
 
 impl Expression {
     /// Checks and compiles `source`; the error lists everything that is wrong with it.
-    pub(crate) fn compile(source: &str, steps: &dyn StepIds) -> Result<Self, Vec<String>> {
+    pub(crate) fn compile(source: &str, known: &dyn Known) -> Result<Self, Vec<String>> {
         // Before the parser sees it: a long flat chain would overflow the parser's stack.
         if source.len() > limits::EXPRESSION_BYTES {
             return Err(vec![too_long()]);
@@ -42,7 +42,7 @@ impl Expression {
         if source.is_empty() {
             return Err(vec!["the expression is empty".to_owned()]);
         }
-        let syntax = syntax::read(source, steps).map_err(|refused| match refused {
+        let syntax = syntax::read(source, known).map_err(|refused| match refused {
             Refused::Syntax(error) => vec![format!(
                 "`{source}` is not an expression: {}{}",
                 plain_words(&error),
@@ -102,10 +102,11 @@ impl Expression {
                 .map_err(|error| self.unwritable(scope, error));
         };
         let written = match self.find(scope, path)? {
-            Piece::Json(text) => writer.document(text, depth),
+            Piece::Json(text) => writer.document(&text, depth),
             Piece::Plain(text) => writer.string(text),
             Piece::Character(character) => writer.string(character.encode_utf8(&mut [0; 4])),
             Piece::Id(id) => writer.string(&id.to_string()),
+            Piece::Text(text) => writer.string(&text),
         };
         written.map_err(|error| self.unwritable(scope, error))
     }
@@ -119,10 +120,11 @@ impl Expression {
     ) -> Result<(), ExprError> {
         let written = match self.plain() {
             Some(path) => match self.find(scope, path)? {
-                Piece::Json(text) => write_json_text(text, writer),
+                Piece::Json(text) => write_json_text(&text, writer),
                 Piece::Plain(text) => writer.escaped(text),
                 Piece::Character(character) => writer.escaped(character.encode_utf8(&mut [0; 4])),
                 Piece::Id(id) => writer.escaped(&id.to_string()),
+                Piece::Text(text) => writer.escaped(&text),
             },
             None => {
                 let value = self.eval(scope, visible)?;
@@ -148,10 +150,12 @@ impl Expression {
         };
         if let Some(path) = self.plain() {
             return match self.find(scope, path)? {
-                Piece::Json("true") => Ok(true),
-                Piece::Json("false") => Ok(false),
-                Piece::Json(text) => Err(not_boolean(kind_of(text))),
-                Piece::Plain(_) | Piece::Character(_) | Piece::Id(_) => {
+                Piece::Json(text) => match &*text {
+                    "true" => Ok(true),
+                    "false" => Ok(false),
+                    other => Err(not_boolean(kind_of(other))),
+                },
+                Piece::Plain(_) | Piece::Character(_) | Piece::Id(_) | Piece::Text(_) => {
                     Err(not_boolean("a string"))
                 }
             };

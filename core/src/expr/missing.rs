@@ -1,7 +1,7 @@
 //! What an error adds about a name that leads nowhere: what is there instead.
 
 use super::expression::kind_of;
-use super::path::{Found, Path, Segment, count, follow, members};
+use super::path::{Found, Path, Segment, follow, items, members};
 use crate::plan::findings::nearest;
 
 /// No more members than this are listed.
@@ -37,7 +37,7 @@ impl Missing {
 fn hint(path: &str, parent: &str, missing: &Segment) -> String {
     match parent.as_bytes().first() {
         Some(b'{') => {}
-        Some(b'[') => return format!("; {path} has {} items", count(parent)),
+        Some(b'[') => return format!("; {path} has {} items", items(parent).count()),
         _ => return format!("; {path} is {}", kind_of(parent)),
     }
     let names: Vec<(&str, &str)> = members(parent)

@@ -2,10 +2,9 @@
 
 use minijinja::machinery::ast::{CallArg, Expr};
 
-use crate::ids::StepIndex;
 use crate::plan::findings::nearest;
 
-use super::path::Path;
+use super::path::{Path, StepRef, Word};
 
 /// Filters that an expression may use: those of the engine, all of them pure.
 pub(super) const FILTERS: &[&str] = &[
@@ -129,7 +128,7 @@ const NAMING: &[&str] = &[
 ];
 
 /// Names that an expression may begin with.
-const ROOTS: &[&str] = &["input", "run", "steps"];
+const ROOTS: &[&str] = &["input", "run", "signals", "steps"];
 
 /// Longest path of an attribute, in bytes. The engine follows it for every item without charging
 /// for its length.
@@ -137,13 +136,26 @@ const PATH_BYTES: usize = 100;
 /// Largest index as an attribute.
 const PATH_INDEX: usize = 99;
 
-/// The steps that an expression may name.
-pub(crate) trait StepIds {
-    /// The place of the step `id` in its plan.
-    fn find(&self, id: &str) -> Option<StepIndex>;
+/// What an expression may name at one place of a plan.
+pub(crate) trait Known {
+    /// Where the step `id` is.
+    fn find(&self, id: &str) -> Option<StepRef>;
 
     /// `; did you mean "..."?`, when an id is near `wrong`.
     fn nearest(&self, wrong: &str) -> String;
+
+    /// Whether this name is known here.
+    fn knows(&self, _: Word) -> bool {
+        false
+    }
+
+    /// Whether somebody can answer to this name: a signal, or a step that asks a person.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    fn signal(&self, name: &str) -> Result<(), String> {
+        Err(format!("no step waits for a signal named \"{name}\""))
+    }
 }
 
 /// A path that an expression refers to.
@@ -173,6 +185,9 @@ pub(super) fn unknown(kind: &str, name: &str, known: &[&str]) -> String {
 pub(super) fn unknown_name(name: &str) -> String {
     if FUNCTIONS.contains(&name) {
         return format!("{name} is a function: call it, as in range(3)");
+    }
+    if let Some(word) = Word::ALL.into_iter().find(|word| word.as_str() == name) {
+        return format!("\"{name}\" is known only {}", word.place());
     }
     let hint = nearest(name, ROOTS.iter().copied());
     format!(

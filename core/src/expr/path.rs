@@ -8,11 +8,20 @@ use std::fmt;
 
 use crate::ids::{StepId, StepIndex};
 
+/// Where a step is, seen from the step that names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StepRef {
+    /// How many lists of steps further out it is; 0 for a step of the same list.
+    pub up: u8,
+    /// Its place in that list.
+    pub index: StepIndex,
+}
+
 /// A step as an expression names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StepName {
-    /// Its place in the plan.
-    pub(crate) index: StepIndex,
+    /// Where it is.
+    pub(crate) at: StepRef,
     /// Its id.
     pub(crate) id: StepId,
 }
@@ -42,14 +51,81 @@ pub(crate) enum Root {
     Status(StepName),
     /// `steps.X.output`
     Output(StepName),
+    /// `steps.X.input`
+    StepInput(StepName),
+    /// `steps.X.error`
+    StepError(StepName),
+    /// A name that only some places of a plan know.
+    Word(Word),
+    /// `signals.X.url`
+    SignalUrl(Box<str>),
+}
+
+/// A name that only some places of a plan know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Word {
+    /// `item`: the item of a `for_each`.
+    Item,
+    /// `index`: the place of that item in its list, from 0.
+    Index,
+    /// `turn`: the turn of an `until`, from 1.
+    Turn,
+    /// `last`: what the turn before gave; an empty object in the first.
+    Last,
+    /// `output`: what this turn gave; only in the condition of an `until`.
+    Output,
+}
+
+impl Word {
+    /// All words.
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Item,
+        Self::Index,
+        Self::Turn,
+        Self::Last,
+        Self::Output,
+    ];
+
+    /// The word as it is written.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Item => "item",
+            Self::Index => "index",
+            Self::Turn => "turn",
+            Self::Last => "last",
+            Self::Output => "output",
+        }
+    }
+
+    /// Where it is known.
+    pub(crate) fn place(self) -> &'static str {
+        match self {
+            Self::Item | Self::Index => "inside a for_each",
+            Self::Turn | Self::Last => "inside a loop with until",
+            Self::Output => "in the condition of an until",
+        }
+    }
 }
 
 impl Root {
+    /// Whether the path can continue inside of a document.
+    pub(super) fn is_document(&self) -> bool {
+        match self {
+            Self::Input | Self::Output(_) | Self::StepInput(_) | Self::StepError(_) => true,
+            Self::Word(word) => !matches!(word, Word::Index | Word::Turn),
+            Self::Run | Self::RunId | Self::Step(_) | Self::Status(_) | Self::SignalUrl(_) => false,
+        }
+    }
+
     /// The step that the path is about.
     pub(crate) fn step(&self) -> Option<&StepName> {
         match self {
-            Self::Step(step) | Self::Status(step) | Self::Output(step) => Some(step),
-            Self::Input | Self::Run | Self::RunId => None,
+            Self::Step(step)
+            | Self::Status(step)
+            | Self::Output(step)
+            | Self::StepInput(step)
+            | Self::StepError(step) => Some(step),
+            Self::Input | Self::Run | Self::RunId | Self::Word(_) | Self::SignalUrl(_) => None,
         }
     }
 }
@@ -63,6 +139,10 @@ impl fmt::Display for Root {
             Self::Step(step) => step.fmt(f),
             Self::Status(step) => write!(f, "{step}.status"),
             Self::Output(step) => write!(f, "{step}.output"),
+            Self::StepInput(step) => write!(f, "{step}.input"),
+            Self::StepError(step) => write!(f, "{step}.error"),
+            Self::Word(word) => f.write_str(word.as_str()),
+            Self::SignalUrl(name) => write!(f, "signals.{name}.url"),
         }
     }
 }
@@ -107,17 +187,28 @@ impl Path {
 
 /// What a path leads to in a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Found<'j> {
+pub(super) enum Found<T> {
     /// This part of the document's text.
-    Text(&'j str),
+    Text(T),
     /// One character of a string, as the engine's `text[0]` gives it.
     Character(char),
     /// Nothing: the path ends before its segment of this position (from 0).
     Nothing(usize),
 }
 
+impl<'j> Found<&'j str> {
+    /// The same with the text in another form.
+    pub(super) fn map<T>(self, change: impl FnOnce(&'j str) -> T) -> Found<T> {
+        match self {
+            Self::Text(text) => Found::Text(change(text)),
+            Self::Character(character) => Found::Character(character),
+            Self::Nothing(position) => Found::Nothing(position),
+        }
+    }
+}
+
 /// Follows `segments` through the JSON text `document`.
-pub(super) fn follow<'j>(document: &'j str, segments: &[Segment]) -> Found<'j> {
+pub(super) fn follow<'j>(document: &'j str, segments: &[Segment]) -> Found<&'j str> {
     let mut text = document.trim_ascii();
     for (position, segment) in segments.iter().enumerate() {
         let next = match (segment, text.as_bytes().first()) {
@@ -137,7 +228,12 @@ pub(super) fn follow<'j>(document: &'j str, segments: &[Segment]) -> Found<'j> {
 }
 
 /// The character `index` of the JSON string `text`, if nothing but further `[0]`s follow.
-fn character<'j>(text: &'j str, index: usize, segments: &[Segment], position: usize) -> Found<'j> {
+fn character<'j>(
+    text: &'j str,
+    index: usize,
+    segments: &[Segment],
+    position: usize,
+) -> Found<&'j str> {
     let decoded: String = serde_json::from_str(text).unwrap_or_default();
     let Some(character) = decoded.chars().nth(index) else {
         return Found::Nothing(position);
@@ -171,15 +267,14 @@ pub(super) fn members(text: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// The number of items of the JSON array `text`.
-pub(super) fn count(text: &str) -> usize {
+/// The items of the JSON array `text`.
+pub(crate) fn items(text: &str) -> impl Iterator<Item = &str> {
     let mut cursor = Cursor { text, at: 1 };
-    std::iter::from_fn(|| {
+    std::iter::from_fn(move || {
         let item = cursor.value();
         cursor.expect(b',');
         item
     })
-    .count()
 }
 
 /// Whether the JSON string `name` is `key`.
@@ -283,7 +378,7 @@ impl<'j> Cursor<'j> {
 }
 
 /// How deep the JSON text `text` nests: 0 for a scalar, 1 for `[]`.
-pub(super) fn depth(text: &str) -> usize {
+pub(crate) fn depth(text: &str) -> usize {
     let bytes = text.as_bytes();
     if !matches!(bytes.first(), Some(b'{' | b'[')) {
         return 0;

@@ -1,17 +1,17 @@
 //! What an expression sees of a run, built only as far as it looks.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
-use std::sync::LazyLock;
 
 use minijinja::value::Value;
 
 use super::missing::Missing;
 use super::names::Reference;
-use super::path::{Found, Path, Root, StepName, follow};
+use super::path::{Found, Path, Root, StepName, StepRef, Word, follow};
 use super::syntax::slot;
-use crate::ids::{RunId, StepIndex};
+use crate::ids::RunId;
 use crate::json::Json;
-use crate::run::{Run, StepStatus};
+use crate::run::StepStatus;
 
 /// The facts of a run that expressions may use.
 pub trait ScopeSource {
@@ -22,41 +22,29 @@ pub trait ScopeSource {
     fn input(&self) -> &Json;
 
     /// `steps.X.status`
-    fn step_status(&self, step: StepIndex) -> StepStatus;
+    fn step_status(&self, step: StepRef) -> StepStatus;
 
     /// `steps.X.output`; `None` until the step is completed.
-    fn step_output(&self, step: StepIndex) -> Option<&Json>;
-}
+    fn step_output(&self, step: StepRef) -> Option<&Json>;
 
-impl ScopeSource for Run {
-    fn run_id(&self) -> RunId {
-        self.id
+    /// `steps.X.input`; `None` until the step has started.
+    fn step_input(&self, _: StepRef) -> Option<&Json> {
+        None
     }
 
-    fn input(&self) -> &Json {
-        static NOTHING: LazyLock<Json> = LazyLock::new(|| Json::from_trusted("{}"));
-        self.accepted
-            .as_ref()
-            .map_or_else(|| &*NOTHING, |accepted| &accepted.input)
+    /// `steps.X.error`; `None` for a step that has not failed.
+    fn step_error(&self, _: StepRef) -> Option<Json> {
+        None
     }
 
-    fn step_status(&self, step: StepIndex) -> StepStatus {
-        self.steps
-            .get(step.position())
-            .map_or(StepStatus::Pending, |state| state.status)
+    /// The JSON text of a name that only some places know.
+    fn word(&self, _: Word) -> Option<Cow<'_, str>> {
+        None
     }
 
-    fn step_output(&self, step: StepIndex) -> Option<&Json> {
-        let state = self.steps.get(step.position())?;
-        match state.status {
-            StepStatus::Completed => state.output.as_ref(),
-            StepStatus::Pending
-            | StepStatus::Running
-            | StepStatus::Waiting
-            | StepStatus::Failed
-            | StepStatus::Skipped
-            | StepStatus::Cancelled => None,
-        }
+    /// `signals.X.url`
+    fn signal_url(&self, _: &str) -> Option<String> {
+        None
     }
 }
 
@@ -65,7 +53,7 @@ impl ScopeSource for Run {
 pub struct Scope<'a> {
     source: &'a dyn ScopeSource,
     /// Whole documents that were parsed: the input (`None`) and outputs of steps.
-    documents: RefCell<Vec<(Option<StepIndex>, Value)>>,
+    documents: RefCell<Vec<(Option<StepRef>, Value)>>,
 }
 
 impl std::fmt::Debug for Scope<'_> {
@@ -79,13 +67,15 @@ impl std::fmt::Debug for Scope<'_> {
 /// What a plain path leads to.
 pub(super) enum Piece<'a> {
     /// A part of a document: its JSON text.
-    Json(&'a str),
+    Json(Cow<'a, str>),
     /// Text that needs no escapes in JSON.
     Plain(&'static str),
     /// One character of a text.
     Character(char),
     /// The id of the run.
     Id(RunId),
+    /// A text.
+    Text(String),
 }
 
 impl<'a> Scope<'a> {
@@ -97,12 +87,31 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The whole document at `root`, when there is one.
+    /// The whole document at `root`, when the run has one.
     pub(super) fn document(&self, root: &Root) -> Option<&'a Json> {
         match root {
             Root::Input => Some(self.source.input()),
-            Root::Output(step) => self.source.step_output(step.index),
-            Root::Run | Root::RunId | Root::Step(_) | Root::Status(_) => None,
+            Root::Output(step) => self.source.step_output(step.at),
+            Root::StepInput(step) => self.source.step_input(step.at),
+            Root::Run
+            | Root::RunId
+            | Root::Step(_)
+            | Root::Status(_)
+            | Root::StepError(_)
+            | Root::Word(_)
+            | Root::SignalUrl(_) => None,
+        }
+    }
+
+    /// The JSON text at `root`, when there is one.
+    fn text(&self, root: &Root) -> Option<Cow<'a, str>> {
+        match root {
+            Root::StepError(step) => {
+                let error = self.source.step_error(step.at)?;
+                Some(Cow::Owned(error.as_str().to_owned()))
+            }
+            Root::Word(word) => self.source.word(*word),
+            _ => self.document(root).map(|json| Cow::Borrowed(json.as_str())),
         }
     }
 
@@ -110,29 +119,43 @@ impl<'a> Scope<'a> {
     ///
     /// `Run` and `Step` have no text of their own and count as `Plain("")` here.
     pub(super) fn find(&self, path: &Path) -> Result<Piece<'a>, Missing> {
-        let document = match &path.root {
+        match &path.root {
             Root::Run | Root::Step(_) => return Ok(Piece::Plain("")),
             Root::RunId => return Ok(Piece::Id(self.source.run_id())),
             Root::Status(step) => {
-                return Ok(Piece::Plain(self.source.step_status(step.index).as_str()));
+                return Ok(Piece::Plain(self.source.step_status(step.at).as_str()));
             }
-            Root::Input | Root::Output(_) => self.document(&path.root),
-        };
-        let Some(document) = document else {
+            Root::SignalUrl(name) => {
+                let url = self.source.signal_url(name).unwrap_or_default();
+                return Ok(Piece::Text(url));
+            }
+            Root::Input
+            | Root::Output(_)
+            | Root::StepInput(_)
+            | Root::StepError(_)
+            | Root::Word(_) => {}
+        }
+        let Some(document) = self.text(&path.root) else {
             let status = path
                 .root
                 .step()
-                .map(|step| self.source.step_status(step.index).as_str());
+                .map(|step| self.source.step_status(step.at).as_str());
             let root = path.prefix(0);
             return Err(Missing {
                 what: format!("{root} (step is {})", status.unwrap_or("unknown")),
                 hint: String::new(),
             });
         };
-        match follow(document.as_str(), &path.segments) {
+        let found = match document {
+            Cow::Borrowed(text) => follow(text, &path.segments).map(Cow::Borrowed),
+            Cow::Owned(ref text) => {
+                follow(text, &path.segments).map(|part| Cow::Owned(part.to_owned()))
+            }
+        };
+        match found {
             Found::Text(text) => Ok(Piece::Json(text)),
             Found::Character(character) => Ok(Piece::Character(character)),
-            Found::Nothing(position) => Err(Missing::at(path, position, document.as_str())),
+            Found::Nothing(position) => Err(Missing::at(path, position, &document)),
         }
     }
 
@@ -165,26 +188,32 @@ impl<'a> Scope<'a> {
                 let id = self.source.run_id().to_string();
                 return Some(Value::from_pairs([("id", id)]));
             }
-            Root::RunId => return Some(Value::from(self.source.run_id().to_string())),
             Root::Step(step) => return Some(self.step(step)),
-            Root::Status(step) => {
-                return Some(Value::from(self.source.step_status(step.index).as_str()));
+            root => {
+                if path.segments.is_empty()
+                    && let Some(document) = self.document(root)
+                {
+                    return Some(self.whole(root, document));
+                }
             }
-            Root::Input | Root::Output(_) => {}
         }
-        let document = self.document(&path.root)?;
-        match follow(document.as_str(), &path.segments) {
-            Found::Text(_) if path.segments.is_empty() => Some(self.whole(&path.root, document)),
-            Found::Text(text) => Some(parse(text)),
-            Found::Character(character) => Some(Value::from(character.to_string())),
-            Found::Nothing(_) => None,
+        match self.find(path).ok()? {
+            Piece::Json(text) => Some(parse(&text)),
+            Piece::Plain(text) => Some(Value::from(text)),
+            Piece::Character(character) => Some(Value::from(character.to_string())),
+            Piece::Id(id) => Some(Value::from(id.to_string())),
+            Piece::Text(text) => Some(Value::from(text)),
         }
     }
 
-    /// A whole document, parsed once in the life of the scope.
+    /// A whole document; inputs of the run and outputs are parsed once in the life of the scope.
     fn whole(&self, root: &Root, document: &Json) -> Value {
+        let place = match root {
+            Root::Input => None,
+            Root::Output(step) => Some(step.at),
+            _ => return parse(document.as_str()),
+        };
         let mut documents = self.documents.borrow_mut();
-        let place = root.step().map(|step| step.index);
         if let Some((_, known)) = documents.iter().find(|(known, _)| *known == place) {
             return known.clone();
         }
@@ -193,13 +222,19 @@ impl<'a> Scope<'a> {
         value
     }
 
-    /// `steps.X`, with its output when there is one.
+    /// `steps.X`, with its input, output and error as far as there are any.
     fn step(&self, step: &StepName) -> Value {
-        let status = self.source.step_status(step.index).as_str();
-        let root = Root::Output(step.clone());
-        let output = self.document(&root).map(|output| self.whole(&root, output));
-        let output = output.map(|output| ("output", output));
-        Value::from_pairs([("status", Value::from(status))].into_iter().chain(output))
+        let status = self.source.step_status(step.at).as_str();
+        let output = Root::Output(step.clone());
+        let output = self
+            .document(&output)
+            .map(|document| ("output", self.whole(&output, document)));
+        let input = self.source.step_input(step.at);
+        let input = input.map(|input| ("input", parse(input.as_str())));
+        let error = self.source.step_error(step.at);
+        let error = error.map(|error| ("error", parse(error.as_str())));
+        let status = [("status", Value::from(status))].into_iter();
+        Value::from_pairs(status.chain(output).chain(input).chain(error))
     }
 }
 

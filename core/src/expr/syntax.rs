@@ -22,8 +22,8 @@ use minijinja::machinery::parse_expr;
 use minijinja::value::Value;
 
 use super::engine::Program;
-use super::names::{self, FUNCTIONS, Reference, StepIds};
-use super::path::{Path, Root, Segment, StepName};
+use super::names::{self, FUNCTIONS, Known, Reference};
+use super::path::{Path, Root, Segment, StepName, Word};
 use super::tree::{call, constant, filter, is_operation, negative, node, weighed};
 use super::{guard, members, order, tree};
 use crate::ids::StepId;
@@ -48,14 +48,14 @@ pub(super) enum Refused {
 }
 
 /// Reads `source`.
-pub(super) fn read(source: &str, steps: &dyn StepIds) -> Result<Syntax, Refused> {
+pub(super) fn read(source: &str, known: &dyn Known) -> Result<Syntax, Refused> {
     if brackets(source) > BRACKETS {
         let problem = format!("more than {BRACKETS} brackets, one inside the other: split it");
         return Err(Refused::Problems(vec![problem]));
     }
     let tree = parse(source).map_err(Refused::Syntax)?;
     let mut reader = Reader {
-        steps,
+        here: known,
         references: Vec::new(),
         dynamic: false,
         dashed: false,
@@ -120,7 +120,8 @@ const BRACKETS: usize = 32;
 const NESTED: usize = 50;
 
 struct Reader<'a> {
-    steps: &'a dyn StepIds,
+    /// What is known at the place of the expression.
+    here: &'a dyn Known,
     references: Vec<Reference>,
     dynamic: bool,
     /// A `-` and a name follow what is read, as in `steps.my-id`.
@@ -419,10 +420,30 @@ impl Reader<'_> {
                     return (Expr::Var(node(ast::Var { id: "steps" })), 0);
                 }
             },
-            _ => return self.wrong(names::unknown_name(word)),
+            "signals" => match members {
+                [
+                    Member::Static(Segment::Key(name), _),
+                    Member::Static(Segment::Key(url), _),
+                    ..,
+                ] if &**url == "url" => match self.here.signal(name) {
+                    Ok(()) => (Root::SignalUrl(name.clone()), 2),
+                    Err(problem) => return self.wrong(problem),
+                },
+                _ => {
+                    let problem = "a signal has a url and nothing else, as in signals.NAME.url";
+                    return self.wrong(problem.to_owned());
+                }
+            },
+            _ => {
+                let mut words = Word::ALL.into_iter().filter(|known| known.as_str() == word);
+                match words.find(|word| self.here.knows(*word)) {
+                    Some(word) => (Root::Word(word), 0),
+                    None => return self.wrong(names::unknown_name(word)),
+                }
+            }
         };
         let mut segments = Vec::new();
-        if matches!(root, Root::Input | Root::Output(_)) {
+        if root.is_document() {
             let further = members.iter().skip(used).map_while(|member| match member {
                 Member::Static(segment, _) => Some(segment.clone()),
                 Member::Computed(_) => None,
@@ -448,30 +469,32 @@ impl Reader<'_> {
         subscript: bool,
         next: Option<&Member<'_, '_>>,
     ) -> Result<(Root, usize), String> {
-        let Some(index) = self.steps.find(id) else {
+        let Some(at) = self.here.find(id) else {
             let hint = if self.dashed && !subscript {
                 " (an id with a dash is written steps['my-id'])".to_owned()
             } else {
-                self.steps.nearest(id)
+                self.here.nearest(id)
             };
             return Err(format!("unknown step \"{id}\"{hint}"));
         };
-        let step = StepName {
-            index,
-            id: StepId::new(id),
+        let id = StepId::new(id);
+        let step = StepName { at, id };
+        let member = match next {
+            Some(Member::Static(member, _)) => member,
+            Some(Member::Computed(_)) | None => return Ok((Root::Step(step), 1)),
         };
-        match next {
-            Some(Member::Static(Segment::Key(key), _)) if &**key == "output" => {
-                Ok((Root::Output(step), 2))
+        let root = match member {
+            Segment::Key(key) if &**key == "output" => Root::Output(step),
+            Segment::Key(key) if &**key == "status" => Root::Status(step),
+            Segment::Key(key) if &**key == "input" => Root::StepInput(step),
+            Segment::Key(key) if &**key == "error" => Root::StepError(step),
+            other => {
+                return Err(format!(
+                    "\"{step}{other}\" does not exist: a step has output, status, input and error"
+                ));
             }
-            Some(Member::Static(Segment::Key(key), _)) if &**key == "status" => {
-                Ok((Root::Status(step), 2))
-            }
-            Some(Member::Static(other, _)) => Err(format!(
-                "\"{step}{other}\" does not exist: a step has output and status"
-            )),
-            Some(Member::Computed(_)) | None => Ok((Root::Step(step), 1)),
-        }
+        };
+        Ok((root, 2))
     }
 
     fn variable(&mut self, reference: Reference) -> Expr<'static> {

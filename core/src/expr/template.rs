@@ -53,6 +53,14 @@ impl Part {
 }
 
 impl Template {
+    /// An empty object.
+    pub(crate) fn nothing() -> Self {
+        Self {
+            body: Body::Literal(Json::from_trusted("{}")),
+            visible: Arc::default(),
+        }
+    }
+
     /// The value, when there is nothing to evaluate.
     pub(crate) fn literal(&self) -> Option<&Json> {
         match &self.body {

@@ -42,25 +42,26 @@ impl ScopeSource for Facts {
         &self.input
     }
 
-    fn step_status(&self, step: StepIndex) -> StepStatus {
-        STEPS[step.position()].1
+    fn step_status(&self, step: StepRef) -> StepStatus {
+        STEPS[step.index.position()].1
     }
 
-    fn step_output(&self, step: StepIndex) -> Option<&Json> {
+    fn step_output(&self, step: StepRef) -> Option<&Json> {
         static OUTPUTS: std::sync::LazyLock<Vec<Option<Json>>> = std::sync::LazyLock::new(|| {
             let output = |step: &(_, _, Option<&str>)| step.2.map(Json::from_trusted);
             STEPS.iter().map(output).collect()
         });
-        OUTPUTS[step.position()].as_ref()
+        OUTPUTS[step.index.position()].as_ref()
     }
 }
 
 pub(super) struct Ids;
 
-impl StepIds for Ids {
-    fn find(&self, id: &str) -> Option<StepIndex> {
+impl Known for Ids {
+    fn find(&self, id: &str) -> Option<StepRef> {
         let position = STEPS.iter().position(|step| step.0 == id)?;
-        Some(StepIndex::from_position(position))
+        let index = StepIndex::from_position(position);
+        Some(StepRef { up: 0, index })
     }
 
     fn nearest(&self, _: &str) -> String {
@@ -83,7 +84,10 @@ fn compile(value: &Value) -> Result<Template, Vec<String>> {
     let mut template =
         Compiler::new(&Ids).template(value, &Place::ROOT, &mut Uses::default(), &mut findings);
     let all = STEPS.iter().enumerate().map(|(position, step)| StepName {
-        index: StepIndex::from_position(position),
+        at: StepRef {
+            up: 0,
+            index: StepIndex::from_position(position),
+        },
         id: crate::ids::StepId::new(step.0),
     });
     template.see(&all.collect());

@@ -1,27 +1,27 @@
 //! From JSON to a checked plan. Everything that is wrong is found in one pass, each with its place.
 //!
 //! ```text
-//!   source ──> shape, size, depth ──> ids ──> steps (fields, templates, schema) ──> links, cycles
-//!                    └───────────────────────────┴──────── findings ──────────────────────┘
+//!   source ──> shape, size, depth ──> lists: ids ──> steps (fields, templates, schema) ──> links, cycles
+//!                    │                   ^               │ group, loop, other plan                │
+//!                    │                   └───────────────┘                                        │
+//!                    └───────────────────────────┴──────── findings ──────────────────────────────┘
 //! ```
 
-use std::sync::Arc;
-
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::fields::{given, object, short_text, unknown_fields};
 use super::findings::{Findings, Place};
 use super::ids::Ids;
-use super::step::Draft;
-use super::{Finding, Plan, links, step};
-use crate::expr::{Compiler, InputNames, Template, Uses};
-use crate::ids::StepIndex;
+use super::known::{Answers, Here};
+use super::list::{self, Lists, Written};
+use super::{Body, BodyKind, Finding, Plan};
+use crate::expr::Compiler;
 use crate::json::{Json, kind};
 use crate::limits::{self, Limits};
 use crate::tool::ToolCatalog;
 
 /// The fields of a plan.
-pub(super) const FIELDS: &[&str] = &["name", "final_goal", "input", "steps", "output"];
+pub(super) const FIELDS: &[&str] = &["name", "final_goal", "input", "plans", "steps", "output"];
 
 /// What a plan is checked against besides its own rules. A stored plan was checked when it was
 /// accepted, and stays valid after tools or limits have changed: then there is neither.
@@ -69,109 +69,38 @@ fn checked(
     let final_goal = short_text(fields, "final_goal", goal_chars, &root, findings);
     let input = object(fields, "input", &root, findings);
 
-    let list = step_list(fields, against, findings)?;
-    let steps_place = root.key("steps");
-    let ids = Ids::read(list, &steps_place, findings);
-    let mut compiler = Compiler::new(&ids);
-    let mut drafts = Vec::with_capacity(list.len());
-    for (position, written) in list.iter().enumerate() {
-        let reader = step::Reader {
-            position,
-            place: steps_place.index(position),
-            ids: &ids,
-            against,
-        };
-        drafts.push(reader.read(written, &mut compiler, findings));
-    }
-    let written_output = given(fields, "output");
-    let output = written_output.map(|written| {
-        let mut uses = Uses::default();
-        let place = root.key("output");
-        let mut template = compiler.template(written, &place, &mut uses, findings);
-        if uses.dynamic.is_some() {
-            template.see(&ids.all());
-        }
-        template
-    });
+    let answers = Answers::read(source);
+    let mut lists = Lists::new(against, &answers);
+    let written_plans = lists.read_plans(fields, findings);
+    let place = root.key("steps");
+    let written = Written {
+        steps: list::steps(fields, &place, findings)?,
+        output: given(fields, "output").map(|output| (output, root.key("output"))),
+        until: None,
+        place,
+    };
+    let ids = Ids::read(written.steps, &written.place, findings);
+    let here = Here::root(&ids, &answers);
+    let mut compiler = Compiler::new(&here);
+    let read = lists.read(&written, &here, &mut compiler, findings);
     let inputs = compiler.inputs;
-    let drafts: Option<Vec<Draft>> = drafts.into_iter().collect();
-    link(
-        drafts?,
-        ids,
-        Head {
-            source: text,
-            name,
-            final_goal,
-            input,
-            declares_input: given(fields, "input").is_some(),
-            inputs,
-            output,
-            written_output: written_output.cloned(),
-        },
-        findings,
-    )
-}
-
-/// All of a plan but its steps.
-struct Head {
-    source: Json,
-    name: Option<Arc<str>>,
-    final_goal: Option<Arc<str>>,
-    input: Value,
-    declares_input: bool,
-    inputs: InputNames,
-    output: Option<Template>,
-    written_output: Option<Value>,
-}
-
-/// Puts the steps in order.
-fn link(drafts: Vec<Draft>, ids: Ids, head: Head, findings: &mut Findings) -> Option<Plan> {
-    let depends_on: Vec<Vec<StepIndex>> = drafts
-        .iter()
-        .map(|draft| draft.depends_on.clone())
-        .collect();
-    for cycle in links::cycles(&depends_on) {
-        let first = cycle[0];
-        let names = cycle.iter().map(|step| ids.name(*step));
-        let mut names: Vec<&str> = names.take(CYCLE_NAMES).collect();
-        if cycle.len() > CYCLE_NAMES {
-            names.push("...");
-        }
-        names.push(ids.name(first));
-        findings.add(
-            &Place::ROOT
-                .key("steps")
-                .index(first.position())
-                .key("depends_on"),
-            format!(
-                "steps wait for each other in a cycle: {}; remove one of these dependencies",
-                names.join(" -> ")
-            ),
-        );
-    }
-    if findings.count() > 0 {
-        return None;
-    }
-    let dependents = links::dependents(&depends_on);
-    let steps = drafts.into_iter().zip(dependents);
+    let steps = read.steps?;
+    let root_body = Body::new(BodyKind::Root, steps, read.output, ids);
+    let (root_body, nested) = lists.finish(root_body, findings)?;
     Some(Plan {
-        source: head.source,
-        name: head.name,
-        final_goal: head.final_goal,
-        input: head.input,
-        declares_input: head.declares_input,
-        inputs: head.inputs,
-        steps: steps
-            .map(|(draft, dependents)| draft.into_step(dependents))
-            .collect(),
-        output: head.output,
-        written_output: head.written_output,
-        index: ids.index,
+        source: text,
+        name,
+        final_goal,
+        input,
+        declares_input: given(fields, "input").is_some(),
+        inputs,
+        root: root_body,
+        nested,
+        written_output: given(fields, "output").cloned(),
+        written_plans: written_plans.cloned(),
+        answers,
     })
 }
-
-/// No more names than this of a cycle are written.
-const CYCLE_NAMES: usize = 32;
 
 fn check_size(text: &Json, against: Option<Against<'_>>, findings: &mut Findings) -> bool {
     let Some(limit) = against.map(|against| against.limits.request_bytes) else {
@@ -211,31 +140,4 @@ fn check_depth(value: &Value, place: &Place<'_>, depth: usize, findings: &mut Fi
             .all(|(key, item)| check_depth(item, &place.key(key), inner, findings)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => true,
     }
-}
-
-fn step_list<'a>(
-    fields: &'a Map<String, Value>,
-    against: Option<Against<'_>>,
-    findings: &mut Findings,
-) -> Option<&'a [Value]> {
-    let place = Place::ROOT.key("steps");
-    let problem = match given(fields, "steps") {
-        None => "is missing: a plan needs at least one step".to_owned(),
-        Some(Value::Array(list)) if list.is_empty() => {
-            "is empty: a plan needs at least one step".to_owned()
-        }
-        Some(Value::Array(list)) => {
-            let limit = against.map_or(usize::MAX, |against| against.limits.steps);
-            if list.len() <= limit {
-                return Some(list);
-            }
-            format!(
-                "has {} steps: the limit is {limit}; split the plan",
-                list.len()
-            )
-        }
-        Some(other) => format!("must be an array of steps, not {}", kind(other)),
-    };
-    findings.add(&place, problem);
-    None
 }

@@ -135,7 +135,7 @@ impl Findings {
 
 /// `; did you mean "..."?` with the known name that is nearest to `wrong`, or nothing when none is
 /// near. Near means that at most a third of its letters are wrong.
-pub(crate) fn nearest<'n>(wrong: &str, known: impl IntoIterator<Item = &'n str>) -> String {
+pub fn nearest<'n>(wrong: &str, known: impl IntoIterator<Item = &'n str>) -> String {
     let wrong: Vec<char> = wrong.chars().take(NAME_CHARS + 1).collect();
     if wrong.len() > NAME_CHARS {
         return String::new();

@@ -8,10 +8,10 @@ use petgraph::graph::DiGraph;
 use crate::ids::StepIndex;
 
 /// For each step, the ascending list of the steps that wait for it.
-pub(super) fn dependents(depends_on: &[Vec<StepIndex>]) -> Vec<Vec<StepIndex>> {
+pub(super) fn dependents(depends_on: &[impl AsRef<[StepIndex]>]) -> Vec<Vec<StepIndex>> {
     let mut dependents = vec![Vec::new(); depends_on.len()];
     for (step, wanted) in depends_on.iter().enumerate() {
-        for dependency in wanted {
+        for dependency in wanted.as_ref() {
             dependents[dependency.position()].push(StepIndex::from_position(step));
         }
     }
@@ -50,11 +50,11 @@ pub(super) fn layers(
 
 /// The cycles, each from its first step along what that waits for: one of every group of steps that
 /// wait for each other, in the order of their first steps.
-pub(super) fn cycles(depends_on: &[Vec<StepIndex>]) -> Vec<Vec<StepIndex>> {
+pub(super) fn cycles(depends_on: &[impl AsRef<[StepIndex]>]) -> Vec<Vec<StepIndex>> {
     let dependents = dependents(depends_on);
-    let wanted: Vec<&[StepIndex]> = depends_on.iter().map(Vec::as_slice).collect();
+    let depends_on: Vec<&[StepIndex]> = depends_on.iter().map(AsRef::as_ref).collect();
     let waiting: Vec<&[StepIndex]> = dependents.iter().map(Vec::as_slice).collect();
-    let free: usize = layers(&wanted, &waiting).iter().map(Vec::len).sum();
+    let free: usize = layers(&depends_on, &waiting).iter().map(Vec::len).sum();
     if free == depends_on.len() {
         return Vec::new();
     }
@@ -71,7 +71,7 @@ pub(super) fn cycles(depends_on: &[Vec<StepIndex>]) -> Vec<Vec<StepIndex>> {
     }
     let groups = groups.iter().filter_map(|group| group.iter().min());
     let mut cycles: Vec<_> = groups
-        .filter_map(|first| cycle_from(first.index(), &group_of, depends_on))
+        .filter_map(|first| cycle_from(first.index(), &group_of, &depends_on))
         .collect();
     cycles.sort_unstable();
     cycles
@@ -83,7 +83,7 @@ pub(super) fn cycles(depends_on: &[Vec<StepIndex>]) -> Vec<Vec<StepIndex>> {
 fn cycle_from(
     first: usize,
     group_of: &[usize],
-    depends_on: &[Vec<StepIndex>],
+    depends_on: &[&[StepIndex]],
 ) -> Option<Vec<StepIndex>> {
     let mut seen = HashMap::new();
     let mut walk = Vec::new();

@@ -12,7 +12,7 @@ pub fn schema(limits: &Limits) -> Value {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "$id": "urn:crane:plan",
         "title": "Crane plan",
-        "description": "A DAG of tool calls. Steps run in parallel unless one depends on another; a reference to steps.X implies it.",
+        "description": "Steps that call tools, wait, or have steps of their own. They run in parallel unless one depends on another; a reference to steps.X implies it.",
         "type": "object",
         "additionalProperties": false,
         "required": ["steps"],
@@ -31,13 +31,13 @@ pub fn schema(limits: &Limits) -> Value {
                 "description": "Defaults of the run's input; the input of a request overrides them.",
                 "type": ["object", "null"]
             },
-            "steps": {
-                "description": "The steps, in any order.",
-                "type": "array",
-                "minItems": 1,
-                "maxItems": limits.steps,
-                "items": { "$ref": "#/$defs/step" }
+            "plans": {
+                "description": "Plans that steps can carry out, by name.",
+                "type": ["object", "null"],
+                "propertyNames": { "$ref": "#/$defs/id" },
+                "additionalProperties": { "$ref": "#/$defs/plan" }
             },
+            "steps": { "$ref": "#/$defs/steps" },
             "output": {
                 "description": "The result of the run, with ${...}; by default the output of the last step."
             }
@@ -52,8 +52,29 @@ pub fn schema(limits: &Limits) -> Value {
                 "type": ["string", "null"],
                 "pattern": "^\\s*([0-9]+(\\.[0-9]+)?(ms|s|m|h|d))+\\s*$"
             },
+            "steps": {
+                "description": "The steps, in any order.",
+                "type": "array",
+                "minItems": 1,
+                "maxItems": limits.steps,
+                "items": { "$ref": "#/$defs/step" }
+            },
             "step": step(),
-            "retry": retry(limits)
+            "wait": wait(),
+            "retry": retry(limits),
+            "plan": {
+                "description": "A plan that a step carries out inside of its run, with its own input and names.",
+                "type": "object",
+                "additionalProperties": false,
+                "required": ["steps"],
+                "properties": {
+                    "name": { "type": ["string", "null"], "maxLength": limits::PLAN_NAME_CHARS },
+                    "final_goal": { "type": ["string", "null"], "maxLength": limits::PLAN_TEXT_CHARS },
+                    "input": { "description": "Defaults of its input.", "type": ["object", "null"] },
+                    "steps": { "$ref": "#/$defs/steps" },
+                    "output": { "description": "Its result; by default the output of the last step." }
+                }
+            }
         }
     })
 }
@@ -64,14 +85,56 @@ fn step() -> Value {
         "additionalProperties": false,
         "required": ["id"],
         "allOf": [
-            { "oneOf": [{ "required": ["tool"] }, { "required": ["tool_name"] }] },
+            {
+                "oneOf": [
+                    { "required": ["tool"], "properties": { "tool": { "type": "string" } } },
+                    { "required": ["tool_name"], "properties": { "tool_name": { "type": "string" } } },
+                    { "required": ["wait"], "properties": { "wait": { "type": ["string", "object"] } } },
+                    { "required": ["steps"], "properties": { "steps": { "type": "array" } } },
+                    { "required": ["plan"], "properties": { "plan": { "type": "string" } } }
+                ]
+            },
             { "not": { "required": ["input", "tool_input"] } }
         ],
         "properties": {
-            "id": { "description": "Name of the step, unique in the plan.", "$ref": "#/$defs/id" },
-            "tool": { "description": "The tool to call.", "type": "string", "minLength": 1 },
-            "tool_name": { "description": "The same as tool.", "type": "string", "minLength": 1 },
-            "input": { "description": "Input of the tool, with ${...}.", "type": ["object", "null"] },
+            "id": { "description": "Name of the step, unique in its list of steps.", "$ref": "#/$defs/id" },
+            "tool": { "description": "The tool to call.", "type": ["string", "null"], "minLength": 1 },
+            "tool_name": { "description": "The same as tool.", "type": ["string", "null"], "minLength": 1 },
+            "wait": { "$ref": "#/$defs/wait" },
+            "steps": {
+                "description": "A group: these steps run as one, and its output is that of the last.",
+                "oneOf": [{ "$ref": "#/$defs/steps" }, { "type": "null" }]
+            },
+            "plan": { "description": "The plan to carry out: its name under plans, or that of a stored plan.", "type": ["string", "null"] },
+            "for_each": {
+                "description": "Carry the step out once for each item of this list, which is called item.",
+                "type": ["array", "string", "null"]
+            },
+            "max_parallel": {
+                "description": "Most items in progress.",
+                "type": ["integer", "null"],
+                "minimum": 1,
+                "default": limits::PARALLEL_ITEMS
+            },
+            "tolerate": {
+                "description": "Items that may fail: a number, a share such as 10%, or all.",
+                "type": ["integer", "string", "null"],
+                "minimum": 0,
+                "default": 0
+            },
+            "until": {
+                "description": "Repeat the step until this holds of its output.",
+                "type": ["string", "boolean", "null"]
+            },
+            "every": { "description": "The pause between two turns.", "$ref": "#/$defs/duration" },
+            "max_turns": {
+                "description": "Most turns; after them the step fails.",
+                "type": ["integer", "null"],
+                "minimum": 1,
+                "maximum": limits::MOST_TURNS,
+                "default": limits::TURNS
+            },
+            "input": { "description": "Input of the tool or plan, with ${...}.", "type": ["object", "null"] },
             "tool_input": { "description": "The same as input.", "type": ["object", "null"] },
             "depends_on": {
                 "description": "Steps to wait for, beside those that the step refers to.",
@@ -84,7 +147,7 @@ fn step() -> Value {
                 "type": ["string", "boolean", "null"]
             },
             "timeout": {
-                "description": "Longest time of one attempt; by default that of the tool.",
+                "description": "Longest time of one attempt, by default that of the tool; of a wait or a group, by default without limit.",
                 "$ref": "#/$defs/duration"
             },
             "start_within": {
@@ -115,8 +178,51 @@ fn step() -> Value {
                 "description": "Place of the step in the plan, from 1; may be left out.",
                 "type": ["integer", "null"],
                 "minimum": 1
+            },
+            "kind": {
+                "description": "What the step does; may be left out.",
+                "enum": ["tool", "wait", "group", "plan", null]
             }
         }
+    })
+}
+
+fn wait() -> Value {
+    let is_given = json!({ "type": ["object", "boolean"] });
+    json!({
+        "description": "What the step waits for: a duration such as 3d, a time, a signal, or a person.",
+        "oneOf": [
+            { "type": "null" },
+            { "type": "string", "minLength": 1 },
+            {
+                "type": "object",
+                "additionalProperties": false,
+                "properties": {
+                    "until": { "description": "A time, such as 2027-01-31T09:00:00Z.", "type": "string" },
+                    "signal": { "description": "The name of a signal.", "$ref": "#/$defs/id" },
+                    "approval": { "description": "A question that a person answers with yes or no.", "type": "string" },
+                    "ask": { "description": "A question that a person answers.", "type": "string" },
+                    "schema": {
+                        "description": "JSON Schema of the data of a signal or an answer.",
+                        "type": ["object", "boolean", "null"]
+                    },
+                    "default": { "description": "The output when the time is over; without it the step fails then." }
+                },
+                "oneOf": [
+                    { "required": ["until"] },
+                    { "required": ["signal"] },
+                    { "required": ["approval"] },
+                    { "required": ["ask"] }
+                ],
+                "not": {
+                    "anyOf": [
+                        { "required": ["until", "default"] },
+                        { "required": ["until", "schema"], "properties": { "schema": is_given } },
+                        { "required": ["approval", "schema"], "properties": { "schema": is_given } }
+                    ]
+                }
+            }
+        ]
     })
 }
 

@@ -6,9 +6,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::retry::RetryPolicy;
 use crate::tool::ToolSpec;
 
 mod graphs;
+mod hints;
 mod loads;
 mod refused;
 mod shapes;
@@ -78,6 +80,13 @@ impl ToolCatalog for Catalog {
         let mut misses = Vec::new();
         validate(&spec.input_schema, input, "", &mut misses);
         misses
+    }
+
+    fn check_schema(&self, schema: &Value) -> Result<(), String> {
+        match schema.is_object() {
+            true => Ok(()),
+            false => Err("is not a valid JSON Schema".to_owned()),
+        }
     }
 
     fn names(&self) -> Vec<&str> {
@@ -183,7 +192,7 @@ fn the_plan_of_the_contract_is_accepted_as_written() {
     assert_eq!(plan.source.to_value(), source);
     assert_eq!(plan.name.as_deref(), Some("order-total"));
     assert_eq!(plan.input, source["input"]);
-    let shipping = &plan.steps[1];
+    let shipping = &plan.root.steps[1];
     assert_eq!(shipping.timeout, Some(Duration::from_secs(5)));
     assert_eq!(shipping.on_error, OnError::Continue);
     assert_eq!(
@@ -196,9 +205,9 @@ fn the_plan_of_the_contract_is_accepted_as_written() {
             jitter: true
         }
     );
-    assert_eq!(plan.steps[2].depends_on, [StepIndex(0)]);
-    assert_eq!(plan.steps[0].dependents, [StepIndex(2)]);
+    assert_eq!(plan.root.steps[2].depends_on, [StepIndex(0)]);
+    assert_eq!(plan.root.steps[0].dependents, [StepIndex(2)]);
     assert_eq!(plan.step_index("total"), Some(StepIndex(2)));
     assert_eq!(plan.step_index("nothing"), None);
-    assert!(plan.output.is_some());
+    assert!(plan.root.output.is_some());
 }

@@ -3,8 +3,8 @@
 use super::messages::first_finding;
 use super::{Run, StepState, StepStatus};
 use crate::event::Record;
-use crate::ids::{Attempt, Seq, StepIndex};
-use crate::plan::Finding;
+use crate::ids::{Attempt, PartIndex, Seq, StepIndex};
+use crate::plan::{Finding, Step};
 
 /// Why a record does not fit the run; the run is as it was.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,10 +56,12 @@ pub(super) struct Standing {
     pub(super) tried: bool,
     /// It starts over in another round, and may be assumed to be done.
     pub(super) reopened: bool,
+    /// It calls a tool.
+    pub(super) is_call: bool,
 }
 
 impl Standing {
-    fn of(state: &StepState, attempt: Attempt) -> Self {
+    fn of(state: &StepState, attempt: Attempt, is_call: bool) -> Self {
         let current = attempt == state.attempt;
         Self {
             released: state.status == StepStatus::Pending && state.blocked_by == 0,
@@ -70,6 +72,7 @@ impl Standing {
             unstarted: attempt == Attempt(0),
             tried: state.attempt > Attempt(0),
             reopened: state.status == StepStatus::Pending && state.started_at.is_none(),
+            is_call,
         }
     }
 }
@@ -97,7 +100,8 @@ impl Run {
         let Some(state) = self.step(step) else {
             return Err(illegal(format!("there is no step {step}")));
         };
-        match self.may_follow(&record.event, Some(Standing::of(state, attempt))) {
+        let is_call = self.definition(step).is_some_and(Step::is_call);
+        match self.may_follow(&record.event, Some(Standing::of(state, attempt, is_call))) {
             true => Ok(()),
             false => Err(illegal(self.standing_of(step, state, attempt))),
         }
@@ -106,11 +110,10 @@ impl Run {
     /// Where the run stands, for people.
     fn standing(&self) -> String {
         format!(
-            "run is {} in round {} with {} of {} steps ended, {} running",
+            "run is {} in round {} with {} steps open, {} running",
             self.phase.as_str(),
             self.round,
-            self.ended,
-            self.steps.len(),
+            self.part(PartIndex(0)).open,
             self.running
         )
     }

@@ -7,8 +7,9 @@
 
 use std::sync::Arc;
 
+use super::Phase::{Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running};
+use super::Run;
 use super::messages::{Decision, Effect, Input, Rejected, RetryOptions, Submission};
-use super::{Phase, Run};
 use crate::event::{Event, FailureReason};
 use crate::limits::Limits;
 use crate::plan::Plan;
@@ -39,7 +40,6 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
-        use Phase::{Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running};
         match (self.phase, input) {
             (Empty, Input::Submit(submission)) => submit(*submission, decision),
             (
@@ -85,6 +85,9 @@ impl Run {
                 },
             ) => self.taken(step, attempt, until, decision)?,
 
+            // It looks at each phase.
+            (_, Input::Signal(signal)) => self.arrived(*signal, limits, decision)?,
+
             // A timer may fire after what it was set for is gone; that is nobody's mistake.
             (
                 Pending | Running | Failing | Cancelling | Completed | Failed | Cancelled,
@@ -121,7 +124,7 @@ impl Run {
         Ok(())
     }
 
-    fn refuse(&self, input: &'static str) -> Result<(), Rejected> {
+    pub(super) fn refuse(&self, input: &'static str) -> Result<(), Rejected> {
         Err(Rejected::WrongStatus {
             input,
             status: self.status(),

@@ -3,40 +3,31 @@
 
 use std::sync::Arc;
 
-use super::evaluate;
 use super::messages::{Decision, Effect};
 use super::report::{cancelled, over_payload};
-use super::{Phase, Run, StepStatus};
+use super::{Phase, Run};
 use crate::event::{Event, FailureReason};
-use crate::ids::StepIndex;
+use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::tool::ErrorKind;
 
 impl Run {
-    /// What follows from the run's state without an input: a failing or cancelled run gives its waiting
-    /// steps up, and a run with nothing left to do ends.
+    /// The end of a run in which nothing is left to do.
     pub(super) fn ending(&self, limits: &Limits, decision: &mut Decision) {
+        let root = self.part(PartIndex(0));
         match self.phase {
-            Phase::Running => {
-                if self.ended == self.steps.len() {
-                    decision.note(self.completion(limits));
-                }
-            }
-            Phase::Failing => {
-                self.cancel_waiting(decision);
-                if self.running == 0 {
-                    decision.note(self.step_failure());
-                }
-            }
-            Phase::Cancelling => {
-                self.cancel_waiting(decision);
-                if self.running == 0 {
-                    decision.note(Event::RunCancelled);
-                }
-            }
-            Phase::Empty | Phase::Pending | Phase::Completed | Phase::Failed | Phase::Cancelled => {
-            }
+            Phase::Running if root.open == 0 => decision.note(self.completion(limits)),
+            Phase::Failing if root.active == 0 => decision.note(self.step_failure()),
+            Phase::Cancelling if root.active == 0 => decision.note(Event::RunCancelled),
+            Phase::Running
+            | Phase::Failing
+            | Phase::Cancelling
+            | Phase::Empty
+            | Phase::Pending
+            | Phase::Completed
+            | Phase::Failed
+            | Phase::Cancelled => {}
         }
     }
 
@@ -50,12 +41,7 @@ impl Run {
         decision: &mut Decision,
     ) {
         self.abort_running(except, decision);
-        for (step, state) in self.steps_that_are(StepStatus::Running) {
-            if Some(step) != except {
-                decision.note(cancelled(step, state.attempt));
-            }
-        }
-        self.cancel_waiting_but(except, decision);
+        self.cancel_active(|step| Some(step) != except, decision);
         decision.note(Event::RunFailed { reason, error });
     }
 
@@ -64,7 +50,7 @@ impl Run {
         if self.running == 0 {
             return;
         }
-        for (step, state) in self.steps_that_are(StepStatus::Running) {
+        for (step, state) in self.running_calls() {
             if Some(step) != except {
                 decision.effects.push(Effect::AbortStep {
                     step,
@@ -74,23 +60,26 @@ impl Run {
         }
     }
 
-    /// Gives every waiting step up.
-    pub(super) fn cancel_waiting(&self, decision: &mut Decision) {
-        self.cancel_waiting_but(None, decision);
-    }
-
-    fn cancel_waiting_but(&self, except: Option<StepIndex>, decision: &mut Decision) {
-        for (_, step) in &self.timers {
-            if let Some(state) = self.step(*step)
-                && Some(*step) != except
-            {
-                decision.note(cancelled(*step, state.attempt));
-            }
+    /// Cancels what has begun and not ended, as far as it `is_meant`: first calls and waits, then the steps
+    /// around them from the inside out.
+    pub(super) fn cancel_active(
+        &self,
+        is_meant: impl Fn(StepIndex) -> bool,
+        decision: &mut Decision,
+    ) {
+        let steps = self.steps.iter().enumerate();
+        let active = steps.filter(|(_, state)| state.is_active());
+        let active = active.map(|(position, state)| (StepIndex::from_position(position), state));
+        let (groups, leaves): (Vec<_>, Vec<_>) = active
+            .filter(|(step, _)| is_meant(*step))
+            .partition(|(step, _)| self.groups.contains_key(step));
+        for (step, state) in leaves.into_iter().chain(groups.into_iter().rev()) {
+            decision.note(cancelled(step, state.attempt));
         }
     }
 
     fn completion(&self, limits: &Limits) -> Event {
-        let result = evaluate::output(self).and_then(|output| {
+        let result = self.output_of_plan(PartIndex(0)).and_then(|output| {
             let result = output.unwrap_or_else(|| self.default_result());
             match over_payload("output", &result, limits) {
                 None => Ok(result),
@@ -112,7 +101,8 @@ impl Run {
                     | ErrorKind::Expression
                     | ErrorKind::Interrupted
                     | ErrorKind::RateLimited
-                    | ErrorKind::Disconnected => FailureReason::Output,
+                    | ErrorKind::Disconnected
+                    | ErrorKind::Rejected => FailureReason::Output,
                 },
                 error: error.message,
             },
@@ -121,14 +111,12 @@ impl Run {
 
     /// The output of the last step in the plan; null if it was skipped or failed.
     fn default_result(&self) -> Json {
-        self.steps
-            .last()
-            .and_then(|state| state.output.clone())
-            .unwrap_or_else(Json::null)
+        let result = self.result_of(PartIndex(0));
+        result.cloned().unwrap_or_else(Json::null)
     }
 
     fn step_failure(&self) -> Event {
-        let error = match self.first_failure {
+        let error = match self.first_failure() {
             Some(step) => {
                 let message = self
                     .step(step)

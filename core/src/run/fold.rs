@@ -11,11 +11,12 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use super::check::{FoldError, Standing};
+use super::graph::Graph;
 use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Accepted, Event, Record};
-use crate::ids::{Attempt, RunId, StepIndex};
+use crate::ids::{Attempt, PartIndex, RunId, StepIndex};
 use crate::json::Json;
-use crate::plan::{OnError, Plan};
+use crate::plan::{OnError, Plan, Step};
 use crate::time::Timestamp;
 
 /// What an event costs beside its payload, in bytes: frame, numbers, and its share of the state.
@@ -87,7 +88,7 @@ impl Run {
         let of_run = step.is_none();
         let step = step.unwrap_or_default();
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
-        let quiet = of_run && self.running == 0 && self.timers.is_empty();
+        let quiet = of_run && self.part(PartIndex(0)).active == 0;
         match event {
             Event::RunAccepted(_) => of_run && self.phase == Phase::Empty,
             Event::RunPlanned { .. } => {
@@ -101,7 +102,7 @@ impl Run {
                     && *round == self.round.next()
             }
             Event::RunCompleted { .. } => {
-                of_run && self.phase == Phase::Running && self.ended == self.steps.len()
+                of_run && self.phase == Phase::Running && self.part(PartIndex(0)).open == 0
             }
             Event::RunFailed { .. } => {
                 quiet && (open || matches!(self.phase, Phase::Pending | Phase::Cancelling))
@@ -110,11 +111,16 @@ impl Run {
             Event::StepStarted { .. } => {
                 self.phase == Phase::Running && (step.released || step.waiting) && step.next
             }
-            Event::StepAttemptFailed { .. } => self.phase == Phase::Running && step.running,
-            Event::StepAttemptLost { .. } | Event::StepTaken { .. } => open && step.running,
+            Event::StepAttemptFailed { .. } => {
+                self.phase == Phase::Running && step.running && step.is_call
+            }
+            Event::StepAttemptLost { .. } | Event::StepTaken { .. } => {
+                open && step.running && step.is_call
+            }
             Event::StepCompleted { .. } => {
                 let assumed = step.reopened && step.current && step.tried;
-                open && (step.running || assumed)
+                let answered = step.waiting && step.current && !step.is_call;
+                open && (step.running || assumed || answered)
             }
             Event::StepFailed { .. } => {
                 let idle = (step.released || step.waiting) && (step.current || step.unstarted);
@@ -125,6 +131,17 @@ impl Run {
                 let idle = step.current && (step.waiting || (step.released && step.tried));
                 (open || self.phase == Phase::Cancelling) && (step.running || idle)
             }
+            Event::StepsAdded { .. } => {
+                let between = step.waiting && step.current;
+                self.phase == Phase::Running && !step.is_call && (step.running || between)
+            }
+            Event::StepWaiting { .. } => {
+                self.phase == Phase::Running && !step.is_call && step.released && step.next
+            }
+            Event::StepRepeats { .. } => open && step.running,
+            Event::SignalReceived { .. } => {
+                (open || self.phase == Phase::Pending) && (of_run || step.waiting)
+            }
         }
     }
 
@@ -132,12 +149,75 @@ impl Run {
     pub(super) fn absorb(&mut self, record: &Record) {
         self.seq = record.seq;
         self.bytes += EVENT_BYTES + record.event.payload_bytes();
-        if let Some((step, _)) = record.step {
+        let at = record.at;
+        let Some((step, attempt)) = record.step else {
+            return self.absorb_of_run(record);
+        };
+        let was_active = self.step(step).is_some_and(StepState::is_active);
+        // An answer changes nothing yet.
+        if !matches!(record.event, Event::SignalReceived { .. }) {
             self.leave(step);
         }
+        match &record.event {
+            Event::StepStarted { input } => self.begin_step(step, attempt, input, at),
+            Event::StepAttemptFailed {
+                error,
+                retry_at,
+                duration_us,
+            } => {
+                self.timers.insert((*retry_at, step));
+                self.change(step, |state| state.wait(error, at, *retry_at, *duration_us));
+            }
+            Event::StepTaken { until } => {
+                self.running += 1;
+                self.outside += 1;
+                self.deadlines.insert((*until, step));
+                self.change(step, |state| state.until = Some(*until));
+            }
+            Event::StepAttemptLost { suspected } => {
+                self.is_suspect |= *suspected;
+                self.change(step, |state| state.lose(*suspected));
+                self.release(step);
+            }
+            Event::StepCompleted {
+                output,
+                duration_us,
+            } => {
+                let output = (!self.is_output_inside(step)).then_some(output);
+                self.finish(step, at, |state| state.complete(output, *duration_us, at));
+            }
+            Event::StepFailed { error, duration_us } => {
+                self.finish(step, at, |state| state.fail(error, *duration_us, at));
+            }
+            Event::StepSkipped => self.finish(step, at, |state| state.skip(at)),
+            Event::StepCancelled { .. } => self.finish(step, at, |state| state.cancel(at)),
+            Event::StepsAdded { numbers } => self.add_parts(step, *numbers),
+            Event::StepWaiting { kind, text, until } => {
+                self.deadlines.extend(until.map(|until| (until, step)));
+                if kind.is_answerable() {
+                    self.asking.insert(step, *kind);
+                }
+                self.change(step, |state| state.ask(attempt, text.as_ref(), *until, at));
+            }
+            Event::StepRepeats { at: next } => self.repeat(step, at, *next),
+            Event::SignalReceived { name, data, key } => {
+                self.receive(name, Some(step), data, *key, record);
+            }
+            Event::RunAccepted(_)
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled => {}
+        }
+        self.account(step, was_active, at);
+    }
+
+    /// Changes the run by a record that is about no step.
+    fn absorb_of_run(&mut self, record: &Record) {
         let at = record.at;
-        // An event of the run changes no step.
-        let (step, attempt) = record.step.unwrap_or((StepIndex(u32::MAX), Attempt(0)));
         match &record.event {
             Event::RunAccepted(accepted) => self.accept(accepted, at),
             Event::RunPlanned { plan } => self.adopt_plan(plan),
@@ -145,7 +225,10 @@ impl Run {
                 self.phase = Phase::Running;
                 self.started_at = self.started_at.or(Some(at));
             }
-            Event::RunCancelRequested => self.phase = Phase::Cancelling,
+            Event::RunCancelRequested => {
+                self.phase = Phase::Cancelling;
+                self.stop(PartIndex(0));
+            }
             Event::RunReopened { round } => self.reopen(*round, at),
             Event::RunCompleted { result } => {
                 self.result = Some(result.clone());
@@ -157,38 +240,20 @@ impl Run {
                 self.end(Phase::Failed, at);
             }
             Event::RunCancelled => self.end(Phase::Cancelled, at),
-            Event::StepStarted { input } => {
-                self.running += 1;
-                self.change(step, |state| state.start(attempt, input, at));
+            Event::SignalReceived { name, data, key } => {
+                self.receive(name, None, data, *key, record);
             }
-            Event::StepAttemptFailed {
-                error,
-                retry_at,
-                duration_us,
-            } => {
-                self.timers.insert((*retry_at, step));
-                self.change(step, |state| state.wait(error, at, *retry_at, *duration_us));
-            }
-            Event::StepTaken { until } => {
-                self.running += 1;
-                self.taken.insert((*until, step));
-                self.change(step, |state| state.taken_until = Some(*until));
-            }
-            Event::StepAttemptLost { suspected } => {
-                self.is_suspect |= *suspected;
-                self.ready.push_back(step);
-                self.change(step, |state| state.lose(*suspected));
-            }
-            Event::StepCompleted {
-                output,
-                duration_us,
-            } => self.finish(step, |state| state.complete(output, *duration_us, at)),
-            Event::StepFailed { error, duration_us } => {
-                self.finish(step, |state| state.fail(error, *duration_us, at));
-                self.note_failure(step);
-            }
-            Event::StepSkipped => self.finish(step, |state| state.skip(at)),
-            Event::StepCancelled { .. } => self.finish(step, |state| state.cancel(at)),
+            Event::StepStarted { .. }
+            | Event::StepAttemptFailed { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepCompleted { .. }
+            | Event::StepFailed { .. }
+            | Event::StepSkipped
+            | Event::StepCancelled { .. }
+            | Event::StepTaken { .. }
+            | Event::StepsAdded { .. }
+            | Event::StepWaiting { .. }
+            | Event::StepRepeats { .. } => {}
         }
     }
 
@@ -201,16 +266,33 @@ impl Run {
         }
     }
 
-    fn change(&mut self, step: StepIndex, change: impl FnOnce(&mut StepState)) {
+    fn begin_step(&mut self, step: StepIndex, attempt: Attempt, input: &Json, at: Timestamp) {
+        self.change(step, |state| state.start(attempt, input, at));
+        match self.definition(step).is_some_and(Step::is_call) {
+            true => self.running += 1,
+            false => self.begin_group(step, input),
+        }
+    }
+
+    pub(super) fn change(&mut self, step: StepIndex, change: impl FnOnce(&mut StepState)) {
         if let Some(state) = self.steps.get_mut(step.position()) {
             change(state);
         }
     }
 
     /// A change after which the step has ended.
-    fn finish(&mut self, step: StepIndex, change: impl FnOnce(&mut StepState)) {
+    fn finish(&mut self, step: StepIndex, at: Timestamp, change: impl FnOnce(&mut StepState)) {
         self.change(step, change);
-        self.release_dependents(step);
+        self.promised -= self.promised_by(step);
+        let status = self.step(step).map(|state| state.status);
+        if matches!(status, Some(StepStatus::Completed | StepStatus::Failed)) {
+            self.take_signal(step);
+        }
+        self.stop_inside(step);
+        self.release_dependents(step, at);
+        if status == Some(StepStatus::Failed) {
+            self.note_failure(step);
+        }
     }
 
     /// Takes the step out of the list that its status put it in.
@@ -218,69 +300,74 @@ impl Run {
         let Some(state) = self.steps.get_mut(step.position()) else {
             return;
         };
+        let until = state.until.take();
+        if let Some(until) = until {
+            self.deadlines.remove(&(until, step));
+        }
         match state.status {
+            StepStatus::Running if self.groups.contains_key(&step) => {}
             StepStatus::Running => {
                 self.running -= 1;
-                if let Some(until) = state.taken_until.take() {
-                    self.taken.remove(&(until, step));
-                }
+                self.outside -= usize::from(until.is_some());
             }
             StepStatus::Waiting => {
+                self.asking.remove(&step);
                 if let Some(at) = state.retry_at.take() {
                     self.timers.remove(&(at, step));
                 }
             }
-            // Steps leave in the order in which they were released, but for one that was lost just
-            // now: the search is for journals of a scheduler with another order.
-            StepStatus::Pending => {
-                if self.ready.front() == Some(&step) {
-                    self.ready.pop_front();
-                } else if self.ready.back() == Some(&step) {
-                    self.ready.pop_back();
-                } else if let Some(place) = self.ready.iter().position(|other| *other == step) {
-                    self.ready.remove(place);
-                }
-            }
-            StepStatus::Completed
+            // The queue of calls that may start is cleared from its front, when the event is counted.
+            StepStatus::Pending
+            | StepStatus::Completed
             | StepStatus::Failed
             | StepStatus::Skipped
             | StepStatus::Cancelled => {}
         }
     }
 
-    /// Counts the step as ended and makes those ready that waited for it last.
-    fn release_dependents(&mut self, step: StepIndex) {
-        self.ended += 1;
-        let Some(definition) = self
-            .plan
-            .as_ref()
-            .and_then(|plan| plan.steps.get(step.position()))
-        else {
+    /// Makes those ready that waited for the step last.
+    fn release_dependents(&mut self, step: StepIndex, at: Timestamp) {
+        let Some(plan) = self.plan.clone() else {
             return;
         };
+        let Some(definition) = self.graph.definition(&plan, step) else {
+            return;
+        };
+        let part = self.graph.part(self.graph.part_of(step));
+        let first = part.map_or(StepIndex(0), |part| part.first);
         for dependent in &definition.dependents {
+            let dependent = first.plus(*dependent);
             let Some(state) = self.steps.get_mut(dependent.position()) else {
                 continue;
             };
+            let was_last = state.blocked_by == 1;
             state.blocked_by = state.blocked_by.saturating_sub(1);
-            if state.blocked_by == 0 && state.status == StepStatus::Pending {
-                self.ready.push_back(*dependent);
+            match state.status {
+                StepStatus::Pending if was_last => self.release(dependent),
+                // It had begun before the retry that started the step over.
+                StepStatus::Running if was_last => self.resume_group(dependent, at),
+                _ => {}
             }
         }
     }
 
-    /// The first failure that the plan does not allow for stops the run from starting anything.
+    /// The first failure that the plan does not allow for stops the part of the step from starting
+    /// anything.
     fn note_failure(&mut self, step: StepIndex) {
-        let fatal = self
-            .plan
-            .as_ref()
-            .and_then(|plan| plan.steps.get(step.position()))
-            .is_some_and(|definition| definition.on_error == OnError::Fail);
-        if fatal && self.first_failure.is_none() {
-            self.first_failure = Some(step);
-            if self.phase == Phase::Running {
+        let is_fatal = |step: &Step| step.on_error == OnError::Fail;
+        if !self.definition(step).is_some_and(is_fatal) {
+            return;
+        }
+        let index = self.graph.part_of(step);
+        let Some(part) = self.parts.get_mut(index.0 as usize) else {
+            return;
+        };
+        if part.failed.is_none() {
+            part.failed = Some(step);
+            if index == PartIndex(0) && self.phase == Phase::Running {
                 self.phase = Phase::Failing;
             }
+            self.stop(index);
         }
     }
 
@@ -288,26 +375,9 @@ impl Run {
         let Some(plan) = self.attached.take().filter(|plan| plan.source == *text) else {
             return;
         };
-        self.steps = plan
-            .steps
-            .iter()
-            .map(|step| StepState {
-                blocked_by: u32::try_from(step.depends_on.len()).unwrap_or(u32::MAX),
-                ..StepState::default()
-            })
-            .collect();
+        self.graph = Graph::of(&plan);
         self.plan = Some(plan);
-        self.collect_ready();
-    }
-
-    /// Puts every unblocked pending step in the ready queue, in the order of the plan.
-    pub(super) fn collect_ready(&mut self) {
-        self.ready.clear();
-        for (position, state) in self.steps.iter().enumerate() {
-            if state.status == StepStatus::Pending && state.blocked_by == 0 {
-                self.ready.push_back(StepIndex::from_position(position));
-            }
-        }
+        self.enter(PartIndex(0));
     }
 
     fn end(&mut self, phase: Phase, at: Timestamp) {

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::event::{Accepted, Event};
 use crate::json::Json;
@@ -33,6 +33,16 @@ pub(super) fn input(input: &Value) -> Cow<'_, Value> {
     }
     let mut hidden = input.clone();
     hide(&mut hidden);
+    Cow::Owned(hidden)
+}
+
+/// The same of what a step has beside its input; a group has the inputs of its steps there.
+pub(super) fn members(members: &Map<String, Value>) -> Cow<'_, Map<String, Value>> {
+    if !members.values().any(has_credentials) {
+        return Cow::Borrowed(members);
+    }
+    let mut hidden = members.clone();
+    hidden.values_mut().for_each(hide);
     Cow::Owned(hidden)
 }
 

@@ -9,10 +9,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::RunStatus;
+use super::link::{LinkRef, LinkTarget};
 use crate::event::{Accepted, Fact, Record};
 use crate::expr::SecretRef;
-use crate::ids::{Attempt, Round, StepId, StepIndex, ToolName};
+use crate::ids::{Address, Attempt, Round, StepIndex, ToolName};
 use crate::json::Json;
+use crate::limits;
 use crate::plan::{Delivery, Finding, Plan};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
@@ -46,6 +48,8 @@ pub enum Input {
         /// The time.
         until: Timestamp,
     },
+    /// Somebody has sent something to the run, or to a step that asked for it.
+    Signal(Box<Signal>),
     /// The earliest timer is due.
     TimerFired,
     /// Somebody wants the run cancelled.
@@ -69,6 +73,58 @@ pub struct RetryOptions {
     pub assume: BTreeMap<String, Json>,
     /// Steps that run again, by id.
     pub repeat: BTreeSet<String>,
+}
+
+/// Something that was sent to a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Signal {
+    /// The receiver.
+    pub to: SignalTo,
+    /// What (JSON text); to an approval `{"approved": true, "comment": "..."}`.
+    pub data: Json,
+    /// Who has sent it, if the sender has a name.
+    pub by: Option<Arc<str>>,
+    /// Hash of the request's idempotency key: a repeated one counts once.
+    pub key: Option<u128>,
+    /// Which waits it may end.
+    #[serde(default)]
+    pub kind: SignalKind,
+}
+
+/// Which waits a signal may end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SignalKind {
+    /// Any.
+    #[default]
+    Any,
+    /// Only approvals: it is a person's yes or no.
+    Decision,
+    /// Any but approvals, which its sender may not give.
+    Data,
+}
+
+/// The receiver of something that was sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SignalTo {
+    /// The next wait for the signal of this name, or the step of this id that asks a person.
+    Name(Arc<str>),
+    /// This very step.
+    Step(Address),
+    /// The wait that a link leads to.
+    Link(Box<LinkTarget>),
+}
+
+impl SignalTo {
+    /// The name or address.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Name(name) => name,
+            Self::Step(address) => address.as_str(),
+            Self::Link(link) => &link.place.name,
+        }
+    }
 }
 
 /// What is submitted.
@@ -128,6 +184,10 @@ pub enum Effect {
 pub struct StartStep {
     /// The step.
     pub step: StepIndex,
+    /// Its name for people and services.
+    pub address: Address,
+    /// Which call of a poll it is, from 1; `None` for a step that is called once.
+    pub turn: Option<u32>,
     /// The attempt.
     pub attempt: Attempt,
     /// The round whose idempotency key it uses: run, step and this round.
@@ -138,6 +198,8 @@ pub struct StartStep {
     pub input: Json,
     /// The places of the input that secrets replace, in order.
     pub secrets: Vec<SecretRef>,
+    /// The places of the input that links replace, in order.
+    pub links: Vec<LinkRef>,
     /// Longest time; `None` means what the tool declares.
     pub timeout: Option<Duration>,
     /// How long it may wait until the tool is called; `None` means as long as it takes, but behind an
@@ -175,10 +237,52 @@ pub enum Rejected {
          their effect; add each to \"assume\" with its output, or to \"repeat\"",
         steps = listed(.0)
     )]
-    OutcomeUnknown(Vec<StepId>),
+    OutcomeUnknown(Vec<Address>),
     /// The options of a retry do not fit the run.
     #[error("{0}")]
     RetryOptions(String),
+    /// Nothing in the run can be answered under this name.
+    #[error("nothing waits for {name:?}{}", or_nothing(.known))]
+    NoSuchWait {
+        /// The name.
+        name: String,
+        /// The names that are known.
+        known: Vec<String>,
+    },
+    /// The wait has another answer already.
+    #[error("step {step} was answered by {} at {at}", .by.as_deref().unwrap_or("somebody"))]
+    Answered {
+        /// The step.
+        step: String,
+        /// Who answered.
+        by: Option<Arc<str>>,
+        /// When.
+        at: Timestamp,
+    },
+    /// The step does not wait yet, and another one could take the answer.
+    #[error("step {0} has not asked yet; send the answer when it waits")]
+    NotAsked(String),
+    /// The wait has ended without an answer.
+    #[error("step {0} does not wait any more")]
+    WaitIsOver(String),
+    /// Several steps of that name wait.
+    #[error("several steps wait under that name: answer one of {}", .0.join(", "))]
+    SeveralWait(Vec<String>),
+    /// The step asks for approval, and the sender may not give it.
+    #[error("step {0} waits for an approval, which the sender may not give")]
+    MayNotApprove(String),
+    /// The step asks for something else than approval.
+    #[error("step {0} does not wait for an approval, but for an answer: send that instead")]
+    NoApproval(String),
+    /// What was sent is larger than a limit.
+    #[error("{0}")]
+    TooLarge(Arc<str>),
+    /// The run keeps as many signals as it may.
+    #[error(
+        "the run has {} signals that no step has taken yet; no more are kept",
+        crate::limits::KEPT_SIGNALS
+    )]
+    TooManySignals,
     /// The submitted plan does not load; a caller that checked it first never sees this.
     #[error("plan does not load: {}", first_finding(.findings))]
     Plan {
@@ -187,9 +291,16 @@ pub enum Rejected {
     },
 }
 
-fn listed(steps: &[StepId]) -> String {
-    let names: Vec<&str> = steps.iter().map(StepId::as_str).collect();
+fn listed(steps: &[Address]) -> String {
+    let names: Vec<&str> = steps.iter().map(Address::as_str).collect();
     names.join(", ")
+}
+
+fn or_nothing(known: &[String]) -> String {
+    match known {
+        [] => String::new(),
+        known => format!(" (known are {})", known.join(", ")),
+    }
 }
 
 /// The first finding in words; the rest is for programs.
@@ -226,4 +337,12 @@ pub struct Turn {
     /// Whether its events must be durable before anything follows from them. Those of a lazy turn
     /// may wait for the next eager one and be appended with it; until then they must not be published.
     pub eager: bool,
+}
+
+impl Turn {
+    /// Whether it has as many events as a turn may have. What else follows is decided in the next turn, for which
+    /// [`Input::TimerFired`] is enough.
+    pub fn is_full(&self) -> bool {
+        self.records.len() >= limits::TURN_RECORDS
+    }
 }

@@ -25,9 +25,14 @@ pub enum Unreadable {
     /// It is not JSON, or a member is missing or of another type.
     #[error("malformed event: {0}")]
     Malformed(#[from] serde_json::Error),
-    /// An event of a type that this version does not know.
-    #[error("unknown event type {0:?}; a newer version of crane knows it")]
-    Type(String),
+    /// An event of a type that this version does not know. A reader continues behind it: see [`Run::skip`].
+    #[error("unknown event type {name:?}; a newer version of crane knows it")]
+    Type {
+        /// Its place in the run.
+        seq: Seq,
+        /// The type.
+        name: String,
+    },
     /// A step that the run's plan does not have.
     #[error("event {seq} is about step {step:?}, which is missing in the plan")]
     Step {
@@ -63,7 +68,10 @@ struct Read<'a> {
 pub fn record_of(run: &Run, text: &str) -> Result<Record, Unreadable> {
     let read: Read<'_> = serde_json::from_str(text)?;
     if !Event::NAMES.contains(&&*read.r#type) {
-        return Err(Unreadable::Type(read.r#type.into_owned()));
+        return Err(Unreadable::Type {
+            seq: read.seq,
+            name: read.r#type.into_owned(),
+        });
     }
     let step = match &read.step {
         Some(id) => Some((
@@ -83,10 +91,8 @@ pub fn record_of(run: &Run, text: &str) -> Result<Record, Unreadable> {
 }
 
 fn index_of(run: &Run, step: &str, seq: Seq) -> Result<StepIndex, Unreadable> {
-    let plan = run.plan.as_deref();
-    plan.and_then(|plan| plan.step_index(step))
-        .ok_or_else(|| Unreadable::Step {
-            seq,
-            step: step.to_owned(),
-        })
+    run.find(step).ok_or_else(|| Unreadable::Step {
+        seq,
+        step: step.to_owned(),
+    })
 }

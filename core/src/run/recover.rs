@@ -12,9 +12,9 @@
 
 use super::messages::{Decision, Effect};
 use super::report::{CRASHED, cancelled, is_poison, unknown};
-use super::{Phase, Run, StepState, StepStatus};
+use super::{Phase, Run, StepState};
 use crate::event::{Event, FailureReason};
-use crate::ids::StepIndex;
+use crate::ids::{PartIndex, StepIndex};
 use crate::limits::{Limits, SUSPICIOUS_AGE};
 use crate::plan::{Delivery, OnError, Step};
 use crate::time::Timestamp;
@@ -66,7 +66,7 @@ impl Run {
 
     /// In the middle of a cancellation what was running is cancelled with it.
     fn cancel_running(&self, decision: &mut Decision) {
-        for (step, state) in self.steps_that_are(StepStatus::Running) {
+        for (step, state) in self.running_calls() {
             decision.note(cancelled(step, state.attempt));
         }
     }
@@ -75,8 +75,8 @@ impl Run {
     /// continue elsewhere.
     fn lose_running(&self, alone: bool, now: Timestamp, limits: &Limits, decision: &mut Decision) {
         let lost: Vec<(StepIndex, &Step, &StepState)> = self
-            .steps_that_are(StepStatus::Running)
-            .filter(|(_, state)| state.taken_until.is_none())
+            .running_calls()
+            .filter(|(_, state)| state.until.is_none())
             .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
             .collect();
         let once = |definition: &Step| definition.delivery == Delivery::AtMostOnce;
@@ -93,34 +93,26 @@ impl Run {
                 decision.note(unknown(*step, state.attempt, CRASHED));
             }
         }
-        let failing = self.phase == Phase::Failing
-            || lost
-                .iter()
-                .any(|(_, definition, _)| once(definition) && definition.on_error == OnError::Fail);
-        let repeatable = || lost.iter().filter(|(_, definition, _)| !once(definition));
-        let poisonous = repeatable()
-            .find(|(_, _, state)| !failing && is_suspected(state) && is_poison(state, limits));
-        if !failing && poisonous.is_none() {
+        // Inside of a loop or group such a failure may be one that the plan allows for.
+        let fails_run = |(step, definition, _): &(StepIndex, &Step, &StepState)| {
+            let is_own = self.graph.part_of(*step) == PartIndex(0);
+            is_own && once(definition) && definition.on_error == OnError::Fail
+        };
+        let failing = self.phase == Phase::Failing || lost.iter().any(fails_run);
+        let is_poisonous = |(step, definition, state): &&(StepIndex, &Step, &StepState)| {
+            let may_repeat = !once(definition) && !self.part_of(*step).is_stopped;
+            may_repeat && is_suspected(state) && is_poison(state, limits)
+        };
+        let Some((poison, _, state)) = lost.iter().find(is_poisonous).filter(|_| !failing) else {
             return;
-        }
-        let error = poisonous.map(|(step, _, state)| self.poison(*step, state, decision));
-        for (step, _, state) in repeatable() {
-            if poisonous.is_none_or(|(poison, _, _)| poison != step) {
-                decision.note(cancelled(*step, state.attempt));
-            }
-        }
-        if let Some(error) = error {
-            // What continues outside the node ends with the run.
-            for (step, state) in self.steps_that_are(StepStatus::Running) {
-                if state.taken_until.is_some() {
-                    decision.note(cancelled(step, state.attempt));
-                }
-            }
-            self.cancel_waiting(decision);
-            decision.note(Event::RunFailed {
-                reason: FailureReason::Poisoned,
-                error,
-            });
-        }
+        };
+        let error = self.poison(*poison, state, decision);
+        let mut ended: Vec<StepIndex> = vec![*poison];
+        ended.extend(lost.iter().filter(|lost| once(lost.1)).map(|lost| lost.0));
+        self.cancel_active(|step| !ended.contains(&step), decision);
+        decision.note(Event::RunFailed {
+            reason: FailureReason::Poisoned,
+            error,
+        });
     }
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::follow::not_done;
 use super::messages::{Decision, Outcome, Rejected, Turn};
 use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Event, Fact, FailureReason};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::{ERROR_BYTES, LONGEST_DURATION, Limits};
-use crate::plan::{Delivery, Step};
+use crate::plan::{Delivery, Repeat, Step};
 use crate::retry;
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -46,11 +47,15 @@ impl Run {
         }
         match outcome {
             Outcome::Completed(output) => {
-                self.completed(step, output, duration_us, limits, decision);
+                let done = self.completed(step, output, duration_us, now, limits, decision);
+                if let Err(error) = done {
+                    let event = Event::StepFailed { error, duration_us };
+                    decision.note(event.of(step, attempt));
+                }
             }
             Outcome::Failed(error) => {
                 let error = bounded(of_tool(error));
-                let event = match self.retry_delay(definition, state, &error) {
+                let event = match self.retry_delay(step, definition, state, &error) {
                     Some(delay) => Event::StepAttemptFailed {
                         error,
                         retry_at: now.after(delay),
@@ -63,13 +68,10 @@ impl Run {
                 };
                 decision.note(event.of(step, attempt));
             }
-            Outcome::Refused(error) => {
-                let attempt = state.attempt;
-                decision.note(match self.phase {
-                    Phase::Running => self.refused(step, definition, state, error, now),
-                    _ => cancelled(step, attempt),
-                });
-            }
+            Outcome::Refused(error) => decision.note(match self.part_of(step).is_stopped {
+                false => self.refused(step, definition, state, error, now),
+                true => cancelled(step, attempt),
+            }),
             Outcome::Aborted => self.lost(step, definition, state, limits, decision),
             Outcome::Interrupted => {
                 decision.note(self.interrupted(step, definition, attempt, now, duration_us))
@@ -94,7 +96,8 @@ impl Run {
         Ok(())
     }
 
-    /// Fails the attempts that continue outside the node and were not reported in time.
+    /// Ends what has taken too long, and lets those continue whose time has come, of all steps for which no
+    /// call runs here.
     pub(super) fn end_overdue(
         &mut self,
         now: Timestamp,
@@ -102,29 +105,47 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
-        while let Some((until, step)) = self.taken.first().copied()
+        while let Some((until, step)) = self.deadlines.first().copied()
             && until <= now
+            && !turn.is_full()
         {
-            let error = ToolError::new(ErrorKind::Timeout, "no report within the step's timeout");
-            let started_at = self.step(step).and_then(|state| state.started_at);
-            let took = now.since(started_at.unwrap_or(now)).as_micros();
-            let took = u64::try_from(took).unwrap_or(u64::MAX);
-            self.reported(step, Outcome::Failed(error), took, now, limits, decision);
+            if self.definition(step).is_some_and(Step::is_call) {
+                let problem = "no report within the step's timeout";
+                let error = ToolError::new(ErrorKind::Timeout, problem);
+                let started_at = self.step(step).and_then(|state| state.started_at);
+                let took = now.since(started_at.unwrap_or(now)).as_micros();
+                let took = u64::try_from(took).unwrap_or(u64::MAX);
+                self.reported(step, Outcome::Failed(error), took, now, limits, decision);
+            } else {
+                self.time_is_over(step, limits, decision);
+            }
             self.commit(decision, now, turn);
             self.settle(now, limits, decision, turn);
         }
     }
 
+    /// A call gave this output. With an error the step fails.
     fn completed(
         &self,
         step: StepIndex,
         output: Json,
         duration_us: u64,
+        now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
-    ) {
+    ) -> Result<(), ToolError> {
         let attempt = self.step(step).map_or(Attempt(0), |state| state.attempt);
         let too_long = over_payload("output", &output, limits);
+        // What is too long to be kept is not looked into either.
+        if too_long.is_none()
+            && let Some(next) = self.next_call(step, &output, now)?
+        {
+            decision.note(match self.part_of(step).is_stopped {
+                true => cancelled(step, attempt),
+                false => Event::StepRepeats { at: next }.of(step, attempt),
+            });
+            return Ok(());
+        }
         let too_much = self.over_run(output.size(), limits);
         let whole_run = self.phase == Phase::Running && too_long.is_none() && too_much.is_some();
         match too_long.or(too_much) {
@@ -144,33 +165,64 @@ impl Run {
                 }
             }
         }
+        Ok(())
+    }
+
+    /// When a poll is called again that has given this output; `None` when it is done, and for all other
+    /// steps.
+    fn next_call(
+        &self,
+        step: StepIndex,
+        output: &Json,
+        now: Timestamp,
+    ) -> Result<Option<Timestamp>, ToolError> {
+        let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
+            return Ok(None);
+        };
+        let Some(Repeat::Until {
+            condition,
+            every,
+            max_turns,
+        }) = definition.repeat.as_deref()
+        else {
+            return Ok(None);
+        };
+        if self.is_poll_done(step, condition, output)? {
+            return Ok(None);
+        }
+        match state.turns + 1 >= *max_turns {
+            true => Err(not_done(*max_turns)),
+            false => Ok(Some(now.after(*every))),
+        }
     }
 
     /// How long to wait for the next attempt; `None` when no attempt follows.
     fn retry_delay(
         &self,
+        step: StepIndex,
         definition: &Step,
         state: &StepState,
         error: &ToolError,
     ) -> Option<Duration> {
         let failed = state.failed_attempts + 1;
-        let again = self.phase == Phase::Running
+        let again = !self.part_of(step).is_stopped
             && definition.delivery == Delivery::AtLeastOnce
             && error.kind.is_retryable()
             && failed < definition.retry.max_attempts;
         if !again {
             return None;
         }
-        let seed = self.seed(definition.id.as_str(), state.attempt);
+        let seed = self.seed(step, definition, state.attempt);
         let delay = definition.retry.delay(failed, seed);
         let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
         Some(delay.max(asked))
     }
 
     /// A number that differs between runs, steps and attempts, and is the same on every node.
-    fn seed(&self, step: &str, attempt: Attempt) -> u64 {
+    fn seed(&self, step: StepIndex, definition: &Step, attempt: Attempt) -> u64 {
         let run = xxhash_rust::xxh3::xxh3_64(&self.id.to_bytes());
-        xxhash_rust::xxh3::xxh3_64_with_seed(step.as_bytes(), run ^ u64::from(attempt.0))
+        let seed = run ^ u64::from(attempt.0) ^ (u64::from(step.0) << 32);
+        xxhash_rust::xxh3::xxh3_64_with_seed(definition.id.as_str().as_bytes(), seed)
     }
 
     /// The attempt of one step ended with its actor; the rest of the run lives.
@@ -186,9 +238,7 @@ impl Run {
         decision.note(Event::StepAttemptLost { suspected: true }.of(step, attempt));
         if definition.delivery == Delivery::AtMostOnce {
             decision.note(unknown(step, attempt, CRASHED));
-        } else if self.phase == Phase::Failing {
-            decision.note(cancelled(step, attempt));
-        } else if is_poison(state, limits) {
+        } else if !self.part_of(step).is_stopped && is_poison(state, limits) {
             let error = self.poison(step, state, decision);
             self.end_at_once(FailureReason::Poisoned, error, Some(step), decision);
         }
@@ -204,7 +254,7 @@ impl Run {
         now: Timestamp,
     ) -> Fact {
         let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
-        let seed = self.seed(definition.id.as_str(), state.attempt);
+        let seed = self.seed(step, definition, state.attempt);
         let spread = retry::scale(asked, retry::fraction(seed.wrapping_add(self.seq.0)) / 2.0);
         let error = ToolError {
             kind: ErrorKind::Unavailable,
@@ -230,7 +280,7 @@ impl Run {
     ) -> Fact {
         match definition.delivery {
             Delivery::AtMostOnce => unknown(step, attempt, "cut off by the stop of its node"),
-            Delivery::AtLeastOnce if self.phase == Phase::Failing => cancelled(step, attempt),
+            Delivery::AtLeastOnce if self.part_of(step).is_stopped => cancelled(step, attempt),
             Delivery::AtLeastOnce => Event::StepAttemptFailed {
                 error: ToolError::new(
                     ErrorKind::Interrupted,
@@ -287,15 +337,15 @@ impl Run {
         }
     }
 
-    /// The step as the plan has it; `None` before there is a plan.
-    pub fn definition(&self, step: StepIndex) -> Option<&Step> {
-        self.plan.as_ref()?.steps.get(step.position())
-    }
-
-    /// The run's error when it fails with this step: `STEP: message`.
+    /// The error of what fails with this step: `STEP: message`. That of a step that has failed with one
+    /// inside of it names that one already.
     pub(super) fn blame(&self, step: StepIndex, message: &str) -> Arc<str> {
-        match self.definition(step) {
-            Some(definition) => format!("{}: {message}", definition.id).into(),
+        let is_named = self
+            .groups
+            .get(&step)
+            .is_some_and(|group| group.cause.is_some());
+        match self.address(step).filter(|_| !is_named) {
+            Some(address) => format!("{address}: {message}").into(),
             None => message.into(),
         }
     }

@@ -1,6 +1,7 @@
 //! Whether a run has something to do, and what will wake it when it has not.
 
 use super::{Phase, Run};
+use crate::ids::PartIndex;
 use crate::time::Timestamp;
 
 /// What a run waits for. One that rests needs neither an actor nor a slot.
@@ -18,14 +19,13 @@ impl Run {
     /// What the run waits for.
     pub fn rest(&self) -> Rest {
         // What continues outside the node needs no actor here.
-        let is_outside = self.running == self.taken.len();
+        let is_outside = self.running == self.outside;
+        let is_settled = self.ready.is_empty() && self.unsettled.is_empty();
         match self.phase {
-            Phase::Running
-                if is_outside && self.ready.is_empty() && self.ended < self.steps.len() =>
-            {
+            Phase::Running if is_outside && is_settled && self.part(PartIndex(0)).open > 0 => {
                 self.wake_at().map_or(Rest::UntilTold, Rest::Until)
             }
-            Phase::Failing if is_outside && !self.taken.is_empty() => {
+            Phase::Failing if is_outside && self.outside > 0 => {
                 self.wake_at().map_or(Rest::UntilTold, Rest::Until)
             }
             Phase::Empty | Phase::Pending | Phase::Running | Phase::Failing | Phase::Cancelling => {
@@ -37,7 +37,11 @@ impl Run {
 
     /// When the earliest timer of the run is due; `None` when nothing waits.
     pub fn wake_at(&self) -> Option<Timestamp> {
-        let next = self.timers.first().into_iter().chain(self.taken.first());
+        let next = self
+            .timers
+            .first()
+            .into_iter()
+            .chain(self.deadlines.first());
         next.map(|(at, _)| *at).min()
     }
 }

@@ -10,15 +10,14 @@
 //! Every step is looked at once per release: the queue and the timers are kept by the fold, and no
 //! path here walks over all steps of a plan unless the run is ending.
 
-use super::evaluate;
 use super::messages::{Decision, Effect, StartStep, Turn};
 use super::report::over_payload;
 use super::{Phase, Run};
 use crate::event::{Event, Fact, FailureReason, Record};
-use crate::ids::{Attempt, Seq, StepIndex};
+use crate::ids::{Address, Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
-use crate::plan::Step;
+use crate::plan::{Action, Step};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 
@@ -40,7 +39,10 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
-        while self.phase == Phase::Running && self.running < limits.parallel_steps {
+        while self.phase == Phase::Running
+            && self.running < limits.parallel_steps
+            && !turn.is_full()
+        {
             let Some(step) = self.next_to_start(now) else {
                 return;
             };
@@ -62,6 +64,9 @@ impl Run {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
+        let Action::Call(tool) = &definition.action else {
+            return;
+        };
         let attempt = state.attempt.next();
         match self.consider(step, limits) {
             Start::With(input) => {
@@ -69,12 +74,18 @@ impl Run {
                     input: input.clone(),
                 };
                 decision.note(event.of(step, attempt));
+                let is_poll = definition.repeat.is_some();
                 decision.effects.push(Effect::StartStep(Box::new(StartStep {
                     step,
+                    address: self
+                        .address(step)
+                        .unwrap_or_else(|| Address::from(&definition.id)),
+                    turn: is_poll.then_some(state.turns_before + state.turns + 1),
                     attempt,
                     round: state.key_round.unwrap_or(self.round),
-                    tool: definition.tool.clone(),
-                    secrets: evaluate::secrets(self, step, &input),
+                    tool: tool.clone(),
+                    secrets: self.secrets(step, &input),
+                    links: self.links(step, &input),
                     input,
                     timeout: definition.timeout,
                     start_within: definition.start_within,
@@ -97,11 +108,18 @@ impl Run {
         let known = self.step(step).and_then(|state| state.input.clone());
         let input = match known {
             Some(input) => input,
-            None => match evaluate::step(self, step) {
-                Ok(Some(input)) => input,
-                Ok(None) => return Start::Skip,
-                Err(error) => return Start::Fail(error),
-            },
+            None => {
+                let template = self.definition(step).map(|step| &step.input);
+                let resolve = |template| self.resolve(step, "input", template);
+                match (self.is_wanted(step), template) {
+                    (Ok(false), _) => return Start::Skip,
+                    (Err(error), _) => return Start::Fail(error),
+                    (Ok(true), template) => match template.map(resolve).transpose() {
+                        Ok(input) => input.unwrap_or_else(Json::null),
+                        Err(error) => return Start::Fail(error),
+                    },
+                }
+            }
         };
         if let Some(error) = over_payload("input", &input, limits) {
             return Start::Fail(error);
@@ -112,7 +130,7 @@ impl Run {
         }
     }
 
-    /// Carries out what follows from the run's state without an input.
+    /// Carries out what follows from the run's state without an input, as far as the turn has room for it.
     pub(super) fn settle(
         &mut self,
         now: Timestamp,
@@ -120,8 +138,29 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
-        self.ending(limits, decision);
-        self.commit(decision, now, turn);
+        loop {
+            self.ending(limits, decision);
+            // A node that goes down begins nothing new.
+            let may_follow = match self.phase {
+                Phase::Running => limits.parallel_steps > 0,
+                phase => matches!(phase, Phase::Failing | Phase::Cancelling),
+            };
+            if decision.events.is_empty()
+                && may_follow
+                && !turn.is_full()
+                && let Some(step) = self.unsettled.first().copied()
+            {
+                self.follow(step, now, limits, decision);
+                debug_assert!(
+                    !decision.events.is_empty(),
+                    "nothing follows of step {step}"
+                );
+            }
+            if decision.events.is_empty() {
+                return;
+            }
+            self.commit(decision, now, turn);
+        }
     }
 
     /// Turns what was decided into records of the turn and leaves the decision empty.
@@ -158,12 +197,19 @@ impl Run {
             // depends on it. So must a pure one where nothing else on disk shows that the run was at
             // work, or that could crash its process for ever; and each one once a crash was counted, so
             // that the next is counted against the right step.
+            Event::StepStarted { .. } if step.is_some_and(|step| !step.is_call()) => false,
             Event::StepStarted { .. } => {
                 let alone = self.running == 0 && self.unsaved == Seq(0);
                 !step.is_some_and(Step::is_pure) || alone || self.is_suspect
             }
-            Event::StepCompleted { .. } => !step.is_some_and(Step::is_pure),
-            Event::StepAttemptFailed { .. } | Event::StepSkipped => false,
+            // That of a group follows from its steps.
+            Event::StepCompleted { .. } => {
+                !step.is_some_and(|step| step.is_pure() || step.body().is_some())
+            }
+            Event::StepAttemptFailed { .. }
+            | Event::StepSkipped
+            | Event::StepsAdded { .. }
+            | Event::StepRepeats { .. } => false,
             // The safe side: what is not named above is eager, also events that will be added.
             _ => true,
         }

@@ -1,10 +1,13 @@
 //! A step of a run: where it stands, and how each event about it changes that.
 
+use std::sync::Arc;
+
+use crate::event::WaitKind;
 use crate::ids::{Attempt, Round};
 use crate::json::Json;
 use crate::names::named;
 use crate::time::Timestamp;
-use crate::tool::{ErrorKind, ToolError};
+use crate::tool::{BREAKER, ErrorKind, ToolError, UNAVAILABLE};
 
 /// Where a step stands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -14,7 +17,7 @@ pub enum StepStatus {
     Pending,
     /// An attempt is running.
     Running,
-    /// Between two attempts.
+    /// Between two attempts or turns, or waiting for what it is there for.
     Waiting,
     /// Done.
     Completed,
@@ -89,8 +92,18 @@ pub struct StepState {
     pub retry_at: Option<Timestamp>,
     /// Since when its tool has refused it, if it has done so since the last attempt.
     pub refused_since: Option<Timestamp>,
-    /// When the attempt fails that continues outside the node, if it does.
-    pub taken_until: Option<Timestamp>,
+    /// Why its tool has not taken the call yet; only readers get to know that.
+    pub held_up: Option<WaitKind>,
+    /// When the step ends or continues without a call: an attempt outside the node or a group has taken
+    /// too long, a wait is over, the next turn begins.
+    pub until: Option<Timestamp>,
+    /// The question that it asks, or the name of the signal that it waits for.
+    pub question: Option<Arc<str>>,
+    /// How often it has shown in this round that it is not done yet.
+    pub turns: u32,
+    /// Turns of earlier rounds behind which its turns are numbered, as long as it uses the idempotency key of such
+    /// a round.
+    pub turns_before: u32,
     /// Resolved input of the last attempt.
     pub input: Option<Json>,
     /// Output, once completed.
@@ -143,6 +156,37 @@ impl StepState {
         self.duration_us = duration_us;
     }
 
+    /// The step waits for something other than a call.
+    pub(super) fn ask(
+        &mut self,
+        attempt: Attempt,
+        question: Option<&Arc<str>>,
+        until: Option<Timestamp>,
+        at: Timestamp,
+    ) {
+        self.status = StepStatus::Waiting;
+        self.attempt = attempt;
+        self.question = question.cloned();
+        self.until = until;
+        self.error = None;
+        self.started_at = self.started_at.or(Some(at));
+        self.attempted_at = at;
+    }
+
+    /// The step is not done, and the next call or turn is another one.
+    pub(super) fn repeat(&mut self, at: Timestamp) {
+        self.status = StepStatus::Waiting;
+        self.turns += 1;
+        self.failed_attempts = 0;
+        self.was_lost = false;
+        self.is_unanswered = false;
+        // The key was that of the call that has just been answered.
+        self.key_round = None;
+        self.refused_since = None;
+        self.error = None;
+        self.attempted_at = at;
+    }
+
     /// A loss without suspicion shows that the step can run for a while, so the count starts again.
     pub(super) fn lose(&mut self, suspected: bool) {
         self.status = StepStatus::Pending;
@@ -151,8 +195,9 @@ impl StepState {
         self.is_unanswered = true;
     }
 
-    pub(super) fn complete(&mut self, output: &Json, duration_us: u64, at: Timestamp) {
-        self.output = Some(output.clone());
+    /// `output` is `None` when it follows from the steps inside.
+    pub(super) fn complete(&mut self, output: Option<&Json>, duration_us: u64, at: Timestamp) {
+        self.output = output.cloned();
         self.duration_us = duration_us;
         self.is_unanswered = false;
         // A step that is assumed to be done starts and ends at once.
@@ -183,8 +228,22 @@ impl StepState {
     /// The state at the start of another round. Attempts are numbered on and losses to crashes still
     /// count. A call without an answer keeps its idempotency key, so that a service that has carried it
     /// out does not do so twice; after an answer the next call is a new one. `ended` is the round before.
-    pub(super) fn reopened(&self, ended: Round) -> Self {
+    /// A step that `has_begun` its own steps continues with them, once it is resumed.
+    pub(super) fn reopened(&self, ended: Round, has_begun: bool) -> Self {
+        if has_begun {
+            return Self {
+                status: StepStatus::Running,
+                attempt: self.attempt,
+                input: self.input.clone(),
+                ..Self::default()
+            };
+        }
+        let turns_before = match self.is_unanswered {
+            true => self.turns_before + self.turns,
+            false => 0,
+        };
         Self {
+            turns_before,
             attempt: self.attempt,
             lost_attempts: self.lost_attempts,
             is_unanswered: self.is_unanswered,
@@ -193,6 +252,41 @@ impl StepState {
                 .then_some(self.key_round.unwrap_or(ended)),
             ..Self::default()
         }
+    }
+
+    /// What a call waits for that has begun and not ended: its tool, or the next attempt.
+    pub(super) fn waits_for(&self) -> WaitKind {
+        let refusal = self.error.as_ref().filter(|_| self.refused_since.is_some());
+        let refusal = refusal.and_then(|error| error.message.strip_prefix(UNAVAILABLE));
+        let refused_by = refusal.map(|reason| match reason.starts_with(BREAKER) {
+            true => WaitKind::Breaker,
+            // For nothing else a step sleeps.
+            false => WaitKind::Rate,
+        });
+        self.held_up.or(refused_by).unwrap_or(WaitKind::Retry)
+    }
+
+    /// A step continues with its own steps in another round.
+    pub(super) fn resume(&mut self, at: Timestamp) {
+        self.started_at = Some(at);
+        self.attempted_at = at;
+    }
+
+    /// Whether it has begun and not ended; also when its attempt was lost and the next has not started.
+    pub(super) fn is_active(&self) -> bool {
+        match self.status {
+            StepStatus::Running | StepStatus::Waiting => true,
+            StepStatus::Pending => self.is_lost(),
+            StepStatus::Completed
+            | StepStatus::Failed
+            | StepStatus::Skipped
+            | StepStatus::Cancelled => false,
+        }
+    }
+
+    /// Whether its attempt was lost and the next has not started.
+    pub(super) fn is_lost(&self) -> bool {
+        self.status == StepStatus::Pending && self.started_at.is_some()
     }
 
     fn note_answer(&mut self, kind: ErrorKind) {
@@ -208,7 +302,10 @@ impl StepState {
                 self.is_unanswered = false;
             }
             // The tool was not called, so what was unknown before still is.
-            ErrorKind::Unavailable | ErrorKind::RateLimited | ErrorKind::Expression => {}
+            ErrorKind::Unavailable
+            | ErrorKind::RateLimited
+            | ErrorKind::Expression
+            | ErrorKind::Rejected => {}
         }
     }
 

@@ -1,15 +1,22 @@
 //! Tests of the run state machine, on a bench that checks what must hold after every turn.
 #![allow(clippy::unwrap_used)]
 
+mod answers;
 mod ending;
 mod failures;
 mod fold;
+mod growth;
+mod hostile;
 mod interruption;
+mod links;
+mod loops;
+mod parts;
 mod pure;
 mod random;
 mod read;
 mod recovery;
 mod reopening;
+mod retries;
 mod scale;
 mod secrets;
 mod sizes;
@@ -17,6 +24,7 @@ mod steps;
 mod submission;
 mod transitions;
 mod view;
+mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,7 +42,7 @@ use crate::event::{Accepted, Event, Fact, Record};
 use crate::ids::{Attempt, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
-use crate::plan::{Delivery, Plan};
+use crate::plan::{Delivery, Plan, Step};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -69,7 +77,10 @@ fn accepted(prompt: Option<&str>, plan: Option<&Plan>) -> Accepted {
     Accepted {
         prompt: prompt.map(Into::into),
         plan: plan.map(|plan| plan.source.clone()),
-        input: Json::from_trusted("{}"),
+        input: plan.map_or_else(
+            || Json::from_trusted("{}"),
+            |plan| Json::from_value(&plan.input),
+        ),
         labels: BTreeMap::new(),
         request_hash: None,
         trace_id: None,
@@ -208,6 +219,8 @@ impl Bench {
             };
             // In this order: an attempt that was refused starts again with the same number.
             match record.event {
+                // Steps that have steps of their own call nothing.
+                Event::StepStarted { .. } if !self.is_call(attempt.0) => {}
                 Event::StepStarted { .. } => _ = self.out.insert(attempt),
                 // It continues outside the node.
                 Event::StepTaken { .. } => {}
@@ -223,7 +236,7 @@ impl Bench {
             .records
             .iter()
             .filter_map(|record| match &record.event {
-                Event::StepStarted { input } => {
+                Event::StepStarted { input } if self.is_call(record.step.unwrap().0) => {
                     let (step, attempt) = record.step.unwrap();
                     Some((step, attempt, input))
                 }
@@ -243,12 +256,19 @@ impl Bench {
 
         let running: BTreeSet<(StepIndex, Attempt)> = self
             .run
-            .steps_that_are(StepStatus::Running)
+            .running_calls()
             .map(|(step, state)| (step, state.attempt))
             .collect();
         assert_eq!(running, self.out, "what runs is what was started");
         assert_eq!(running.len(), self.run.running);
         assert!(running.len() <= self.limits.parallel_steps);
+        self.check_parts();
+
+        let waiting = self.run.steps_that_are(StepStatus::Waiting);
+        let asking = waiting.filter(|(_, state)| state.question.is_some());
+        let asking: Vec<StepIndex> = asking.map(|(step, _)| step).collect();
+        let known: Vec<StepIndex> = self.run.asking.keys().copied().collect();
+        assert_eq!(known, asking, "open waits are known without a search");
 
         let ended = turn.records.iter().any(|record| record.event.is_terminal());
         if ended && self.run.status().is_ended() {
@@ -265,10 +285,41 @@ impl Bench {
         assert_eq!(terminal.count(), (self.run.round.0 - 1 + over) as usize);
     }
 
-    fn index(&self, id: &str) -> StepIndex {
-        let plan = self.run.plan.as_ref().unwrap();
-        let place = plan.steps.iter().position(|step| step.id.as_str() == id);
-        StepIndex::from_position(place.unwrap())
+    /// The step with this address.
+    fn index(&self, address: &str) -> StepIndex {
+        self.run.find(address).unwrap()
+    }
+
+    fn is_call(&self, step: StepIndex) -> bool {
+        self.run.definition(step).is_some_and(Step::is_call)
+    }
+
+    /// Continues after `turn` until nothing is in progress; `tool` gives the outcome of each call, and timers
+    /// fire when they are due.
+    #[track_caller]
+    fn finish_with(&mut self, turn: &Turn, mut tool: impl FnMut(&StartStep) -> Outcome) {
+        let mut turn = turn.clone();
+        let mut started: Vec<StartStep> = Vec::new();
+        for _ in 0..100_000 {
+            started.extend(starts(&turn).cloned());
+            turn = if turn.is_full() {
+                self.turn([Input::TimerFired])
+            } else if let Some(start) = started.pop() {
+                let input = Input::StepReported {
+                    step: start.step,
+                    attempt: start.attempt,
+                    outcome: tool(&start),
+                    duration_us: 1_000,
+                };
+                self.turn([input])
+            } else if let Some(alarm) = self.alarm.take() {
+                self.now = self.now.max(alarm);
+                self.turn([Input::TimerFired])
+            } else {
+                return;
+            };
+        }
+        panic!("the run goes on and on");
     }
 
     /// A report of the current attempt of a step.
@@ -310,7 +361,7 @@ impl Bench {
         self.run = self.replayed();
         self.out.clear();
         self.alarm = None;
-        for (step, state) in self.run.steps_that_are(StepStatus::Running) {
+        for (step, state) in self.run.running_calls() {
             self.out.insert((step, state.attempt));
         }
         self.turn([Input::Recovered { alone }])

@@ -8,6 +8,8 @@
 //!
 //! Steps start once per turn, after the last input: a run that is started and cancelled in the same
 //! turn starts nothing.
+//!
+//! A turn has a bound: what follows of its inputs may be decided in further turns ([`Turn::is_full`]).
 
 use std::sync::Arc;
 
@@ -40,6 +42,18 @@ impl Run {
         now: Timestamp,
         limits: &Limits,
     ) -> (Turn, Vec<Result<(), Rejected>>) {
+        let inputs = inputs.into_iter().map(|input| (None, input));
+        self.turn_by(inputs, now, limits)
+    }
+
+    /// As [`Run::turn`], with the name of the person or client that each input comes from, if it has one.
+    /// The events that are decided on the input alone have that name.
+    pub fn turn_by(
+        &mut self,
+        inputs: impl IntoIterator<Item = (Option<Arc<str>>, Input)>,
+        now: Timestamp,
+        limits: &Limits,
+    ) -> (Turn, Vec<Result<(), Rejected>>) {
         let mut turn = Turn::default();
         let mut decision = Decision::default();
         let mut answers = Vec::new();
@@ -47,8 +61,17 @@ impl Run {
         for input in inputs {
             answers.push(self.take(input, now, limits, &mut decision, &mut turn));
         }
-        self.end_overdue(now, limits, &mut decision, &mut turn);
-        self.start_ready(now, limits, &mut decision, &mut turn);
+        loop {
+            self.end_overdue(now, limits, &mut decision, &mut turn);
+            self.start_ready(now, limits, &mut decision, &mut turn);
+            // A wait may have begun just now whose time is over already.
+            let next = self.deadlines.first();
+            if turn.is_full() || next.is_none_or(|(until, _)| *until > now) {
+                break;
+            }
+        }
+        // The next turn continues when this one is on disk, so that no batch grows without end.
+        turn.eager |= turn.is_full();
         self.revise(timer, now, &mut turn);
         self.close_ended(&mut turn);
         (turn, answers)
@@ -57,7 +80,7 @@ impl Run {
     /// Decides and applies one input.
     fn take(
         &mut self,
-        input: Input,
+        (by, input): (Option<Arc<str>>, Input),
         now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
@@ -65,6 +88,11 @@ impl Run {
     ) -> Result<(), Rejected> {
         let aside = self.prepare(&input)?;
         self.decide_into(input, now, limits, decision)?;
+        if let Some(by) = by {
+            for fact in &mut decision.events {
+                fact.by = Some(Arc::clone(&by));
+            }
+        }
         if aside.plan.is_some() {
             self.attached = aside.plan;
         }
@@ -88,6 +116,7 @@ impl Run {
             | Input::Planned(Err(_))
             | Input::StepReported { .. }
             | Input::StepTaken { .. }
+            | Input::Signal(_)
             | Input::TimerFired
             | Input::Cancel
             | Input::Recovered { .. }
@@ -111,6 +140,7 @@ impl Run {
             Effect::StartStep(_) | Effect::AbortStep { .. } | Effect::Close => true,
         });
         if let Some(at) = self.next_timer(now)
+            && at > now
             && (gone || before != Some(at))
         {
             turn.effects.push(Effect::SetTimer { at });
@@ -122,7 +152,7 @@ impl Run {
     fn next_timer(&self, now: Timestamp) -> Option<Timestamp> {
         let later = (Timestamp(now.0.saturating_add(1)), StepIndex(0));
         let next = self.timers.range(later..).next().into_iter();
-        next.chain(self.taken.first()).map(|(at, _)| *at).min()
+        next.chain(self.deadlines.first()).map(|(at, _)| *at).min()
     }
 
     /// Closes the run if it has ended. An end that a later input of the same turn took back does not count.

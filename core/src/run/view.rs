@@ -3,22 +3,31 @@
 //! Everything here borrows and serializes in one pass. Payloads are JSON text already and go out as
 //! they are; times become RFC 3339 and durations milliseconds on the way.
 
+mod link;
+mod step;
 mod summary;
+mod wait;
 
 use std::borrow::Cow;
 
-use serde::ser::{SerializeMap, SerializeSeq};
+use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use super::{Run, RunStatus, StepState, StepStatus, hide};
-use crate::event::{Event, Labels, Record};
-use crate::ids::{Attempt, Round, RunId, Seq, StepId, StepIndex, ToolName};
+use super::graph::Graph;
+use super::{Run, RunStatus, hide};
+use crate::event::{Event, Labels, Numbers, Record};
+use crate::ids::{Address, Attempt, Round, RunId, Seq, StepId, StepIndex, ToolName};
 use crate::json::Json;
-use crate::plan::{Plan, Step};
-use crate::time::{Timestamp, milliseconds};
+use crate::plan::{Body, Plan, Step, StepKind};
+use crate::time::{Timestamp, as_milliseconds};
 
+pub use link::{LinkView, OpenWait, PastWait, link_view};
+pub use step::{
+    LoopProgress, StepView, Waiting, any_step_view, step_input, step_view, waiting_for,
+};
 pub use summary::{SummaryView, goal, summary_view};
+pub use wait::{WaitView, wait_view};
 
 /// The labels of a run whose first event is unknown.
 static NO_LABELS: Labels = Labels::new();
@@ -33,6 +42,8 @@ pub struct RunView<'a> {
     plan: Option<PlanView<'a>>,
     input: Option<&'a Json>,
     execution_log: ExecutionLog<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting_for: Option<Waiting<'a>>,
     result: Option<&'a Json>,
     error: Option<&'a str>,
     seq: Seq,
@@ -58,6 +69,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         plan: run.plan.as_deref().map(PlanView),
         input: accepted.map(|accepted| &accepted.input),
         execution_log: ExecutionLog(run),
+        waiting_for: step::run_waits_for(run, status),
         result: run.result.as_ref(),
         error: run.error.as_deref(),
         seq: run.seq,
@@ -85,6 +97,9 @@ impl Serialize for PlanView<'_> {
         {
             map.serialize_entry("input", &self.0.input)?;
         }
+        if let Some(plans) = &self.0.written_plans {
+            map.serialize_entry("plans", &hide::input(plans))?;
+        }
         map.serialize_entry("steps", &PlannedSteps(self.0))?;
         if let Some(output) = &self.0.written_output {
             map.serialize_entry("output", output)?;
@@ -97,14 +112,16 @@ struct PlannedSteps<'a>(&'a Plan);
 
 impl Serialize for PlannedSteps<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let steps = self.0.steps.iter().enumerate();
+        let body = &self.0.root;
+        let steps = body.steps.iter().enumerate();
         serializer.collect_seq(steps.map(|(position, step)| PlannedStep {
             step_number: position + 1,
             id: &step.id,
-            tool_name: &step.tool,
-            tool_input: hide::input(&step.written_input),
-            depends_on: Names(self.0, &step.depends_on),
-            options: &step.written_options,
+            kind: self.0.kind(step),
+            tool_name: self.0.tool(step),
+            tool_input: hide::input(self.0.written_input(step)),
+            depends_on: Names(body, &step.depends_on),
+            options: hide::members(&step.written_options),
             reasoning: step.reasoning.as_deref(),
         }))
     }
@@ -114,16 +131,17 @@ impl Serialize for PlannedSteps<'_> {
 struct PlannedStep<'a> {
     step_number: usize,
     id: &'a StepId,
-    tool_name: &'a ToolName,
+    kind: StepKind,
+    tool_name: Option<&'a ToolName>,
     tool_input: Cow<'a, Value>,
     depends_on: Names<'a>,
     #[serde(flatten)]
-    options: &'a Map<String, Value>,
+    options: Cow<'a, Map<String, Value>>,
     reasoning: Option<&'a str>,
 }
 
-/// The ids of some steps of a plan.
-struct Names<'a>(&'a Plan, &'a [StepIndex]);
+/// The ids of some steps of a list.
+struct Names<'a>(&'a Body, &'a [StepIndex]);
 
 impl Serialize for Names<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -136,62 +154,19 @@ impl Serialize for Names<'_> {
     }
 }
 
-/// The steps that started in this round, in the order of the plan.
+/// The plan's own steps that started in this round, in the order of the plan.
 #[derive(Debug)]
 struct ExecutionLog<'a>(&'a Run);
 
 impl Serialize for ExecutionLog<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut log = serializer.serialize_seq(None)?;
-        let steps = self.0.plan.as_deref().map_or(&[][..], |plan| &plan.steps);
-        for (position, (step, state)) in steps.iter().zip(&self.0.steps).enumerate() {
-            if state.started_at.is_some() {
-                log.serialize_element(&ExecutedStep::of(position, step, state))?;
-            }
-        }
-        log.end()
-    }
-}
-
-#[derive(Serialize)]
-struct ExecutedStep<'a> {
-    step_number: usize,
-    id: &'a StepId,
-    tool_name: &'a ToolName,
-    tool_input: Option<Cow<'a, Json>>,
-    status: &'static str,
-    success: bool,
-    output: Option<&'a Json>,
-    error: Option<&'a str>,
-    attempts: Attempt,
-    duration_ms: Option<f64>,
-    started_at: Option<Timestamp>,
-    completed_at: Option<Timestamp>,
-}
-
-impl<'a> ExecutedStep<'a> {
-    fn of(position: usize, step: &'a Step, state: &'a StepState) -> Self {
-        let measured = match state.status {
-            StepStatus::Completed | StepStatus::Failed | StepStatus::Waiting => true,
-            StepStatus::Pending
-            | StepStatus::Running
-            | StepStatus::Skipped
-            | StepStatus::Cancelled => false,
-        };
-        Self {
-            step_number: position + 1,
-            id: &step.id,
-            tool_name: &step.tool,
-            tool_input: state.input.as_ref().map(hide::json),
-            status: state.status.as_str(),
-            success: state.status == StepStatus::Completed,
-            output: state.output.as_ref(),
-            error: state.error.as_ref().map(|error| &*error.message),
-            attempts: state.attempt,
-            duration_ms: measured.then(|| milliseconds(state.duration_us)),
-            started_at: state.started_at,
-            completed_at: state.completed_at,
-        }
+        let steps = self
+            .0
+            .plan
+            .as_deref()
+            .map_or(0, |plan| plan.root.steps.len());
+        let steps = (0..steps).map(StepIndex::from_position);
+        serializer.collect_seq(steps.filter_map(|step| step_view(self.0, step)))
     }
 }
 
@@ -202,7 +177,7 @@ pub struct EventView<'a, D> {
     at: Timestamp,
     r#type: &'static str,
     run_id: RunId,
-    step: Option<&'a StepId>,
+    step: Option<Address>,
     attempt: Option<Attempt>,
     round: Round,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -212,45 +187,113 @@ pub struct EventView<'a, D> {
 
 /// The content of an event, without credentials.
 #[derive(Debug)]
-struct Data<'a>(Cow<'a, Event>);
+enum Data<'a> {
+    Event(Cow<'a, Event>),
+    Added(AddedSteps<'a>),
+    Done(GroupDone),
+}
 
 impl Serialize for Data<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.0.data().serialize(serializer)
+        match self {
+            Self::Event(event) => event.data().serialize(serializer),
+            Self::Added(added) => added.serialize(serializer),
+            Self::Done(done) => done.serialize(serializer),
+        }
     }
 }
 
-/// The event as users see it. `run` gives the ids of the steps, and may be ahead of the record;
+/// The end of a step whose output follows from the steps inside of it.
+#[derive(Debug, Serialize)]
+struct GroupDone {
+    #[serde(rename = "duration_ms", with = "as_milliseconds")]
+    duration_us: u64,
+}
+
+/// Steps that came into a run, once for each of the numbers.
+#[derive(Debug, Serialize)]
+struct AddedSteps<'a> {
+    under: Option<Address>,
+    numbers: Numbers,
+    steps: Vec<AddedStep<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct AddedStep<'a> {
+    id: &'a StepId,
+    kind: StepKind,
+    tool_name: Option<&'a ToolName>,
+    depends_on: Vec<&'a StepId>,
+}
+
+impl<'a> AddedSteps<'a> {
+    fn of(plan: &'a Plan, graph: &Graph, under: StepIndex, numbers: Numbers) -> Self {
+        let body = graph.definition(plan, under).and_then(Step::body);
+        let body = body.map(|body| plan.body(body));
+        let steps = body.map_or(&[][..], |body| &body.steps);
+        let name = |step: &StepIndex| steps.get(step.position()).map(|step| &step.id);
+        Self {
+            under: graph.address(plan, under),
+            numbers,
+            steps: steps
+                .iter()
+                .map(|step| AddedStep {
+                    id: &step.id,
+                    kind: plan.kind(step),
+                    tool_name: plan.tool(step),
+                    depends_on: step.depends_on.iter().filter_map(name).collect(),
+                })
+                .collect(),
+        }
+    }
+}
+
+/// The event as users see it. `run` gives the names of the steps, and may be ahead of the record;
 /// `round` is that of the record (see [`Rounds`]).
 pub fn event_view<'a>(
     run: &'a Run,
     record: &'a Record,
     round: Round,
 ) -> EventView<'a, impl Serialize + 'a> {
-    event_view_with(run.id, run.plan.as_deref(), record, round)
+    event_view_with(run.id, run.plan.as_deref(), &run.graph, record, round)
 }
 
-/// As [`event_view`], for one who has the run's plan and no more of it.
+/// As [`event_view`], for one who has the run's plan and graph and no more of it.
 pub fn event_view_with<'a>(
     run_id: RunId,
     plan: Option<&'a Plan>,
+    graph: &'a Graph,
     record: &'a Record,
     round: Round,
 ) -> EventView<'a, impl Serialize + 'a> {
+    let step = record.step.map(|(step, _)| step);
     EventView {
         seq: record.seq,
         at: record.at,
         r#type: record.event.name(),
         run_id,
-        step: record
-            .step
-            .and_then(|(step, _)| plan?.steps.get(step.position()))
-            .map(|definition| &definition.id),
+        step: step.and_then(|step| graph.address(plan?, step)),
         attempt: record.step.map(|(_, attempt)| attempt),
         round,
         by: record.by.as_deref(),
-        data: Data(hide::event(&record.event)),
+        data: match (&record.event, plan, step) {
+            (Event::StepsAdded { numbers }, Some(plan), Some(step)) => {
+                Data::Added(AddedSteps::of(plan, graph, step, *numbers))
+            }
+            (Event::StepCompleted { duration_us, .. }, Some(plan), Some(step))
+                if is_output_inside(plan, graph, step) =>
+            {
+                let duration_us = *duration_us;
+                Data::Done(GroupDone { duration_us })
+            }
+            _ => Data::Event(hide::event(&record.event)),
+        },
     }
+}
+
+fn is_output_inside(plan: &Plan, graph: &Graph, step: StepIndex) -> bool {
+    let definition = graph.definition(plan, step);
+    definition.is_some_and(|step| plan.is_output_inside(step))
 }
 
 /// All events of a run as users see them; `records` start at the run's first.

@@ -49,9 +49,9 @@ spec:
             # "[$(POD_IP)]:7946".
             - name: CRANE__CLUSTER__ADVERTISE
               value: $(POD_IP):7946
-            # Hashes or tokens, separated by commas.
+            # Hashes or tokens, separated by commas. Without them, crane.toml must have tokens.
             - name: CRANE__API__TOKENS
-              valueFrom: { secretKeyRef: { name: crane, key: tokens } }
+              valueFrom: { secretKeyRef: { name: crane, key: tokens, optional: true } }
           ports:
             - { name: api, containerPort: 8080 }
             - { name: gossip, containerPort: 7946, protocol: UDP }

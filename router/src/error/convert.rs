@@ -137,13 +137,27 @@ impl From<Rejected> for RouteError {
             Rejected::OutcomeUnknown(steps) => {
                 Self::new(ErrorKind::Conflict, message).with(json!({ "steps": steps }))
             }
-            Rejected::RetryOptions(_) => Self::invalid(&[Finding {
+            Rejected::RetryOptions(_) | Rejected::TooLarge(_) => Self::invalid(&[Finding {
                 path: String::new(),
                 message,
             }]),
             Rejected::WrongStatus { input, status } => {
                 Self::new(ErrorKind::Conflict, wrong_status(input, status))
             }
+            Rejected::NoSuchWait { name, known } => Self::new(ErrorKind::NotInRun, message)
+                .with(json!({ "name": name, "known": known })),
+            Rejected::SeveralWait(steps) => {
+                Self::new(ErrorKind::Conflict, message).with(json!({ "steps": steps }))
+            }
+            Rejected::Answered { step, by, at } => Self::new(ErrorKind::Conflict, message)
+                .with(json!({ "step": step, "by": by, "at": at })),
+            Rejected::NotAsked(step) | Rejected::WaitIsOver(step) | Rejected::NoApproval(step) => {
+                Self::new(ErrorKind::Conflict, message).with(json!({ "step": step }))
+            }
+            Rejected::MayNotApprove(step) => {
+                Self::new(ErrorKind::Forbidden, message).with(json!({ "step": step }))
+            }
+            Rejected::TooManySignals => Self::new(ErrorKind::Conflict, message),
             Rejected::Stale { .. } | Rejected::Plan { .. } => {
                 Self::new(ErrorKind::Conflict, message)
             }
@@ -164,6 +178,7 @@ fn wrong_status(input: &str, status: RunStatus) -> String {
     let reason = match input {
         "cancel" => "it cannot be cancelled",
         "retry" => "only failed and cancelled runs can be retried",
+        "signal" => "nothing in it waits any more",
         _ => "it cannot be changed",
     };
     format!("the run {state}; {reason}")
@@ -179,6 +194,7 @@ impl From<ChangeError> for RouteError {
                 format!("no response from run {run}; look at the run before you try again"),
             )
             .with(json!({ "run_id": run })),
+            ChangeError::Invalid(findings) => Self::invalid(&findings),
             ChangeError::TooMany { .. } => Self::new(ErrorKind::TooMany, error.to_string()),
             ChangeError::Elsewhere(shard) | ChangeError::NotOwner(shard) => Self::elsewhere(shard),
             ChangeError::Read(error) => error.into(),

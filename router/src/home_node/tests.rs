@@ -72,7 +72,9 @@ async fn new_runs_spread_and_can_be_read_and_changed_anywhere() {
                 "{response:?}"
             );
         }
-        let cancelled = nodes[(number + 1) % 3].send(run, &Request::Cancel).await;
+        let cancelled = nodes[(number + 1) % 3]
+            .send(run, &Request::Cancel(None))
+            .await;
         assert!(matches!(cancelled, Ok(Response::Run(rendered)) if rendered.status.is_ended()));
     }
     for node in ["a", "b", "c"] {

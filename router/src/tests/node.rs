@@ -128,6 +128,14 @@ impl FakeNode {
         })
     }
 
+    fn signaled(&self, id: RunId) -> Response {
+        if self.run(id).is_none() {
+            return Response::NotFound;
+        }
+        self.world.happens(id, 1, RunStatus::Running);
+        self.rendered(id, &self.me, false)
+    }
+
     fn change(&self, id: RunId, retry: bool) -> Response {
         let Some(run) = self.run(id) else {
             return Response::NotFound;
@@ -163,11 +171,18 @@ impl Responder for FakeNode {
     ) -> BoxFuture<'a, Result<Response, Unanswered>> {
         Box::pin(async move {
             let needs_owner = match request {
-                Request::Load | Request::Summarize => false,
+                Request::Load
+                | Request::Summarize
+                | Request::Waits(_)
+                | Request::Steps(_)
+                | Request::Payload(_) => false,
                 Request::Events(after) => !after.wait.is_zero(),
-                Request::Submit(_) | Request::Cancel | Request::Retry(_) | Request::End { .. } => {
-                    true
-                }
+                Request::Submit(_)
+                | Request::Cancel(_)
+                | Request::Retry(..)
+                | Request::Signal(_)
+                | Request::Link(_)
+                | Request::End { .. } => true,
             };
             if needs_owner && !self.owns(run) {
                 return Err(Unanswered::NotOwner);
@@ -181,9 +196,14 @@ impl Responder for FakeNode {
                     let _ = self.until(run, wait, |run| run.status.is_ended()).await;
                     Ok(self.rendered(run, node, created))
                 }
-                Request::Load | Request::Summarize => Ok(self.rendered(run, node, false)),
-                Request::Cancel => Ok(self.change(run, false)),
-                Request::Retry(_) => Ok(self.change(run, true)),
+                Request::Load
+                | Request::Summarize
+                | Request::Waits(_)
+                | Request::Steps(_)
+                | Request::Payload(_) => Ok(self.rendered(run, node, false)),
+                Request::Cancel(_) => Ok(self.change(run, false)),
+                Request::Signal(_) => Ok(self.signaled(run)),
+                Request::Retry(..) => Ok(self.change(run, true)),
                 Request::End { wait } => {
                     self.until(run, *wait, |run| run.status.is_ended()).await?;
                     Ok(self.rendered(run, node, false))
@@ -195,6 +215,8 @@ impl Responder for FakeNode {
                     }
                     Ok(self.events(run, *after))
                 }
+                // No test asks for one.
+                Request::Link(_) => Ok(Response::NotFound),
             }
         })
     }

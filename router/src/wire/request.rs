@@ -1,20 +1,21 @@
 //! Questions.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crane_actors::submit;
 use crane_cluster::gateway::envelope::{self, Trace};
+use crane_core::event::WaitKind;
 use crane_core::run::RetryOptions;
-use crane_core::{NodeName, RunId, RunStatus, Seq, Timestamp};
+use crane_core::{Json, NodeName, RunId, RunStatus, Seq, Timestamp};
 use crane_store::{Filter, Position};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{NotUnderstood, VERSION, versioned};
-use crate::protocol::{After, FindRequest, Form, ListRequest, NewRun, Request, Wait};
+use crate::protocol::{After, By, FindRequest, Form, ListRequest, NewRun, Request, Wait};
 
 /// The kinds of request; 1 is ownership's.
 mod kind {
@@ -29,6 +30,13 @@ mod kind {
     pub(super) const FIND: u16 = 22;
     pub(super) const FORGET: u16 = 23;
     pub(super) const SUMMARIZE: u16 = 25;
+    pub(super) const SIGNAL: u16 = 26;
+    pub(super) const STEPS: u16 = 27;
+    pub(super) const PAYLOAD: u16 = 28;
+    pub(super) const OPEN_WAITS: u16 = 32;
+    /// A list of runs that wait for somebody. Nodes that do not know it must not answer with other runs.
+    pub(super) const LIST_WAITING: u16 = 33;
+    pub(super) const LINK: u16 = 29;
     pub(super) const END: u16 = WAITS | 24;
     pub(super) const NEWS: u16 = WAITS | EVENTS;
     /// A submission that waits for the run's end.
@@ -57,6 +65,27 @@ struct SubmitBody<'a> {
     key: Option<Cow<'a, str>>,
     tenant: Cow<'a, str>,
     wait_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stored_plan: Option<Cow<'a, submit::NamedPlan>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    used_plans: Option<Cow<'a, submit::UsedPlans>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    by: By,
+}
+
+#[derive(Serialize, Deserialize)]
+struct CancelBody {
+    by: By,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RetryBody<'a> {
+    #[serde(default)]
+    assume: Cow<'a, BTreeMap<String, Json>>,
+    #[serde(default)]
+    repeat: Cow<'a, BTreeSet<String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    by: By,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -82,6 +111,8 @@ struct ListBody {
     until: Option<Timestamp>,
     #[serde(default)]
     before: Option<Position>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    waits: Vec<WaitKind>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -107,12 +138,13 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
         }
         Request::Load => (kind::LOAD, vec![VERSION]),
         Request::Summarize => (kind::SUMMARIZE, vec![VERSION]),
-        Request::Cancel => (kind::CANCEL, vec![VERSION]),
-        // Without options as earlier versions sent it, and understand it.
-        Request::Retry(options) if **options == RetryOptions::default() => {
-            (kind::RETRY, vec![VERSION])
-        }
-        Request::Retry(options) => (kind::RETRY, json(options)),
+        Request::Cancel(by) => (kind::CANCEL, cancel(by)),
+        Request::Retry(options, by) => (kind::RETRY, retry(options, by)),
+        Request::Signal(signal) => (kind::SIGNAL, json(signal)),
+        Request::Steps(query) => (kind::STEPS, json(query)),
+        Request::Payload(query) => (kind::PAYLOAD, json(query)),
+        Request::Waits(query) => (kind::OPEN_WAITS, json(query)),
+        Request::Link(link) => (kind::LINK, json(link)),
         Request::End { wait } => {
             let wait_ms = millis(*wait);
             (kind::END, json(&EndBody { wait_ms }))
@@ -138,8 +170,13 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
             .and_then(|id| trace(id, run)),
         Request::Load
         | Request::Summarize
-        | Request::Cancel
-        | Request::Retry(_)
+        | Request::Cancel(_)
+        | Request::Retry(..)
+        | Request::Signal(_)
+        | Request::Steps(_)
+        | Request::Payload(_)
+        | Request::Waits(_)
+        | Request::Link(_)
         | Request::End { .. }
         | Request::Events(_) => None,
     };
@@ -159,8 +196,13 @@ pub(crate) fn encode_list(request: &ListRequest) -> envelope::Request {
         since: request.filter.since,
         until: request.filter.until,
         before: request.before,
+        waits: request.filter.waits.clone(),
     };
-    message(kind::LIST, None, json(&body))
+    let kind = match body.waits.is_empty() {
+        true => kind::LIST,
+        false => kind::LIST_WAITING,
+    };
+    message(kind, None, json(&body))
 }
 
 /// A question for the run of a key.
@@ -190,6 +232,26 @@ fn message(kind: u16, run: Option<RunId>, body: Vec<u8>) -> envelope::Request {
     }
 }
 
+/// Earlier versions read no more than the version of it.
+fn cancel(by: &By) -> Vec<u8> {
+    match by {
+        None => vec![VERSION],
+        Some(_) => json(&CancelBody { by: by.clone() }),
+    }
+}
+
+fn retry(options: &RetryOptions, by: &By) -> Vec<u8> {
+    // As earlier versions sent it, and understand it.
+    if *options == RetryOptions::default() && by.is_none() {
+        return vec![VERSION];
+    }
+    json(&RetryBody {
+        assume: Cow::Borrowed(&options.assume),
+        repeat: Cow::Borrowed(&options.repeat),
+        by: by.clone(),
+    })
+}
+
 fn submit(new: &NewRun) -> Vec<u8> {
     let submission = &new.submission;
     json(&SubmitBody {
@@ -200,6 +262,9 @@ fn submit(new: &NewRun) -> Vec<u8> {
         key: submission.key.as_deref().map(Cow::Borrowed),
         tenant: Cow::Borrowed(&submission.tenant),
         wait_ms: new.wait.as_ref().map_or(0, |wait| millis(wait.at_most)),
+        stored_plan: submission.stored_plan.as_ref().map(Cow::Borrowed),
+        used_plans: submission.used_plans.as_ref().map(Cow::Borrowed),
+        by: submission.by.clone(),
     })
 }
 
@@ -209,14 +274,13 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<PeerRequest, NotUnde
         kind::SUBMIT | kind::SUBMIT_AND_WAIT => about_run(message, Request::submitted(message)),
         kind::LOAD => about_run(message, empty(message, Request::Load)),
         kind::SUMMARIZE => about_run(message, empty(message, Request::Summarize)),
-        kind::CANCEL => about_run(message, empty(message, Request::Cancel)),
-        kind::RETRY => {
-            let options = match message.body.as_slice() {
-                [VERSION] => Ok(Box::default()),
-                body => parse(body),
-            };
-            about_run(message, options.map(Request::Retry))
-        }
+        kind::CANCEL => about_run(message, Request::cancelled(message)),
+        kind::RETRY => about_run(message, Request::retried(message)),
+        kind::SIGNAL => about_run(message, parse(&message.body).map(Request::Signal)),
+        kind::STEPS => about_run(message, parse(&message.body).map(Request::Steps)),
+        kind::PAYLOAD => about_run(message, parse(&message.body).map(Request::Payload)),
+        kind::OPEN_WAITS => about_run(message, parse(&message.body).map(Request::Waits)),
+        kind::LINK => about_run(message, parse(&message.body).map(Request::Link)),
         kind::END => about_run(
             message,
             parse(&message.body).map(|EndBody { wait_ms }| Request::End {
@@ -236,7 +300,9 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<PeerRequest, NotUnde
                 })
             }),
         ),
-        kind::LIST => parse(&message.body).and_then(list).map(PeerRequest::List),
+        kind::LIST | kind::LIST_WAITING => {
+            parse(&message.body).and_then(list).map(PeerRequest::List)
+        }
         kind::FIND => run_of(message).and_then(|run| {
             let body: FindBody = parse(&message.body)?;
             let request = FindRequest {
@@ -267,16 +333,38 @@ fn empty(message: &envelope::Request, request: Request) -> Result<Request, NotUn
 }
 
 impl Request {
+    fn cancelled(message: &envelope::Request) -> Result<Self, NotUnderstood> {
+        match message.body.as_slice() {
+            [VERSION] => Ok(Self::Cancel(None)),
+            body => parse(body).map(|CancelBody { by }| Self::Cancel(by)),
+        }
+    }
+
+    fn retried(message: &envelope::Request) -> Result<Self, NotUnderstood> {
+        if let [VERSION] = message.body.as_slice() {
+            return Ok(Self::Retry(Box::default(), None));
+        }
+        let body: RetryBody<'_> = parse(&message.body)?;
+        let options = RetryOptions {
+            assume: body.assume.into_owned(),
+            repeat: body.repeat.into_owned(),
+        };
+        Ok(Self::Retry(Box::new(options), body.by))
+    }
+
     fn submitted(message: &envelope::Request) -> Result<Self, NotUnderstood> {
         let body: SubmitBody<'_> = parse(&message.body)?;
         let new = NewRun {
             submission: submit::Request {
                 prompt: body.prompt.map(Cow::into_owned),
                 plan: body.plan.map(Cow::into_owned),
+                stored_plan: body.stored_plan.map(Cow::into_owned),
+                used_plans: body.used_plans.map(Cow::into_owned),
                 input: body.input.map(Cow::into_owned),
                 labels: body.labels.into_owned(),
                 key: body.key.map(Cow::into_owned),
                 tenant: body.tenant.into_owned(),
+                by: body.by,
                 trace_id: message
                     .trace
                     .map(|trace| format!("{:032x}", u128::from_be_bytes(trace.trace))),
@@ -306,6 +394,7 @@ fn list(body: ListBody) -> Result<ListRequest, NotUnderstood> {
             labels: body.labels,
             since: body.since,
             until: body.until,
+            waits: body.waits,
         },
         before: body.before,
         limit: body.limit,

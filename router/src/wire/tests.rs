@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
-use crane_core::run::RetryOptions;
-use crane_core::{Json, NodeName, RunId, RunStatus, Seq, Timestamp};
+use crane_core::event::WaitKind;
+use crane_core::run::{RetryOptions, Signal, SignalKind, SignalTo};
+use crane_core::{Address, Attempt, Json, NodeName, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use crane_store::Filter;
 use proptest::prelude::*;
 use serde_json::json;
@@ -13,8 +15,8 @@ use serde_json::json;
 use super::*;
 use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{
-    After, Events, FindRequest, Form, Found, ListRequest, Listing, Outline, RenderedRun, Request,
-    Response, Wait,
+    After, Events, FindRequest, Form, Found, LinkRequest, ListRequest, Listing, Outline,
+    PayloadQuery, RenderedRun, Request, Response, RunWaits, StepQuery, Wait,
 };
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
@@ -36,10 +38,15 @@ fn a_submission_arrives_as_it_was_sent() {
     let submission = submit::Request {
         prompt: Some("a\u{0}\"ü".to_owned()),
         plan: Some(json!({ "steps": [{ "x": 0.1 }, 1e300, u64::MAX, i64::MIN] })),
+        used_plans: Some(Ok([("a".to_owned(), json!({ "x": 0.1 }))]
+            .into_iter()
+            .collect())),
+        stored_plan: None,
         input: Some(json!({ "a": null })),
         labels: [("k".to_owned(), "v".to_owned())].into(),
         key: Some("key".to_owned()),
         tenant: "t".to_owned(),
+        by: Some("anna".into()),
         trace_id: Some(TRACE.to_owned()),
         id: Some(run()),
     };
@@ -54,17 +61,84 @@ fn a_submission_arrives_as_it_was_sent() {
 }
 
 #[test]
+fn a_stored_plan_arrives_with_its_name_and_text() {
+    for plan in [Ok(json!({ "steps": [1.5] })), Err("unknown".to_owned())] {
+        let name = "refund".to_owned();
+        let stored = submit::NamedPlan { name, plan };
+        let submission = submit::Request {
+            stored_plan: Some(stored.clone()),
+            ..submit::Request::default()
+        };
+        let Request::Submit(got) = sent(&Request::submit(run(), submission, None)) else {
+            panic!("it became another question");
+        };
+        assert_eq!(got.submission.stored_plan, Some(stored));
+    }
+    // Other submissions are as earlier versions send them.
+    let request = Request::submit(run(), submit::Request::default(), None);
+    let body = String::from_utf8(encode(run(), &request).body).unwrap();
+    assert!(!body.contains("stored_plan"), "{body}");
+}
+
+#[test]
 fn questions_arrive_as_they_were_sent() {
     let wait = Duration::from_millis(250);
     for request in [
         Request::Load,
         Request::Summarize,
-        Request::Cancel,
-        Request::Retry(Box::default()),
-        Request::Retry(Box::new(RetryOptions {
-            assume: [("pay".to_owned(), Json::from_trusted("{\"id\":7}"))].into(),
-            repeat: ["ship".to_owned()].into(),
+        Request::Cancel(None),
+        Request::Cancel(Some("anna".into())),
+        Request::Retry(Box::default(), None),
+        Request::Retry(Box::default(), Some("anna".into())),
+        Request::Retry(
+            Box::new(RetryOptions {
+                assume: [("pay".to_owned(), Json::from_trusted("{\"id\":7}"))].into(),
+                repeat: ["ship".to_owned()].into(),
+            }),
+            None,
+        ),
+        Request::Link(Box::new(LinkRequest {
+            token: "token".to_owned(),
+            answer: None,
         })),
+        Request::Link(Box::new(LinkRequest {
+            token: "token".to_owned(),
+            answer: Some(LinkAnswer {
+                step: Some(Address::new("chat.1.w")),
+                attempt: Some(Attempt(2)),
+                data: Json::from_trusted("{\"approved\":true}"),
+                key: Some(u128::MAX),
+            }),
+        })),
+        Request::Waits(Box::new(RunWaits {
+            kinds: vec![WaitKind::Ask],
+            after: Some(Address::new("page.3.ask")),
+            limit: 17,
+        })),
+        Request::Signal(Box::new(Signal {
+            to: SignalTo::Name("paid".into()),
+            data: Json::from_trusted("{\"cents\":1.50}"),
+            by: Some("anna".into()),
+            key: Some(u128::MAX),
+            kind: SignalKind::Data,
+        })),
+        Request::Signal(Box::new(Signal {
+            to: SignalTo::Step(Address::new("page.3.ask")),
+            data: Json::null(),
+            by: None,
+            key: None,
+            kind: SignalKind::Any,
+        })),
+        Request::Steps(Box::new(StepQuery {
+            under: Some("page".to_owned()),
+            statuses: StepStatus::ALL.to_vec(),
+            limit: 11,
+            before: None,
+        })),
+        Request::Payload(PayloadQuery {
+            step: "page.3.ask".to_owned(),
+            is_input: true,
+        }),
         Request::End { wait },
         Request::Events(After {
             seq: Seq(u64::MAX),
@@ -79,16 +153,23 @@ fn questions_arrive_as_they_were_sent() {
     ] {
         assert_eq!(format!("{:?}", sent(&request)), format!("{request:?}"));
     }
-    let list = ListRequest {
+    let mut list = ListRequest {
         filter: Filter {
             statuses: RunStatus::ALL.to_vec(),
             labels: vec![("a".to_owned(), "=b".to_owned())],
             since: Some(Timestamp(-1)),
             until: Some(Timestamp(1_700_000_000_000_001)),
+            waits: Vec::new(),
         },
         before: Some((Timestamp(1_700_000_000_123_456), run())),
         limit: 17,
     };
+    let got = decode(&encode_list(&list)).unwrap();
+    assert!(matches!(got, PeerRequest::List(got) if got == list));
+    // An earlier version would ignore the field, and must not answer.
+    let kind = encode_list(&list).kind;
+    list.filter.waits = WaitKind::ANSWERABLE.to_vec();
+    assert_ne!(encode_list(&list).kind, kind);
     let got = decode(&encode_list(&list)).unwrap();
     assert!(matches!(got, PeerRequest::List(got) if got == list));
     let find = FindRequest {
@@ -116,7 +197,7 @@ fn only_what_may_be_held_back_counts_as_such() {
     assert!(waits(&Request::End {
         wait: Duration::ZERO
     }));
-    assert!(!waits(&Request::Cancel));
+    assert!(!waits(&Request::Cancel(None)));
 }
 
 #[test]

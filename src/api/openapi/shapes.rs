@@ -1,13 +1,16 @@
 //! Shapes that are written by hand: a derive cannot express them.
 
-use crane_core::{Limits, RunStatus, limits, plan};
+use crane_core::event::WaitKind;
+use crane_core::{Limits, RunStatus, StepStatus, limits, plan};
 use serde_json::{Value, json};
 
 /// Replaces the placeholders among the schemas of a document.
 pub(super) fn replace(schemas: &mut Value, limits: &Limits) {
     add_plan(schemas, limits);
     add_new_run(schemas);
-    schemas["StatusFilter"] = status_filter();
+    schemas["StatusFilter"] = one_of_or_empty(RunStatus::ALL.map(RunStatus::as_str));
+    schemas["WaitFilter"] = one_of_or_empty(WaitKind::ANSWERABLE.map(WaitKind::as_str));
+    schemas["StepStatusFilter"] = one_of_or_empty(StepStatus::ALL.map(StepStatus::as_str));
     schemas["ListedRun"] = json!({
         "description": "A run in a list: a RunSummary with `view=summary`, else a Run.",
         "oneOf": [
@@ -66,10 +69,10 @@ pub(super) fn open_objects(schema: &mut Value) {
     }
 }
 
-/// A run message: a goal or a plan, never both; `null` counts as absent. Each of the two has a name,
-/// which is what generated clients call it.
+/// A run message: a goal, a plan or the name of a stored plan, only one of them; `null` counts as absent.
+/// Each of the three has a name, which is what generated clients call it.
 fn add_new_run(schemas: &mut Value) {
-    let message = |description: &str, given: &str, other: &str, schema: Value| {
+    let message = |description: &str, given: &str, schema: Value| {
         let mut shape = json!({
             "description": description,
             "type": "object",
@@ -83,9 +86,11 @@ fn add_new_run(schemas: &mut Value) {
                 "labels": labels(),
             },
         });
+        for field in ["prompt", "plan", "plan_name"] {
+            // Not `"type": "null"`, which generators refuse.
+            shape["properties"][field] = json!({ "enum": [null] });
+        }
         shape["properties"][given] = schema;
-        // Not `"type": "null"`, which generators refuse.
-        shape["properties"][other] = json!({ "enum": [null] });
         shape
     };
     let prompt = json!({
@@ -97,13 +102,21 @@ fn add_new_run(schemas: &mut Value) {
         "examples": ["calculate (10 + 5) * 2"],
     });
     let plan = json!({ "$ref": "#/components/schemas/PlanDocument" });
-    schemas["PromptRun"] = message("A run of a goal in words.", "prompt", "plan", prompt);
-    schemas["PlanRun"] = message("A run of a plan.", "plan", "prompt", plan);
+    let plan_name = json!({
+        "description": "The name of a stored plan.",
+        "type": "string",
+        "pattern": "^[A-Za-z_][A-Za-z0-9_-]{0,63}$",
+        "examples": ["refund"],
+    });
+    schemas["PromptRun"] = message("A run of a goal in words.", "prompt", prompt);
+    schemas["PlanRun"] = message("A run of a plan.", "plan", plan);
+    schemas["StoredPlanRun"] = message("A run of a stored plan.", "plan_name", plan_name);
     schemas["NewRun"] = json!({
-        "description": "A request to run something: exactly one of prompt and plan.",
+        "description": "A request to run something: exactly one of prompt, plan and plan_name.",
         "oneOf": [
             { "$ref": "#/components/schemas/PromptRun" },
             { "$ref": "#/components/schemas/PlanRun" },
+            { "$ref": "#/components/schemas/StoredPlanRun" },
         ],
     });
 }
@@ -122,9 +135,9 @@ fn labels() -> Value {
     })
 }
 
-fn status_filter() -> Value {
+fn one_of_or_empty<const N: usize>(names: [&str; N]) -> Value {
     let mut words = vec![""];
-    words.extend(RunStatus::ALL.map(RunStatus::as_str));
+    words.extend(names);
     json!({ "type": "string", "enum": words })
 }
 

@@ -1,21 +1,19 @@
 //! Changes of a run: cancel and retry. Both are durable when they are answered, and both are
 //! answered with the run, whose end is yet to come.
 
-use axum::body::HttpBody;
+use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_api_types::{ErrorType, Run};
 use crane_core::RunId;
-use crane_core::plan::Finding;
-use crane_core::run::RetryOptions;
 use serde_json::{Value, json};
 
 use crate::api::answer::{self, Named};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{body, models};
-use crate::plan_file::Grammar;
+use crate::token::Caller;
 
 /// Cancels a run. Until the run has ended, the request can be repeated.
 #[utoipa::path(
@@ -28,9 +26,10 @@ use crate::plan_file::Grammar;
 )]
 pub(super) async fn delete_run(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    let cancelled = api.node.router().cancel(id).await;
+    let cancelled = api.node.router().cancel(id, caller.name).await;
     let run = cancelled.map_err(|error| about(id, error.into()))?;
     Ok(answer::respond(StatusCode::ACCEPTED, run))
 }
@@ -51,39 +50,21 @@ pub(super) async fn delete_run(
 )]
 pub(super) async fn post_retry(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
     if !api.admits() {
         return Err(ApiError::stopping());
     }
-    let options = options(&api, request).await?;
-    let retried = api.node.router().retry(id, options).await;
+    let options = body::read_options(request, api.limits.request_bytes).await?;
+    let retried = api.node.router().retry(id, options, caller.name).await;
     let run = retried.map_err(|error| about(id, error.into()))?;
     Ok(answer::respond(StatusCode::ACCEPTED, run))
 }
 
-/// The options of a retry; an empty body has none.
-async fn options(api: &Api, request: Request) -> Result<Box<RetryOptions>, ApiError> {
-    let (parts, body) = request.into_parts();
-    if body.is_end_stream() {
-        return Ok(Box::default());
-    }
-    let limit = api.limits.request_bytes;
-    let (_, document) = body::read(&parts.headers, body, &[Grammar::Json], limit).await?;
-    if document == Value::Null {
-        return Ok(Box::default());
-    }
-    serde_json::from_value(document).map_err(|error| {
-        ApiError::invalid(&[Finding {
-            path: String::new(),
-            message: error.to_string(),
-        }])
-    })
-}
-
 /// The error, with the run that it is about if it is in no state for what was asked.
-fn about(id: RunId, error: ApiError) -> ApiError {
+pub(super) fn about(id: RunId, error: ApiError) -> ApiError {
     match error.error_type {
         ErrorType::Conflict => {
             let mut details = error.details.clone();

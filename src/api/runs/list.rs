@@ -6,7 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::HeaderValue;
 use axum::response::Response;
 use bytes::Bytes;
-use crane_core::{NodeName, RunId, RunStatus, Timestamp, limits};
+use crane_core::{NodeName, RunId, RunStatus, Timestamp};
 use crane_router::render::{self, Unread};
 use crane_router::{ErrorKind, ListedRun};
 use crane_store::{Filter, Page};
@@ -16,8 +16,6 @@ use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{answer, models, query};
 
-/// Runs of a page when nothing else is asked for.
-const LIMIT: usize = 10;
 /// Bytes of runs that are read before the head of the answer goes, where a member may be away.
 const AHEAD: usize = 1 << 20;
 
@@ -78,14 +76,7 @@ pub(super) async fn get_runs(
     let mut response = answer::array(runs).await?;
     let total = HeaderValue::from(listing.total);
     response.headers_mut().insert("x-total-count", total);
-    if !missing.is_empty() {
-        let missing: Vec<&str> = missing.iter().map(NodeName::as_str).collect();
-        if let Ok(missing) = HeaderValue::from_str(&missing.join(",")) {
-            response
-                .headers_mut()
-                .insert(crane_api_types::UNREACHABLE, missing);
-        }
-    }
+    answer::name_missing(&mut response, &missing);
     Ok(response)
 }
 
@@ -190,14 +181,9 @@ fn read(query: &str) -> Result<Asked, ApiError> {
                     filter.statuses.push(known_status(status)?);
                 }
             }
-            "label" => filter.labels.push(label(&value)?),
+            "label" => query::label(&mut filter.labels, &value)?,
             _ => {}
         }
-    }
-    if filter.labels.len() > limits::LABELS {
-        let limit = limits::LABELS;
-        let detail = format!("is given more than {limit} times");
-        return Err(ApiError::parameter("label", detail));
     }
     filter.statuses.sort_unstable();
     filter.statuses.dedup();
@@ -205,10 +191,8 @@ fn read(query: &str) -> Result<Asked, ApiError> {
     filter.until = time("until", until)?;
     let page = Page {
         before: None,
-        limit: number(limit, LIMIT)
-            .filter(|limit| (1..=limits::PAGE_RUNS).contains(limit))
-            .ok_or_else(|| ApiError::parameter("limit", "must be a number from 1 to 100"))?,
-        offset: number(offset, 0)
+        limit: query::limit(limit)?,
+        offset: query::number(offset, 0)
             .ok_or_else(|| ApiError::parameter("offset", "must be a number from 0"))?,
     };
     let before = before.map(|text| {
@@ -236,31 +220,12 @@ fn time(name: &str, given: Option<String>) -> Result<Option<Timestamp>, ApiError
     given.map(read).transpose()
 }
 
-fn number(given: Option<String>, default: usize) -> Option<usize> {
-    match given {
-        None => Some(default),
-        // `+5` parses as a number too.
-        Some(text) if text.bytes().all(|byte| byte.is_ascii_digit()) => {
-            let number: i64 = text.parse().ok()?;
-            usize::try_from(number).ok()
-        }
-        Some(_) => None,
-    }
-}
-
 fn known_status(text: &str) -> Result<RunStatus, ApiError> {
     let mut all = RunStatus::ALL.into_iter();
     all.find(|status| status.as_str() == text).ok_or_else(|| {
         let names = RunStatus::ALL.map(RunStatus::as_str).join(", ");
         ApiError::parameter("status", format!("must be one of {names}"))
     })
-}
-
-fn label(text: &str) -> Result<(String, String), ApiError> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err(ApiError::parameter("label", "must be written k=v")),
-    }
 }
 
 #[cfg(test)]

@@ -1,33 +1,49 @@
-//! From a document to a run message: which fields there are and of what type. The runtime checks
-//! everything else, and all errors are reported together.
+//! From a document to a run message: which fields there are and of what type, and which plan is stored
+//! under a name. The runtime checks everything else, and all errors are reported together.
 
 use crane_actors::Runtime;
-use crane_actors::submit::Request;
+use crane_actors::submit::{NamedPlan, Request};
 use crane_core::event::Labels;
 use crane_core::json::kind;
 use crane_core::plan::Finding;
+use crane_router::RouteError;
 use serde_json::{Map, Value};
 
 use crate::api::error::{ApiError, shorten};
 
 /// The fields of a run message.
-const FIELDS: [&str; 4] = ["prompt", "plan", "input", "labels"];
+const FIELDS: [&str; 5] = ["prompt", "plan", "plan_name", "input", "labels"];
+
+/// A run of a plan that was sent without anything else.
+pub(super) async fn of_plan(plan: Value, runtime: &Runtime) -> Result<Request, ApiError> {
+    let mut request = Request {
+        plan: Some(plan),
+        ..Request::default()
+    };
+    let completed = runtime.complete(&mut request).await;
+    completed.map_err(RouteError::from)?;
+    Ok(request)
+}
 
 /// What a document in JSON asks for.
 pub(super) async fn read(document: Value, runtime: &Runtime) -> Result<Request, ApiError> {
     let Value::Object(mut fields) = document else {
         let kind = kind(&document);
-        let message = format!("must be an object with \"prompt\" or \"plan\", and is {kind}");
+        let message =
+            format!("must be an object with \"prompt\", \"plan\" or \"plan_name\", and is {kind}");
         return Err(ApiError::invalid(&[finding("", message)]));
     };
     let mut findings = Vec::new();
-    let request = Request {
+    let mut request = Request {
         prompt: take_prompt(&mut fields, &mut findings),
         plan: take(&mut fields, "plan"),
+        stored_plan: take_stored_plan(&mut fields, runtime).await?,
         input: take(&mut fields, "input"),
         labels: take_labels(&mut fields, &mut findings),
         ..Request::default()
     };
+    let completed = runtime.complete(&mut request).await;
+    completed.map_err(RouteError::from)?;
     for name in fields.keys() {
         let (shown, known) = (shorten(name), FIELDS.join(", "));
         let message = format!("unknown field \"{shown}\" (known are {known})");
@@ -53,6 +69,24 @@ fn take_prompt(fields: &mut Map<String, Value>, findings: &mut Vec<Finding>) -> 
             // Stands in for what is wrong already, so that it does not count as missing too.
             Some("?".to_owned())
         }
+    }
+}
+
+/// The plan that has the name now. The node that executes the run may have another one of that name.
+async fn take_stored_plan(
+    fields: &mut Map<String, Value>,
+    runtime: &Runtime,
+) -> Result<Option<NamedPlan>, ApiError> {
+    match take(fields, "plan_name") {
+        None => Ok(None),
+        Some(Value::String(name)) => {
+            let named = runtime.named_plan(&name).await;
+            Ok(Some(named.map_err(RouteError::from)?))
+        }
+        Some(other) => Ok(Some(NamedPlan {
+            name: String::new(),
+            plan: Err(format!("must be a string, and is {}", kind(&other))),
+        })),
     }
 }
 

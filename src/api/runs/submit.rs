@@ -7,23 +7,24 @@
 
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
-use crane_actors::submit;
 use crane_api_types::{BASE, Run};
 use crane_core::{limits, plan};
 
 use super::message;
 use crate::api::error::ApiError;
 use crate::api::state::Api;
-use crate::api::{answer, body, models, query, trace};
+use crate::api::{answer, body, key, models, query, trace};
 use crate::plan_file::Grammar;
+use crate::token::Caller;
 
 /// Shortest `?wait=`.
 const SHORTEST_WAIT: Duration = Duration::from_millis(1);
 
-/// Submits a run: a goal in words or a plan.
+/// Submits a run: a goal in words, a plan, or the name of a stored plan.
 ///
 /// By the time of the response, the run is saved. With an Idempotency-Key the request can be repeated
 /// safely: it never creates a second run.
@@ -54,6 +55,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
 )]
 pub(super) async fn post_run(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
@@ -61,18 +63,16 @@ pub(super) async fn post_run(
         return Err(ApiError::stopping());
     }
     let wait = wait(parts.uri.query())?;
-    let key = key(&parts.headers)?;
+    let key = key::read(&parts.headers, key::IDEMPOTENCY)?;
     let limit = api.limits.request_bytes;
     let grammars = [Grammar::Json, Grammar::Yaml];
     let (grammar, document) = body::read(&parts.headers, body, &grammars, limit).await?;
     let mut request = match grammar {
         Grammar::Json => message::read(document, api.node.runtime()).await?,
-        Grammar::Yaml => submit::Request {
-            plan: Some(document),
-            ..submit::Request::default()
-        },
+        Grammar::Yaml => message::of_plan(document, api.node.runtime()).await?,
     };
     request.key = key;
+    request.by = caller.name;
     request.trace_id = trace::trace_id(&parts.headers);
     let wait = wait.map(|wait| api.wait(wait));
     let accepted = api.node.router().route_submit(request, wait).await?;
@@ -108,30 +108,4 @@ fn wait(query: Option<&str>) -> Result<Option<Duration>, ApiError> {
         return Ok(Some(wait));
     }
     Err(ApiError::parameter("wait", "must be from 1ms to 60s"))
-}
-
-fn key(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
-    const NAME: &str = "Idempotency-Key";
-    let mut given = headers.get_all(NAME).iter();
-    let Some(key) = given.next() else {
-        return Ok(None);
-    };
-    if given.next().is_some() {
-        return Err(ApiError::header(NAME, "is given twice"));
-    }
-    let length = key.as_bytes().len();
-    if length > limits::REQUEST_KEY_BYTES {
-        let limit = limits::REQUEST_KEY_BYTES;
-        let detail = format!("is {length} characters long, the limit is {limit}");
-        return Err(ApiError::header(NAME, detail));
-    }
-    match key.to_str() {
-        Ok(text) if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic()) => {
-            Ok(Some(text.to_owned()))
-        }
-        _ => Err(ApiError::header(
-            NAME,
-            "must be 1 to 255 visible ASCII characters, without blanks",
-        )),
-    }
 }

@@ -92,3 +92,34 @@ async fn a_retry_names_steps_of_unknown_outcome() {
     let run = until_ended(&bench, id).await;
     assert_eq!(run["result"], json!({ "paid": { "id": 7 } }), "{run}");
 }
+
+#[tokio::test]
+async fn events_name_the_token_that_has_caused_them() {
+    let bench = access::secured().await;
+    let call = async |token: &str, mut request: Request<Body>| {
+        let token = format!("Bearer {token}").parse().unwrap();
+        request.headers_mut().insert("authorization", token);
+        bench.call(request).await
+    };
+    let run = call("submit", post("/runs", &sleeper())).await.json();
+    let id = run["run_id"].as_str().unwrap();
+    let cancelled = call("operate", delete(id)).await;
+    assert_eq!(cancelled.status, StatusCode::ACCEPTED, "{cancelled:?}");
+    let ended = bench.api.node.runtime().ended(id.parse().unwrap()).await;
+    assert!(ended.unwrap().is_some());
+    let retry = post(&format!("/runs/{id}/retry"), &json!({}));
+    let retried = call("admin", retry).await;
+    assert_eq!(retried.status, StatusCode::ACCEPTED, "{retried:?}");
+    let list = get(&format!("/runs/{id}/events")).header("accept", "application/json");
+    let events = call("read", list.body(Body::empty()).unwrap()).await.json();
+    for (name, by) in [
+        ("run_accepted", json!("submit")),
+        ("run_started", Value::Null),
+        ("run_cancel_requested", json!("operate")),
+        ("run_reopened", json!("admin")),
+    ] {
+        let mut events = events.as_array().unwrap().iter();
+        let event = events.find(|event| event["type"] == name).unwrap();
+        assert_eq!(event["by"], by, "{event}");
+    }
+}

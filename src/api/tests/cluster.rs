@@ -355,3 +355,35 @@ async fn lets_go_of_shards_that_it_could_not_hand_over() {
     let text = pair.a.call(list().unwrap()).await.text;
     assert!(text.contains("interrupted"), "{text}");
 }
+
+#[tokio::test]
+async fn a_plan_that_one_node_stores_is_stored_for_all() {
+    let pair = Pair::new().await;
+    let plan = one("echo", &json!({ "v": 1 }))["plan"].take();
+    assert_eq!(pair.a.put_plan("sum", &plan).await.status, 201);
+    assert_eq!(pair.get_both("/plans/sum").await.json()["plan"], plan);
+    pair.get_both("/plans").await;
+    let unknown = pair.get_both("/plans/summ").await;
+    unknown.refused(404, "not_found");
+    for bench in [&pair.a, &pair.b] {
+        let run = bench.ended(&json!({ "plan_name": "sum" })).await;
+        assert_eq!(run["result"], json!({ "v": 1 }));
+    }
+}
+
+#[tokio::test]
+async fn every_node_accepts_an_answer_through_a_link() {
+    let pair = Pair::new().await;
+    let (id, path) = links::waiting(&pair.b, links::approval("Pay?"), 1).await;
+    let page = links::open(&pair.a, &path).await;
+    assert!(page.text.contains("<h1>Pay?</h1>"), "{page:?}");
+    // The node that has the run makes sure that the link is valid.
+    let forged = path.replace(".w.", ".x.");
+    assert_eq!(links::open(&pair.a, &forged).await.status, 404);
+    pair.moves(&id).await;
+    let yes = json!({ "approved": true });
+    let answered = links::send(&pair.b, &path, &yes).await;
+    assert_eq!(answered.status, 200, "{answered:?}");
+    let run = links::ended(&pair.a, &id).await;
+    assert_eq!(run["result"]["by"], "link", "{run}");
+}

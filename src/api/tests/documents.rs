@@ -51,6 +51,11 @@ async fn makes_an_openapi_3_1_document_without_dangling_references() {
         "/runs/{id}",
         "/runs/{id}/events",
         "/runs/{id}/retry",
+        "/waits",
+        "/runs/{id}/steps",
+        "/runs/{id}/signals/{name}",
+        "/plans",
+        "/plans/{name}",
         "/tools",
         "/tools/{name}",
         "/tools/{name}/test",
@@ -144,12 +149,95 @@ async fn answers_have_the_shapes_of_the_document() {
     }
     for path in [
         "/schemas/plan",
+        "/me",
         "/cluster",
         "/supervision",
         "/health",
         "/metrics",
     ] {
         check("get", path, &bench.get(path).await);
+    }
+}
+
+#[tokio::test]
+async fn waiting_runs_have_the_shapes_of_the_document() {
+    let bench = Bench::new().await;
+    let document = document(&bench).await;
+    let plan = json!({ "plan": {
+        "plans": { "ask": { "steps": [{ "id": "q", "wait": { "ask": "${input.n}?" } }] } },
+        "steps": [
+            { "id": "all", "for_each": "${input.list}", "max_parallel": 2, "tolerate": "10%",
+              "plan": "ask", "input": { "n": "${item}" } },
+            { "id": "turns", "until": "turn > 1", "every": "1s", "max_turns": 2, "timeout": "1h",
+              "steps": [{ "id": "go", "wait": { "signal": "go", "default": null } }] },
+            { "id": "pay", "wait": { "approval": "Pay?" } },
+        ],
+    }, "input": { "list": [1, 2, 3] } });
+    let run = bench.post("/runs", &plan).await;
+    fits(&document, "post", "/runs", &run);
+    let id = run.json()["run_id"].as_str().unwrap().to_owned();
+    for (path, request) in [
+        ("/runs/{id}", ""),
+        ("/runs/{id}/steps", "/steps"),
+        ("/runs/{id}/steps/{address}/input", "/steps/all.0/input"),
+        ("/runs/{id}/steps/{address}/output", "/steps/pay/output"),
+    ] {
+        let answer = bench.get(&format!("/runs/{id}{request}")).await;
+        fits(&document, "get", path, &answer);
+    }
+    for (path, request) in [
+        ("/runs/{id}/signals/{name}", "/signals/go"),
+        ("/runs/{id}/signals/{name}", "/signals/gone"),
+        ("/runs/{id}/steps/{address}/answer", "/steps/all.0.q/answer"),
+        ("/runs/{id}/steps/{address}/approve", "/steps/pay/approve"),
+        ("/runs/{id}/steps/{address}/reject", "/steps/pay/reject"),
+    ] {
+        let answer = bench
+            .post(&format!("/runs/{id}{request}"), &json!({}))
+            .await;
+        fits(&document, "post", path, &answer);
+    }
+    let events = get(&format!("/runs/{id}/events")).header("accept", "application/json");
+    let events = bench.call(events.body(Body::empty()).unwrap()).await;
+    fits(&document, "get", "/runs/{id}/events", &events);
+}
+
+#[tokio::test]
+async fn open_waits_have_the_shapes_of_the_document() {
+    let bench = Bench::new().await;
+    let document = document(&bench).await;
+    let plan = json!({ "steps": [
+        { "id": "a", "wait": { "approval": "Pay?" }, "timeout": "1h" },
+        { "id": "b", "wait": { "ask": "Who?", "schema": { "type": "string" } } },
+    ] });
+    bench.submit(&json!({ "plan": plan })).await;
+    let waits = bench.get("/waits").await;
+    assert_eq!(waits.json().as_array().unwrap().len(), 2);
+    fits(&document, "get", "/waits", &waits);
+    fits(
+        &document,
+        "get",
+        "/waits",
+        &bench.get("/waits?kind=x").await,
+    );
+}
+
+#[tokio::test]
+async fn stored_plans_have_the_shapes_of_the_document() {
+    let bench = Bench::new().await;
+    let document = document(&bench).await;
+    let check = |method: &str, path: &str, answer: &Answer| fits(&document, method, path, answer);
+    let plan = sleeper()["plan"].take();
+    for plan in [&plan, &plan, &json!({})] {
+        let put = bench.put_plan("sleep", plan).await;
+        check("put", "/plans/{name}", &put);
+    }
+    check("get", "/plans", &bench.get("/plans").await);
+    for name in ["sleep", "slep"] {
+        let path = format!("/plans/{name}");
+        check("get", "/plans/{name}", &bench.get(&path).await);
+        let delete = get(&path).method("DELETE").body(Body::empty()).unwrap();
+        check("delete", "/plans/{name}", &bench.call(delete).await);
     }
 }
 
@@ -169,6 +257,7 @@ async fn a_shape_that_is_wrong_is_found() {
 #[tokio::test]
 async fn what_may_be_sent_fits_the_document_and_what_may_not_does_not() {
     let bench = Bench::new().await;
+    bench.put_plan("a", &sleeper()["plan"]).await;
     let document = document(&bench).await;
     let message = shape(&document, &json!({ "$ref": "#/components/schemas/NewRun" }));
     let plan = json!({ "steps": [{ "id": "a", "tool": "echo", "retry": { "initial": "1s" } }] });
@@ -176,6 +265,7 @@ async fn what_may_be_sent_fits_the_document_and_what_may_not_does_not() {
         json!({ "prompt": "calculate 1" }),
         json!({ "prompt": "x", "plan": null, "input": null, "labels": null }),
         json!({ "plan": plan, "input": { "a": 1 }, "labels": { "a": "b" } }),
+        json!({ "plan_name": "a", "plan": null }),
     ] {
         assert!(message.is_valid(&good), "{good}");
         assert_eq!(bench.post("/runs", &good).await.status, StatusCode::CREATED);
@@ -185,6 +275,8 @@ async fn what_may_be_sent_fits_the_document_and_what_may_not_does_not() {
         json!({ "prompt": "" }),
         json!({ "prompt": " " }),
         json!({ "prompt": "x", "plan": plan }),
+        json!({ "plan_name": "a", "plan": plan }),
+        json!({ "plan_name": "a b" }),
         json!({ "prompt": "x", "wait": "1s" }),
         json!({ "plan": { "steps": [] } }),
         json!({ "plan": { "steps": [{ "id": "a b", "tool": "echo" }] } }),
@@ -203,7 +295,7 @@ async fn the_schema_of_a_plan_admits_examples_and_has_the_limits() {
     config.limits.steps = 77;
     let bench = Bench::with(config).await;
     let schema = bench.get("/schemas/plan").await.json();
-    assert_eq!(schema["properties"]["steps"]["maxItems"], 77);
+    assert_eq!(schema["$defs"]["steps"]["maxItems"], 77);
     let schema = jsonschema::draft202012::new(&schema).unwrap();
     let examples = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples");
     let mut count = 0;
@@ -219,6 +311,55 @@ async fn the_schema_of_a_plan_admits_examples_and_has_the_limits() {
         }
     }
     assert!(count > 0);
+}
+
+#[tokio::test]
+async fn the_schema_of_a_plan_refuses_what_the_node_refuses() {
+    let bench = Bench::new().await;
+    let schema = bench.get("/schemas/plan").await.json();
+    let schema = jsonschema::draft202012::new(&schema).unwrap();
+    let step = |fields: &Value| {
+        let mut step = json!({ "id": "a", "wait": "3d" });
+        for (name, value) in fields.as_object().unwrap() {
+            step[name] = value.clone();
+        }
+        json!({ "steps": [step] })
+    };
+    let time = "2027-01-31T09:00:00Z";
+    for (fields, is_valid) in [
+        (json!({}), true),
+        (json!({ "kind": "wait" }), true),
+        (json!({ "kind": "job" }), false),
+        (json!({ "wait": { "until": time } }), true),
+        (json!({ "wait": { "until": time, "schema": {} } }), false),
+        (json!({ "wait": { "until": time, "default": null } }), false),
+        (
+            json!({ "wait": { "approval": "Pay?", "default": null } }),
+            true,
+        ),
+        (
+            json!({ "wait": { "approval": "Pay?", "schema": {} } }),
+            false,
+        ),
+        (json!({ "wait": { "ask": "Who?", "schema": {} } }), true),
+    ] {
+        let plan = step(&fields);
+        assert_eq!(schema.is_valid(&plan), is_valid, "{fields}");
+        let put = bench.put_plan("a", &plan).await;
+        assert_eq!(put.status.is_success(), is_valid, "{put:?}");
+    }
+    // What a schema cannot express.
+    for (fields, path) in [
+        (json!({ "kind": "tool" }), "kind"),
+        (json!({ "timeout": "1h" }), "timeout"),
+        (
+            json!({ "wait": { "until": time }, "timeout": "1h" }),
+            "timeout",
+        ),
+    ] {
+        let refused = bench.put_plan("a", &step(&fields)).await;
+        assert_eq!(refused.invalid(), [format!("plan.steps[0].{path}")]);
+    }
 }
 
 #[tokio::test]

@@ -82,6 +82,44 @@ async fn a_list_continues_behind_a_run_of_any_node() {
 }
 
 #[tokio::test]
+async fn waits_of_all_nodes_are_in_one_list() {
+    let (network, a, _b, _) = pair().await;
+    let steps = json!([{ "id": "pay", "wait": { "approval": "Pay?" } }]);
+    let body = json!({ "plan": { "steps": steps } });
+    let (mut at_a, mut at_b) = (Vec::new(), Vec::new());
+    while at_a.len() < 2 || at_b.len() < 2 {
+        let run = a.call(post("/runs", &body)).await.json();
+        match run["node"].as_str() {
+            Some("b") => at_b.push(run["run_id"].clone()),
+            _ => at_a.push(run["run_id"].clone()),
+        }
+    }
+    let waits = async |query: &str| {
+        let list = a.get(&format!("/waits?{query}")).await;
+        let waits = list.json();
+        let runs = waits.as_array().unwrap().iter();
+        let runs: Vec<Value> = runs.map(|wait| wait["run_id"].clone()).collect();
+        (list, runs)
+    };
+    let (whole, runs) = waits("limit=100").await;
+    assert_eq!(whole.header("x-crane-unreachable"), "");
+    assert_eq!(runs.len(), at_a.len() + at_b.len());
+    let (first, mut paged) = waits("limit=1").await;
+    let mut next = first.header("x-next").to_owned();
+    while !next.is_empty() {
+        let (list, runs) = waits(&format!("limit=1&before={next}")).await;
+        paged.extend(runs);
+        next = list.header("x-next").to_owned();
+    }
+    assert_eq!(paged, runs);
+    network.down("b");
+    let (list, mut runs) = waits("limit=100").await;
+    assert_eq!(list.header("x-crane-unreachable"), "b");
+    runs.reverse();
+    assert_eq!(runs, at_a);
+}
+
+#[tokio::test]
 async fn lists_known_runs_of_a_node_that_leaves_meanwhile() {
     let (network, a, _b, at_b) = pair().await;
     let whole = a.get("/runs?limit=100").await;
@@ -134,5 +172,21 @@ async fn a_page_behind_all_runs_is_empty_however_far_behind_it_is() {
         let list = a.get(&format!("/runs?offset={offset}")).await;
         assert_eq!((list.status.as_u16(), &*list.text), (200, "[]"));
         assert_eq!(list.header("x-total-count"), total);
+    }
+}
+
+#[tokio::test]
+async fn runs_a_plan_anywhere_that_only_the_asked_node_has() {
+    let (_network, a, b, _) = pair().await;
+    let plan = one("echo", &json!({ "v": 1 }))["plan"].take();
+    assert_eq!(a.put_plan("sum", &plan).await.status, 201);
+    b.get("/plans/sum").await.refused(404, "not_found");
+    let by_name = json!({ "plan_name": "sum" });
+    assert_eq!(b.post("/runs", &by_name).await.invalid(), ["plan_name"]);
+    let mut nodes = Vec::new();
+    while !nodes.contains(&json!("a")) || !nodes.contains(&json!("b")) {
+        let run = a.ended(&by_name).await;
+        assert_eq!(run["result"], json!({ "v": 1 }));
+        nodes.push(run["node"].clone());
     }
 }

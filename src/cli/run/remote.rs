@@ -4,16 +4,15 @@
 //! unless the server cannot accept keys at the moment. Ctrl-C stops following, not the run.
 
 use std::cell::OnceCell;
-use std::sync::Mutex;
 
 use crane_api_types::{NewRun, Run};
-use crane_client::{Client, Error};
-use crane_core::plan::Finding;
-use crane_core::{RunId, Seq};
+use crane_client::Client;
+use crane_core::Seq;
 
 use super::super::failure::Failure;
 use super::super::format::Shape;
 use super::super::remote::{Remote, attend};
+use super::super::screen::Screen;
 use super::super::{request, watch};
 use super::Order;
 use crate::live::Live;
@@ -26,6 +25,7 @@ pub(super) async fn start(
     remote: &Remote,
     detach: bool,
     shape: Shape,
+    is_verbose: bool,
 ) -> Result<u8, Failure> {
     let Order {
         prompt,
@@ -38,6 +38,7 @@ pub(super) async fn start(
         plan: plan.as_ref().map(|document| document.value.clone()),
         input,
         labels,
+        ..NewRun::default()
     };
     let accepted = OnceCell::new();
     let outcome = attend(async {
@@ -47,14 +48,15 @@ pub(super) async fn start(
         if detach {
             return detached(&run, shape);
         }
-        let live = Mutex::new(Live::of_one());
-        let run = watch::remote_to_the_end(&remote.client, id, Seq(0), Some(&live)).await?;
-        drop(live);
+        let screen = Screen::new(Live::of_one().verbose(is_verbose));
+        let following = watch::remote_to_the_end(&remote.client, id, Seq(0), Some(&screen));
+        let run = screen.attend_server(&remote.option, following).await?;
+        drop(screen);
         watch::report(&run, &node, shape, &remote.option)
     })
     .await;
     match (&outcome, accepted.get()) {
-        (Err(Failure::Interrupted), Some(id)) => note_continues(*id, remote),
+        (Err(Failure::Interrupted), Some(id)) => remote.note_continues(*id),
         (Err(Failure::Interrupted), None) => output::note(&format!(
             "interrupted before the server responded; to see whether it accepted the run: \
              crane runs list{}",
@@ -70,36 +72,11 @@ async fn submit(
     message: &NewRun,
     plan: Option<&Document>,
 ) -> Result<Run, Failure> {
-    client
-        .submit(message, None)
-        .await
-        .map_err(|error| match (error, plan) {
-            (Error::Refused(refusal), Some(document)) if !refusal.findings.is_empty() => {
-                let lines = refusal.findings.iter().map(|f| line(f, document));
-                Failure::Usage(request::errors(lines))
-            }
-            (error, _) => error.into(),
-        })
-}
-
-/// A finding as a line for people. For the server the plan is a part of the request; here a finding
-/// about the plan gets its line in the plan's file.
-fn line(finding: &Finding, document: &Document) -> String {
-    let Some(rest) = finding.path.strip_prefix("plan") else {
-        return finding.to_string();
-    };
-    let path = match rest.strip_prefix('.') {
-        Some(path) => path,
-        None if rest.is_empty() || rest.starts_with('[') => rest,
-        None => return finding.to_string(),
-    };
-    let inside = Finding {
-        path: path.to_owned(),
-        message: finding.message.clone(),
-    };
-    let located = document.locate(&[inside]);
-    let lines = located.iter().map(|found| found.line_of(&document.file));
-    lines.collect::<Vec<_>>().join("\n")
+    let submitted = client.submit(message, None).await;
+    submitted.map_err(|error| match plan {
+        Some(document) => request::refused_by_server(error, document),
+        None => error.into(),
+    })
 }
 
 fn detached(run: &Run, shape: Shape) -> Result<u8, Failure> {
@@ -108,42 +85,4 @@ fn detached(run: &Run, shape: Shape) -> Result<u8, Failure> {
         Shape::Json => output::print_json(run)?,
     }
     Ok(0)
-}
-
-/// Prints that the run continues on the server, and how to follow or cancel it.
-pub(in super::super) fn note_continues(id: RunId, remote: &Remote) {
-    let (target, option) = (remote.client.server(), &remote.option);
-    output::note(&format!(
-        "interrupted; run {id} continues on {target}\n\
-         to follow it: crane runs events {id} --follow{option}\n\
-         to cancel it: crane runs cancel {id}{option}"
-    ));
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    #[test]
-    fn findings_about_the_plan_become_lines_of_its_file() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("p.yaml");
-        std::fs::write(&path, "steps:\n  - id: a\n    tool: ecko\n").unwrap();
-        let document = crate::plan_file::read(Path::new(&path), 1_000).unwrap();
-        let file = path.display();
-        let line = |path: &str| {
-            let path = path.to_owned();
-            let message = "wrong".to_owned();
-            line(&Finding { path, message }, &document)
-        };
-        assert_eq!(
-            line("plan.steps[0].tool"),
-            format!("{file}:3:5: steps[0].tool: wrong")
-        );
-        assert!(line("plan").starts_with(&format!("{file}")));
-        assert_eq!(line("labels.x"), "labels.x: wrong");
-        assert_eq!(line("planet"), "planet: wrong");
-    }
 }

@@ -1,7 +1,7 @@
 //! `crane run --resume`: resumes the unfinished runs of a data directory.
 
 use std::cell::Cell;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use crane_core::run::view::run_view;
 use crane_core::{Run, RunId, RunStatus, Seq, limits};
@@ -12,6 +12,7 @@ use super::super::failure::Failure;
 use super::super::format::Shape;
 use super::super::place::Data;
 use super::super::runs::{self, Reference};
+use super::super::screen::Screen;
 use super::super::{session, watch};
 use super::{note_resumable, path_of};
 use crate::config::LOCAL_NAME;
@@ -28,6 +29,7 @@ const PAGE: usize = 1_000;
 pub(super) async fn resume(
     run: Option<Reference>,
     shape: Shape,
+    is_verbose: bool,
     data: &Data,
 ) -> Result<u8, Failure> {
     let named = Cell::new(None);
@@ -43,7 +45,13 @@ pub(super) async fn resume(
         if unfinished.is_empty() {
             output::note(&format!("{} has no unfinished runs", path_of(node)));
         }
-        follow_all(node, unfinished).await
+        let live = match unfinished.len() {
+            1 => Live::of_one(),
+            count => Live::of_several(count),
+        };
+        let screen = Arc::new(Screen::new(live.verbose(is_verbose)));
+        let following = follow_all(node, unfinished, &screen);
+        screen.attend(node, data, following).await
     })
     .await;
     let runs = match outcome {
@@ -131,11 +139,11 @@ async fn all_unfinished(node: &Node) -> Result<Vec<(RunId, Seq)>, Failure> {
 }
 
 /// Resumes all and follows each to its end; returns them in the order of `unfinished`.
-async fn follow_all(node: &Node, unfinished: Vec<(RunId, Seq)>) -> Result<Vec<Run>, Failure> {
-    let live = Arc::new(Mutex::new(match unfinished.len() {
-        1 => Live::of_one(),
-        count => Live::of_several(count),
-    }));
+async fn follow_all(
+    node: &Node,
+    unfinished: Vec<(RunId, Seq)>,
+    screen: &Arc<Screen>,
+) -> Result<Vec<Run>, Failure> {
     for (id, _) in unfinished.iter().skip(limits::FOLLOWED_RUNS) {
         node.runtime().resume(*id);
     }
@@ -146,9 +154,9 @@ async fn follow_all(node: &Node, unfinished: Vec<(RunId, Seq)>) -> Result<Vec<Ru
         if followers.len() >= limits::FOLLOWED_RUNS {
             collect(followers.join_next().await, &mut ended)?;
         }
-        let (node, live) = (node.clone(), live.clone());
+        let (node, screen) = (node.clone(), Arc::clone(screen));
         followers.spawn(async move {
-            let run = follow_one(&node, id, seen, &live).await?;
+            let run = follow_one(&node, id, seen, &screen).await?;
             Ok((position, run))
         });
     }
@@ -170,12 +178,10 @@ fn collect(joined: Option<Joined>, ended: &mut [Option<Run>]) -> Result<(), Fail
     Ok(())
 }
 
-async fn follow_one(node: &Node, id: RunId, seen: Seq, live: &Mutex<Live>) -> Result<Run, Failure> {
+async fn follow_one(node: &Node, id: RunId, seen: Seq, screen: &Screen) -> Result<Run, Failure> {
     if let Some(run) = node.runtime().load(id).await? {
-        live.lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
-            .resumes(&run);
+        screen.resumes(&run);
     }
     node.runtime().resume(id);
-    watch::to_the_end(node, id, seen, live).await
+    watch::to_the_end(node, id, seen, screen).await
 }

@@ -1,19 +1,23 @@
 //! `crane runs` on a data directory, with a node in this process that resumes no run on its own.
 
 use std::cell::Cell;
-use std::sync::Mutex;
 
 use crane_actors::runtime::ChangeError;
+use crane_core::plan::Finding;
 use crane_core::run::view::{event_views, run_view, run_view_as};
-use crane_core::{Record, Run, RunId};
+use crane_core::{Record, Run, RunId, RunStatus};
+use crane_router::RouteError;
 use crane_router::render::{self, Unread};
 use crane_store::{Filter, Page, codec};
 
+use super::super::door::user;
 use super::super::failure::Failure;
 use super::super::format::{Format, raw};
 use super::super::place::Data;
-use super::super::{session, watch};
+use super::super::screen::Screen;
+use super::super::{request, session, watch};
 use super::reference::{Reference, only};
+use super::send::Sending;
 use super::show::{self, Row};
 use super::{Events, List, Listing, Retry, Show, require_cancellable, require_retryable};
 use crate::config::LOCAL_NAME;
@@ -27,6 +31,7 @@ pub(super) async fn list(arguments: &List, data: &Data) -> Result<Listing, Failu
         labels: arguments.labels.clone(),
         since: arguments.since,
         until: arguments.until,
+        waits: Vec::new(),
     };
     let mut page = Page::new(arguments.offset, usize::from(arguments.limit));
     let (total, unfinished, runs) = session::with_existing(data, async |node: &Node| {
@@ -171,6 +176,9 @@ fn refused(error: ChangeError) -> Failure {
     match error {
         ChangeError::NotFound(id) => watch::not_found(id),
         ChangeError::Read(error) => error.into(),
+        ChangeError::Invalid(findings) => {
+            Failure::Usage(request::errors(findings.iter().map(Finding::to_string)))
+        }
         other @ (ChangeError::Rejected(_)
         | ChangeError::TooMany { .. }
         | ChangeError::Lost(_)
@@ -184,7 +192,10 @@ pub(super) async fn cancel(run: &Reference, format: Format, data: &Data) -> Resu
         let id = find(node, run).await?;
         let before = loaded(node, id).await?;
         require_cancellable(id, before.status())?;
-        node.runtime().cancel(id).await.map_err(refused)?;
+        node.runtime()
+            .cancel_by(id, user())
+            .await
+            .map_err(refused)?;
         let ended = node.runtime().ended(id).await?;
         ended.ok_or_else(|| watch::not_found(id))
     })
@@ -198,6 +209,36 @@ pub(super) async fn cancel(run: &Reference, format: Format, data: &Data) -> Resu
     }
 }
 
+pub(super) async fn send(sending: &Sending, data: &Data) -> Result<u8, Failure> {
+    let Sending { to, message, .. } = sending;
+    let (run, to) = session::to_save(data, async |node: &Node| {
+        let id = find(node, &sending.run).await?;
+        let to = match to {
+            Some(to) => to.clone(),
+            None => message.only_step(&loaded(node, id).await?)?,
+        };
+        let sent = node.runtime().signal(id, message.signal(&to)).await;
+        let run = sent.map_err(|error| match error {
+            // In the words of a server.
+            ChangeError::Rejected(rejected) => Failure::failed(RouteError::from(rejected).message),
+            error => refused(error),
+        })?;
+        Ok((run, to))
+    })
+    .await?;
+    match sending.output {
+        Format::Table => output::print(&message.sentence(&to, run.id))?,
+        format @ (Format::Json | Format::Ids) => return print_run(&run, format),
+    }
+    if matches!(run.status(), RunStatus::Pending | RunStatus::Running) {
+        let (id, option) = (run.id, data.option());
+        output::note(&format!(
+            "to continue the run: crane run --resume {id}{option}"
+        ));
+    }
+    Ok(0)
+}
+
 pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure> {
     let option = data.option();
     let retried = Cell::new(None);
@@ -208,10 +249,12 @@ pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure>
         // run would start its steps.
         require_retryable(id, before.status(), Some(&option))?;
         let options = arguments.options(&before, &option)?;
-        let live = Mutex::new(Live::of_one());
+        let screen = Screen::new(Live::of_one());
         retried.set(Some(id));
-        node.runtime().retry(id, options).await.map_err(refused)?;
-        watch::to_the_end(node, id, before.seq, &live).await
+        let retried = node.runtime().retry_by(id, options, user()).await;
+        retried.map_err(refused)?;
+        let following = watch::to_the_end(node, id, before.seq, &screen);
+        screen.attend(node, data, following).await
     })
     .await;
     match run {

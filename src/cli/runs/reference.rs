@@ -13,7 +13,7 @@ const NAMED: usize = 5;
 
 /// A run as the user names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in super::super) enum Reference {
+pub(crate) enum Reference {
     /// A whole id.
     Id(RunId),
     /// The first characters of an id, in lower case.

@@ -1,7 +1,6 @@
 //! `crane runs --server`: the same commands, for the runs of a server.
 
 use std::cell::Cell;
-use std::sync::Mutex;
 
 use crane_api_types::{ErrorType, Run};
 use crane_client::{Client, RunQuery};
@@ -12,8 +11,10 @@ use serde_json::Value;
 use super::super::failure::Failure;
 use super::super::format::{Format, raw};
 use super::super::remote::{Remote, attend};
-use super::super::{run, watch};
+use super::super::screen::Screen;
+use super::super::watch;
 use super::reference::{Reference, only};
+use super::send::{Message, Sending};
 use super::show::{self, Row};
 use super::{Events, List, Listing, Retry, Show, require_cancellable, require_retryable};
 use crate::live::Live;
@@ -163,6 +164,40 @@ pub(super) async fn cancel(
     .await
 }
 
+pub(super) async fn send(sending: &Sending, client: &Client) -> Result<u8, Failure> {
+    let Sending { to, message, .. } = sending;
+    attend(async {
+        let id = find(client, &sending.run).await?;
+        let to = match to {
+            Some(to) => to.clone(),
+            None => {
+                let run = client.folded(id).await.map_err(watch::about(id))?;
+                message.only_step(&run)?
+            }
+        };
+        let sent = match message {
+            Message::Decision {
+                is_approved: true,
+                comment,
+            } => client.approve(id, &to, comment.as_deref()).await,
+            Message::Decision {
+                is_approved: false,
+                comment,
+            } => client.reject(id, &to, comment.as_deref()).await,
+            Message::Answer(data) => client.answer(id, &to, data).await,
+            Message::Signal(data) => client.signal(id, &to, data, None).await,
+        };
+        sent.map_err(watch::about(id))?;
+        match sending.output {
+            Format::Table => output::print(&message.sentence(&to, id))?,
+            Format::Json => output::print_json(&get(client, id).await?)?,
+            Format::Ids => output::print(&id.to_string())?,
+        }
+        Ok(0)
+    })
+    .await
+}
+
 pub(super) async fn retry(arguments: &Retry, remote: &Remote) -> Result<u8, Failure> {
     let client = &remote.client;
     let accepted = Cell::new(None);
@@ -172,11 +207,12 @@ pub(super) async fn retry(arguments: &Retry, remote: &Remote) -> Result<u8, Fail
         require_retryable(id, before.status, None)?;
         let run = client.folded(id).await.map_err(watch::about(id))?;
         let options = arguments.options(&run, &remote.option)?;
-        let live = Mutex::new(Live::of_one());
+        let screen = Screen::new(Live::of_one());
         let retried = client.retry(id, before.seq, &options).await;
         retried.map_err(watch::about(id))?;
         accepted.set(Some(id));
-        let run = watch::remote_to_the_end(client, id, before.seq, Some(&live)).await?;
+        let following = watch::remote_to_the_end(client, id, before.seq, Some(&screen));
+        let run = screen.attend_server(&remote.option, following).await?;
         Ok((run, before.node))
     })
     .await;
@@ -184,7 +220,7 @@ pub(super) async fn retry(arguments: &Retry, remote: &Remote) -> Result<u8, Fail
         Ok((run, node)) => watch::report(&run, &node, arguments.output, &remote.option),
         Err(failure) => {
             if let (Failure::Interrupted, Some(id)) = (&failure, accepted.get()) {
-                run::note_continues(id, remote);
+                remote.note_continues(id);
             }
             Err(failure)
         }

@@ -5,10 +5,10 @@ mod step;
 
 use crane_api_types as api;
 use crane_core::run::view;
-use crane_core::{Json, Run, RunId, RunStatus, StepStatus, Timestamp};
+use crane_core::{Json, Run, RunId, RunStatus, StepIndex, StepStatus, Timestamp};
 use serde_json::Value;
 
-use crate::output::{COLORS, Table, duration, fitted, one_line};
+use crate::output::{COLORS, Table, duration, fitted, one_line, seconds};
 
 pub(super) use events::{EventPrinter, events, seq};
 pub(super) use step::print_step;
@@ -86,15 +86,6 @@ pub(super) fn list(rows: &[Row]) -> String {
         ]);
     }
     table.render()
-}
-
-/// A time without its fraction of a second, which a list has no use for.
-fn seconds(at: Timestamp) -> String {
-    let text = at.to_string();
-    match text.split_once('.') {
-        Some((seconds, _)) => format!("{seconds}Z"),
-        None => text,
-    }
 }
 
 fn took(created_at: Timestamp, completed_at: Option<Timestamp>) -> String {
@@ -185,11 +176,17 @@ fn step_table(run: &Run) -> String {
         "OUTPUT OR ERROR",
     ];
     let mut table = Table::new(columns).optional(&["ATTEMPTS", "TOOL", "TOOK"]);
-    let plan = run.plan.as_deref().map_or(&[][..], |plan| &plan.steps);
-    for (step, state) in plan.iter().zip(&run.steps) {
-        let outcome = match (&state.output, &state.error) {
+    let Some(plan) = run.plan.as_deref() else {
+        return table.render();
+    };
+    for ((position, step), state) in plan.root.steps.iter().enumerate().zip(&run.steps) {
+        let output = run.output(StepIndex::from_position(position));
+        let outcome = match (output, &state.error) {
             (Some(output), _) => payload(output),
             (None, Some(error)) => one_line(&error.message, CELL_CHARS),
+            (None, None) if state.status == StepStatus::Waiting => {
+                one_line(state.question.as_deref().unwrap_or_default(), CELL_CHARS)
+            }
             (None, None) => String::new(),
         };
         // From the start of the first attempt, with all pauses.
@@ -199,7 +196,8 @@ fn step_table(run: &Run) -> String {
         };
         table.row([
             step.id.to_string(),
-            step.tool.to_string(),
+            plan.tool(step)
+                .map_or_else(String::new, ToString::to_string),
             COLORS.step(state.status),
             state.attempt.to_string(),
             took,

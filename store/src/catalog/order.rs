@@ -69,7 +69,7 @@ impl Selection {
         }
     }
 
-    /// What a filter asks for, but for its labels.
+    /// What a filter asks for, but for its labels and waits.
     pub(super) fn of(filter: &Filter) -> Self {
         let first_of = |time: Timestamp| (time, RunId::from_bytes([0; 16]));
         Self {

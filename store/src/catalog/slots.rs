@@ -1,11 +1,13 @@
 //! Rows of the catalog, in pages of fixed size: growing never moves a row, and a row is one cache
 //! line.
 
+use crane_core::run::OpenWaits;
 use crane_core::{Round, RunId, RunStatus, Seq, Timestamp};
 
 use super::labels::SetId;
 use crate::Summary;
 use crate::history::Place;
+use crate::waits::WaitKinds;
 
 /// Number of a row; reused after its run was removed.
 pub(super) type SlotId = u32;
@@ -29,6 +31,7 @@ pub(super) struct Row {
     pub(super) place: Option<Place>,
     pub(super) labels: Option<SetId>,
     pub(super) status: RunStatus,
+    pub(super) waits: WaitKinds,
 }
 
 const _: () = assert!(size_of::<Row>() == 64, "a row is one cache line");
@@ -50,6 +53,7 @@ impl Row {
             place,
             labels,
             status: summary.status,
+            waits: WaitKinds::default(),
         };
         row.update(summary);
         row
@@ -62,9 +66,11 @@ impl Row {
         self.seq = u32::try_from(summary.seq.0).unwrap_or(u32::MAX);
         self.round = summary.round.0;
         self.status = summary.status;
+        self.waits = WaitKinds::of_waits(&summary.waits);
     }
 
-    pub(super) fn summary(&self) -> Summary {
+    /// The summary of the run; its open waits are not in the row.
+    pub(super) fn summary(&self, waits: Box<[OpenWaits]>) -> Summary {
         Summary {
             seq: Seq(u64::from(self.seq)),
             status: self.status,
@@ -72,6 +78,7 @@ impl Row {
             created_at: self.created_at,
             completed_at: Some(self.completed_at).filter(|at| *at != NEVER),
             wake_at: Some(self.wake_at).filter(|at| *at != NEVER),
+            waits,
         }
     }
 

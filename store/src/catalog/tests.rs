@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
+use crane_core::event::WaitKind;
 use crane_core::{Round, Seq, Timestamp};
 use proptest::prelude::*;
 
 use super::*;
+use crate::{Filter, Listing, Page};
 
 fn place(offset: u32) -> Place {
     Place {
@@ -31,7 +33,20 @@ fn summary(created_at: i64, status: RunStatus) -> Summary {
         created_at: Timestamp(created_at),
         completed_at: status.is_ended().then_some(Timestamp(created_at + 5)),
         wake_at: (status == RunStatus::Waiting).then_some(Timestamp(created_at + 9)),
+        waits: Box::default(),
     }
+}
+
+/// Open waits of the kinds whose bit is set.
+fn waits(kinds: u8, since: i64) -> Box<[OpenWaits]> {
+    let all = WaitKind::ANSWERABLE.into_iter().enumerate();
+    let kinds = all.filter(|(place, _)| kinds & 1 << *place != 0);
+    let waits = kinds.map(|(place, kind)| OpenWaits {
+        kind,
+        count: u32::from(since.unsigned_abs() > 20) + 1,
+        since: Timestamp(since + i64::try_from(place).unwrap()),
+    });
+    waits.collect()
 }
 
 fn filter(statuses: &[RunStatus], labels: &[(&str, &str)]) -> Filter {
@@ -40,6 +55,13 @@ fn filter(statuses: &[RunStatus], labels: &[(&str, &str)]) -> Filter {
         statuses: statuses.to_vec(),
         labels: labels.iter().map(owned).collect(),
         ..Filter::default()
+    }
+}
+
+fn asking(kinds: &[WaitKind], filter: Filter) -> Filter {
+    Filter {
+        waits: kinds.to_vec(),
+        ..filter
     }
 }
 
@@ -55,6 +77,7 @@ enum Change {
         status: usize,
         label: Option<u8>,
         ended: bool,
+        waits: u8,
     },
     Remove {
         run: u64,
@@ -68,13 +91,15 @@ fn changes() -> impl Strategy<Value = Vec<Change>> {
         0_usize..6,
         prop::option::of(0_u8..4),
         any::<bool>(),
+        0_u8..8,
     );
-    let put = put.prop_map(|(run, at, status, label, ended)| Change::Put {
+    let put = put.prop_map(|(run, at, status, label, ended, waits)| Change::Put {
         run,
         at,
         status,
         label,
         ended,
+        waits,
     });
     let remove = (0_u64..3000).prop_map(|run| Change::Remove { run });
     prop::collection::vec(prop_oneof![6 => put, 1 => remove], 0..4000)
@@ -96,7 +121,9 @@ fn naive(model: &Model, filter: &Filter, page: Page) -> Listing {
         .iter()
         .filter(|(_, (entry, labels))| {
             let status = entry.summary.status;
+            let mut waits = entry.summary.waits.iter();
             (filter.statuses.is_empty() || filter.statuses.contains(&status))
+                && (filter.waits.is_empty() || waits.any(|w| filter.waits.contains(&w.kind)))
                 && filter.labels.iter().all(|(k, v)| labels.get(k) == Some(v))
         })
         .map(|(run, (entry, _))| (*run, entry.summary.clone()))
@@ -127,6 +154,14 @@ fn compare(catalog: &Catalog, model: &Model) {
         filter(&[RunStatus::Waiting], &[("a", "0"), ("b", "1"), ("a", "0")]),
         filter(&[], &[("a", "1"), ("a", "0")]),
         filter(&[], &[("a", "7")]),
+        asking(&WaitKind::ANSWERABLE, filter(&[], &[])),
+        asking(&[WaitKind::Signal], filter(&[RunStatus::Running], &[])),
+        asking(
+            &[WaitKind::Ask, WaitKind::Approval],
+            filter(&[], &[("a", "1")]),
+        ),
+        asking(&[WaitKind::Ask], filter(&[], &[("b", "0"), ("a", "0")])),
+        asking(&[WaitKind::Time], filter(&[], &[])),
     ];
     for filter in filters {
         for offset in [0, 1, 500, 1023, 1024, 1025, 2900, 5000] {
@@ -152,6 +187,10 @@ fn compare(catalog: &Catalog, model: &Model) {
         .collect();
     unfinished.sort_by_key(|run| (run.summary.created_at, run.run));
     assert_eq!(catalog.unfinished(), unfinished);
+    let waits = model
+        .values()
+        .flat_map(|(entry, _)| entry.summary.waits.iter());
+    assert_eq!(catalog.waits(), OpenWaits::sum(waits.copied()));
     for (status, count) in catalog.counts() {
         let wanted = model
             .values()
@@ -169,9 +208,12 @@ proptest! {
         let mut model = Model::new();
         for change in changes {
             match change {
-                Change::Put { run: number, at, status, label, ended } => {
+                Change::Put { run: number, at, status, label, ended, waits: kinds } => {
                     let run = run(number);
-                    let summary = summary(at, RunStatus::ALL[status]);
+                    let mut summary = summary(at, RunStatus::ALL[status]);
+                    if !summary.status.is_ended() {
+                        summary.waits = waits(kinds, at);
+                    }
                     let labels = labels_of(label);
                     let place = ended.then(|| place(u32::try_from(number).unwrap()));
                     match place {
@@ -232,4 +274,28 @@ fn an_ended_run_takes_less_than_a_hundred_bytes() {
     let catalog = ended_runs(300_000);
     let each = catalog.memory() / catalog.len();
     assert!(each <= 100, "{each} bytes a run");
+}
+
+#[test]
+fn a_few_runs_that_ask_are_found_among_many_that_wait() {
+    let mut catalog = Catalog::default();
+    let team: Labels = [("team".to_owned(), "red".to_owned())].into();
+    for number in 0..50_000 {
+        let mut summary = summary(number, RunStatus::Waiting);
+        if number % 10_000 == 0 {
+            summary.waits = waits(0b010, number);
+        }
+        let run = run(number.unsigned_abs());
+        catalog.live(run, &summary, Some(&team));
+    }
+    let found = |kinds: &[WaitKind], labels: &[(&str, &str)]| {
+        let listing = catalog.list(&asking(kinds, filter(&[], labels)), page(1, 2));
+        let times = listing.runs.iter().map(|(_, run)| run.created_at.0);
+        (listing.total, times.collect::<Vec<_>>())
+    };
+    for labels in [&[][..], &[("team", "red")]] {
+        let approvals = found(&[WaitKind::Approval, WaitKind::Ask], labels);
+        assert_eq!(approvals, (5, vec![30_000, 20_000]));
+        assert_eq!(found(&[WaitKind::Ask], labels), (0, Vec::new()));
+    }
 }

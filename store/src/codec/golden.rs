@@ -9,7 +9,8 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use crane_core::event::{Accepted, Fact, FailureReason, Labels};
+use crane_core::event::{Accepted, Fact, FailureReason, Labels, Numbers, WaitKind};
+use crane_core::run::OpenWaits;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{
     Attempt, Event, Json, Round, RunId, RunStatus, Seq, ShardId, StepIndex, Timestamp,
@@ -136,6 +137,26 @@ fn events() -> Vec<(String, Fact)> {
         of(Event::StepTaken {
             until: Timestamp(1_700_000_000_000_001),
         }),
+        of(Event::StepsAdded {
+            numbers: Numbers {
+                first: 300,
+                count: 2,
+            },
+        }),
+        of(Event::StepWaiting {
+            kind: WaitKind::Approval,
+            text: Some("Pay 80?".into()),
+            until: Some(Timestamp(1_700_000_000_000_001)),
+        }),
+        of(Event::StepRepeats {
+            at: Timestamp(1_700_000_000_000_001),
+        }),
+        of(Event::SignalReceived {
+            name: "paid".into(),
+            data: json("{\"sum\":80}"),
+            key: Some(7),
+        })
+        .by(Some("anna".into())),
     ];
     let names: Vec<&str> = facts.iter().map(|fact| fact.event.name()).collect();
     assert_eq!(names, Event::NAMES, "a sample for each event, in order");
@@ -183,6 +204,7 @@ fn summary(status: RunStatus) -> Summary {
             .is_ended()
             .then_some(Timestamp(1_700_000_000_500_000)),
         wake_at: (status == RunStatus::Waiting).then_some(Timestamp(-1)),
+        waits: Box::default(),
     }
 }
 
@@ -230,11 +252,19 @@ fn every_event_has_the_bytes_it_always_had() {
 #[test]
 fn summaries_labels_and_writes_have_the_bytes_they_always_had() {
     let missing = &mut Missing::default();
-    for status in RunStatus::ALL {
+    let named = |status: RunStatus| (format!("summary_{}", status.as_str()), summary(status));
+    let mut asking = summary(RunStatus::Waiting);
+    asking.waits = Box::new([OpenWaits {
+        kind: WaitKind::Approval,
+        count: 2,
+        since: asking.created_at,
+    }]);
+    let asking = ("summary_asking".to_owned(), asking);
+    for (name, summary) in RunStatus::ALL.map(named).into_iter().chain([asking]) {
         check(
             missing,
-            &format!("summary_{}", status.as_str()),
-            &summary(status),
+            &name,
+            &summary,
             |summary| appended(|out| codec::encode_summary(summary, out)),
             |bytes| codec::decode_summary(bytes).unwrap(),
         );

@@ -1,7 +1,8 @@
 //! Properties of lists and counts, against a model that sorts and filters everything each time.
 
-use crane_core::event::Labels;
-use crane_core::{RunStatus, Timestamp};
+use crane_core::event::{Labels, WaitKind};
+use crane_core::run::OpenWaits;
+use crane_core::{RunId, RunStatus, Timestamp};
 
 use super::sample::{Random, SampleRun};
 use super::{Open, Session};
@@ -68,6 +69,74 @@ pub async fn several_labels_must_all_match(open: &Open) {
     assert_eq!(find(&[("prod", "env")]).await, []);
 }
 
+/// Runs are found by what they wait for, and all their open waits are counted.
+pub async fn runs_are_found_by_what_they_wait_for(open: &Open) {
+    use WaitKind::{Approval, Ask, Signal};
+    let session = Session::start(open).await;
+    let [mut both, mut two, mut signal, mut timer, mut ended] =
+        [5, 4, 3, 2, 1].map(SampleRun::plain);
+    both.start().ask(Approval).ask(Ask);
+    two.start().ask(Approval).ask(Approval);
+    signal.start().ask(Signal);
+    timer.start().wait();
+    ended.start().ask(Ask).end(RunStatus::Completed);
+    let check = async |session: &Session, samples: [&SampleRun; 5], found: [&[RunId]; 4]| {
+        for (kinds, expected) in [
+            &[Ask][..],
+            &[Approval],
+            &[Signal, Ask],
+            &WaitKind::ANSWERABLE,
+        ]
+        .into_iter()
+        .zip(found)
+        {
+            let filter = Filter {
+                waits: kinds.to_vec(),
+                ..Filter::default()
+            };
+            let listing = session.store.list(filter, Page::new(0, 10)).await;
+            let listing = listing.expect("runs are listed");
+            let runs: Vec<RunId> = listing.runs.iter().map(|(run, _)| *run).collect();
+            assert_eq!(
+                (listing.total, &*runs),
+                (expected.len(), expected),
+                "{kinds:?}"
+            );
+        }
+        let counted = session.store.waits().await.expect("waits are counted");
+        assert_eq!(counted, all_waits(samples));
+        for sample in samples {
+            session.expect(sample).await;
+        }
+    };
+    for sample in [&mut both, &mut two, &mut signal, &mut timer, &mut ended] {
+        session.tell(sample).await;
+    }
+    let found = [
+        &[both.run][..],
+        &[both.run, two.run],
+        &[both.run, signal.run],
+        &[both.run, two.run, signal.run],
+    ];
+    check(&session, [&both, &two, &signal, &timer, &ended], found).await;
+    session.tell(both.wake()).await;
+    session.tell(timer.ask(Ask)).await;
+    let session = session.restart(open).await;
+    let found = [
+        &[timer.run][..],
+        &[two.run],
+        &[signal.run, timer.run],
+        &[two.run, signal.run, timer.run],
+    ];
+    check(&session, [&both, &two, &signal, &timer, &ended], found).await;
+}
+
+/// The open waits of these runs together.
+fn all_waits<'a>(samples: impl IntoIterator<Item = &'a SampleRun>) -> Vec<OpenWaits> {
+    let samples = samples.into_iter();
+    OpenWaits::sum(samples.flat_map(|sample| sample.summary().waits.into_vec()))
+}
+
 /// New runs, and changes to runs there are.
 async fn grow(session: &Session, random: &mut Random, samples: &mut Vec<SampleRun>, round: u64) {
     for number in 0..120 {
@@ -88,7 +157,11 @@ async fn grow(session: &Session, random: &mut Random, samples: &mut Vec<SampleRu
         let sample = &mut samples[index];
         match (sample.status(), random.below(3)) {
             (RunStatus::Pending, _) => sample.start(),
-            (RunStatus::Running, 0) => sample.wait(),
+            (RunStatus::Running, 0) if random.below(2) == 0 => sample.wait(),
+            (RunStatus::Running | RunStatus::Waiting, 0) => {
+                sample.ask(WaitKind::ANSWERABLE[random.below(3)])
+            }
+            (RunStatus::Waiting, 1) => sample.wake(),
             (RunStatus::Running, 1) => sample.end(RunStatus::Completed),
             (RunStatus::Running | RunStatus::Waiting, _) => sample.end(RunStatus::Failed),
             (RunStatus::Failed | RunStatus::Cancelled, 0) => sample.reopen(),
@@ -111,6 +184,10 @@ async fn compare(session: &Session, random: &mut Random, samples: &[SampleRun]) 
                 filter.labels.push((key.to_owned(), value));
             }
         }
+        if random.below(4) == 0 {
+            let kinds = (0..1 + random.below(2)).map(|_| WaitKind::ANSWERABLE[random.below(3)]);
+            filter.waits = kinds.collect();
+        }
         let mut page = Page::new(random.below(samples.len() + 10), 1 + random.below(100));
         let mut any = || place(&samples[random.below(samples.len())]);
         let (since, until, before) = (any(), any(), any());
@@ -131,6 +208,8 @@ async fn compare(session: &Session, random: &mut Random, samples: &[SampleRun]) 
             "{filter:?} {page:?}"
         );
     }
+    let waits = session.store.waits().await.expect("waits are counted");
+    assert_eq!(waits, all_waits(samples));
     let counts = session.store.counts().await.expect("runs are counted");
     for status in RunStatus::ALL {
         let wanted = samples.iter().filter(|s| s.status() == status).count();
@@ -143,6 +222,12 @@ fn place(sample: &SampleRun) -> Position {
     (sample.summary().created_at, sample.run)
 }
 
+/// Whether it has an open wait of one of these kinds.
+fn asks(sample: &SampleRun, kinds: &[WaitKind]) -> bool {
+    let waits = sample.summary().waits;
+    waits.iter().any(|waits| kinds.contains(&waits.kind))
+}
+
 fn naive(samples: &[SampleRun], filter: &Filter, page: Page) -> Listing {
     let has =
         |sample: &SampleRun, (key, value): &(String, String)| sample.labels.get(key) == Some(value);
@@ -150,6 +235,7 @@ fn naive(samples: &[SampleRun], filter: &Filter, page: Page) -> Listing {
         .iter()
         .filter(|sample| filter.statuses.is_empty() || filter.statuses.contains(&sample.status()))
         .filter(|sample| filter.labels.iter().all(|label| has(sample, label)))
+        .filter(|sample| filter.waits.is_empty() || asks(sample, &filter.waits))
         .filter(|sample| filter.since.is_none_or(|since| place(sample).0 >= since))
         .filter(|sample| filter.until.is_none_or(|until| place(sample).0 < until))
         .collect();

@@ -151,6 +151,21 @@ pub async fn a_write_of_rows_past_a_limit_is_refused(open: &Open) {
     assert_eq!(session.row(TABLE, "a").await.as_deref(), Some("1"));
 }
 
+/// A write as large as allowed is made as a whole, and read again after a restart.
+pub async fn the_largest_write_of_rows_survives_a_reopen(open: &Open) {
+    let session = Session::start(open).await;
+    let value = format!("\"{}\"", "x".repeat(limits::ROW_BYTES - 2));
+    // One row less than fits, for the keys.
+    let keys = 1..limits::WRITE_BYTES / limits::ROW_BYTES;
+    let rows = keys.map(|key| (format!("{key:03}"), value.clone()));
+    let rows: Vec<(String, String)> = rows.collect();
+    let put = rows.iter().map(|(key, value)| (&**key, Some(&**value)));
+    let put = write(TABLE, "k", &put.collect::<Vec<_>>());
+    session.put(put).await.expect("it is durable");
+    let session = session.restart(open).await;
+    assert!(session.rows(TABLE).await == rows, "the rows are others");
+}
+
 /// The table of a shard takes no write without its fence, with that of another shard, or with an older
 /// epoch; a fence counts for a shared table, too.
 pub async fn rows_of_a_shard_are_written_by_its_owner_alone(open: &Open) {

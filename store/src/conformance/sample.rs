@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crane_core::event::{Accepted, Fact, FailureReason, Labels};
+use crane_core::event::{Accepted, Fact, FailureReason, Labels, WaitKind};
+use crane_core::run::OpenWaits;
 use crane_core::{
     Attempt, Epoch, Event, Json, Record, Round, RunId, RunStatus, Seq, StepIndex, Timestamp,
 };
@@ -37,6 +38,7 @@ pub(super) struct SampleRun {
     created_at: Timestamp,
     completed_at: Option<Timestamp>,
     wake_at: Option<Timestamp>,
+    waits: Box<[OpenWaits]>,
     records: Vec<Record>,
     /// How many records were put into batches.
     told: usize,
@@ -55,6 +57,7 @@ impl SampleRun {
             created_at,
             completed_at: None,
             wake_at: None,
+            waits: Box::default(),
             records: Vec::new(),
             told: 0,
         };
@@ -110,10 +113,36 @@ impl SampleRun {
         self.add(Event::StepSkipped.of(StepIndex(1), Attempt(0)))
     }
 
+    /// The run waits for somebody, beside what it waits for already.
+    pub(super) fn ask(&mut self, kind: WaitKind) -> &mut Self {
+        self.status = RunStatus::Waiting;
+        let more = OpenWaits {
+            kind,
+            count: 1,
+            since: Timestamp(self.created_at.0 + self.records.len() as i64),
+        };
+        self.waits = OpenWaits::sum(self.waits.iter().copied().chain([more])).into();
+        let asked = Event::StepWaiting {
+            kind,
+            text: Some("well?".into()),
+            until: None,
+        };
+        self.add(asked.of(StepIndex(1), Attempt(1)))
+    }
+
+    /// All that the run waits for has come.
+    pub(super) fn wake(&mut self) -> &mut Self {
+        self.status = RunStatus::Running;
+        self.wake_at = None;
+        self.waits = Box::default();
+        self.add(Event::StepSkipped.of(StepIndex(2), Attempt(0)))
+    }
+
     /// The run ends.
     pub(super) fn end(&mut self, status: RunStatus) -> &mut Self {
         self.status = status;
         self.wake_at = None;
+        self.waits = Box::default();
         self.completed_at = Some(Timestamp(self.created_at.0 + 1_000));
         self.add(match status {
             RunStatus::Failed => Event::RunFailed {
@@ -184,6 +213,7 @@ impl SampleRun {
             created_at: self.created_at,
             completed_at: self.completed_at,
             wake_at: self.wake_at,
+            waits: self.waits.clone(),
         }
     }
 

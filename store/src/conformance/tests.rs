@@ -32,6 +32,8 @@ enum Broken {
     Memory,
     /// Lists ignore the offset.
     Paging,
+    /// Lists ignore what runs wait for.
+    Waits,
     /// The newest unfinished runs come first.
     Restore,
     /// Every write is acknowledged, also after the end.
@@ -76,7 +78,10 @@ impl Double for BrokenStore {
             .submit(write, Box::new(move |result| ack(fault(result))));
     }
 
-    fn list(&self, filter: Filter, mut page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
+    fn list(&self, mut filter: Filter, mut page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
+        if self.broken == Broken::Waits {
+            filter.waits.clear();
+        }
         if self.broken == Broken::Paging {
             page.offset = 0;
         }
@@ -183,6 +188,11 @@ control!(
     a_store_that_pages_wrongly_turns_the_suite_red,
     Paging,
     lists_agree_with_a_naive_model
+);
+control!(
+    a_store_that_lists_runs_without_waits_turns_the_suite_red,
+    Waits,
+    runs_are_found_by_what_they_wait_for
 );
 control!(
     a_store_that_restores_out_of_order_turns_the_suite_red,

@@ -27,6 +27,8 @@ use crate::faults::Faults;
 const FORMAT: &str = "crane store 2\n";
 /// The file that holds it.
 const FORMAT_FILE: &str = "FORMAT";
+/// The file that is locked while the store is open.
+const LOCK_FILE: &str = "LOCK";
 
 /// How long a lock is asked for before its holder counts as alive.
 const LOCK_PATIENCE: Duration = Duration::from_secs(1);
@@ -83,6 +85,24 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), Error> {
 /// Whether a store was ever opened in `dir`.
 pub fn is_store(dir: &Path) -> bool {
     dir.join(FORMAT_FILE).is_file()
+}
+
+/// The id of the process that has the store in `dir` open; `None` if none has. The store stays as it is.
+pub fn holder(dir: &Path) -> Option<u32> {
+    let mut file = File::open(dir.join(LOCK_FILE)).ok()?;
+    match file.try_lock_shared() {
+        Err(TryLockError::WouldBlock) => {
+            let mut pid = String::new();
+            file.read_to_string(&mut pid).ok()?;
+            pid.trim().parse().ok()
+        }
+        // A process that opens the store at this moment asks for its lock again.
+        Ok(()) => {
+            let _ = file.unlock();
+            None
+        }
+        Err(TryLockError::Error(_)) => None,
+    }
 }
 
 /// The directory of a store, locked for as long as this value lives.
@@ -174,7 +194,7 @@ impl Drop for Layout {
     reason = "the wait is for another process; there is no runtime on this thread"
 )]
 fn lock(root: &Path) -> Result<File, Error> {
-    let path = root.join("LOCK");
+    let path = root.join(LOCK_FILE);
     let mut file = OpenOptions::new()
         .read(true)
         .write(true)
@@ -278,6 +298,16 @@ mod tests {
         Layout::open(&root, &Faults::default()).unwrap();
         let mode = fs::metadata(root).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o700);
+    }
+
+    #[test]
+    fn names_the_process_that_has_a_store_open() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(holder(dir.path()), None);
+        let layout = Layout::open(dir.path(), &Faults::default()).unwrap();
+        assert_eq!(holder(dir.path()), Some(std::process::id()));
+        drop(layout);
+        assert_eq!(holder(dir.path()), None);
     }
 
     #[test]

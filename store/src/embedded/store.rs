@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
+use crane_core::run::OpenWaits;
 use crane_core::{Json, RunId, RunStatus, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -93,6 +94,11 @@ impl RunStore for EmbeddedStore {
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {
         let counts = read(&self.shared.catalog).counts();
         Box::pin(std::future::ready(Ok(counts)))
+    }
+
+    fn waits(&self) -> BoxFuture<'_, Result<Vec<OpenWaits>, Error>> {
+        let waits = read(&self.shared.catalog).waits();
+        Box::pin(std::future::ready(Ok(waits)))
     }
 
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {

@@ -28,6 +28,7 @@ fn finished(number: u8, round: u32, payload: usize) -> FinishedRun {
             created_at: Timestamp(i64::from(number)),
             completed_at: Some(Timestamp(seconds * 1_000_000)),
             wake_at: None,
+            waits: Box::default(),
         },
         labels: if number.is_multiple_of(2) {
             labels

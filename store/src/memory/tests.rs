@@ -49,6 +49,7 @@ fn first(run: RunId, epoch: Epoch) -> Write {
             created_at: Timestamp(1),
             completed_at: None,
             wake_at: None,
+            waits: Box::default(),
         },
         labels: None,
         events,

@@ -7,12 +7,14 @@
 use std::borrow::Cow;
 use std::collections::{HashMap, VecDeque};
 
+use crane_core::run::OpenWaits;
 use crane_core::{Epoch, RunId, Seq, limits};
 use serde_json::Value;
 
 use super::queue::{Job, Task, Waiter};
 use super::types::{Time, Uuid, big, status_number, to_text};
 use super::{shards, types};
+use crate::waits::WaitKinds;
 use crate::{Append, Error, Fence, RowWrite, Summary, Write};
 
 /// Events of one run, of one or several batches.
@@ -58,6 +60,17 @@ pub(crate) fn json_labels<'l>(labels: impl Iterator<Item = (&'l String, &'l Stri
         .map(|(key, value)| (to_text(key).into_owned(), to_text(value).into()))
         .collect();
     Value::Object(object).to_string()
+}
+
+/// The kinds of open waits as a number, and the waits as the database's JSON; `None` without any.
+fn json_waits(waits: &[OpenWaits]) -> Option<(i16, String)> {
+    let kinds = WaitKinds::of_waits(waits);
+    if kinds.is_empty() {
+        return None;
+    }
+    // Plain data always has a text.
+    let text = serde_json::to_string(waits).ok()?;
+    Some((kinds.number().into(), text))
 }
 
 /// What one statement does, and what each of its jobs gets.
@@ -221,6 +234,8 @@ pub(crate) struct Columns<'a> {
     pub(crate) completed: Vec<Option<Time>>,
     pub(crate) wakes: Vec<Option<Time>>,
     pub(crate) labels: Vec<Option<&'a str>>,
+    pub(crate) wait_kinds: Vec<Option<i16>>,
+    pub(crate) waits: Vec<Option<String>>,
 }
 
 impl<'a> Columns<'a> {
@@ -243,6 +258,9 @@ impl<'a> Columns<'a> {
             columns.completed.push(summary.completed_at.map(Time));
             columns.wakes.push(summary.wake_at.map(Time));
             columns.labels.push(row.labels.as_deref());
+            let (kinds, waits) = json_waits(&summary.waits).unzip();
+            columns.wait_kinds.push(kinds);
+            columns.waits.push(waits);
         }
         columns
     }

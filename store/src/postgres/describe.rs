@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use crane_core::event::Record;
 use crane_core::run::{FoldError, StepState};
-use crane_core::{Json, Plan, Run, RunId, StepStatus};
+use crane_core::{Json, Plan, Run, RunId, StepIndex, StepStatus};
 use serde_json::{Map, Value, json};
 
 /// The document of a run that cannot be described.
 pub(crate) const NOTHING: &str = "{}";
 
+/// Most steps of a run that are shown; a loop may have made many more.
+const SHOWN_STEPS: usize = 2_000;
 /// Largest input or output that is shown, in bytes of JSON text.
 const SHOWN_BYTES: usize = 16 << 10;
 
@@ -39,6 +41,7 @@ fn document(run: &Run) -> Value {
     let plan = run.plan.as_deref();
     let steps = run.steps.iter().enumerate();
     let steps = steps.filter(|(_, state)| state.status != StepStatus::Pending);
+    let steps = steps.take(SHOWN_STEPS);
     json!({
         "plan": plan.and_then(|plan| plan.name.as_ref().or(plan.final_goal.as_ref())),
         "prompt": run.accepted.as_ref().and_then(|accepted| accepted.prompt.as_deref()),
@@ -46,16 +49,16 @@ fn document(run: &Run) -> Value {
         "result": shown(run.result.as_ref()),
         "reason": run.failure.map(|reason| reason.as_str()),
         "error": run.error,
-        "steps": steps.map(|(position, state)| step(plan, position, state)).collect::<Vec<_>>(),
+        "steps": steps.map(|(position, state)| step(run, StepIndex::from_position(position), state)).collect::<Vec<_>>(),
     })
 }
 
-fn step(plan: Option<&Plan>, position: usize, state: &StepState) -> Value {
-    let definition = plan.and_then(|plan| plan.steps.get(position));
+fn step(run: &Run, step: StepIndex, state: &StepState) -> Value {
+    let tool = run.plan.as_deref().zip(run.definition(step));
     json!({
-        "position": position + 1,
-        "step": definition.map(|step| &step.id),
-        "tool": definition.map(|step| &step.tool),
+        "position": step.position() + 1,
+        "step": run.address(step),
+        "tool": tool.and_then(|(plan, step)| plan.tool(step)),
         "status": state.status.as_str(),
         "attempts": state.attempt,
         "started_at": state.started_at,

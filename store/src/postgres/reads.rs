@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crane_core::event::WaitKind;
+use crane_core::run::OpenWaits;
 use crane_core::{Json, Round, RunId, RunStatus, Seq, ShardId, Timestamp, limits};
 use tokio_postgres::types::ToSql;
 
@@ -16,6 +18,7 @@ use super::problem::Problem;
 use super::shared::Shared;
 use super::types::{Time, Uuid, from_text, status_number, status_of, to_text, unsigned};
 use super::{rows, shards, sql};
+use crate::waits::WaitKinds;
 use crate::{
     Encoded, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, Summary, Table,
     Unfinished,
@@ -52,8 +55,8 @@ pub(crate) async fn load(shared: &Shared, run: RunId) -> Result<Option<RunImage>
     let Some(first) = rows.first() else {
         return Ok(None);
     };
-    let events = chain(run, &rows, 5)?;
-    if first.try_get::<_, i64>(5).ok() != Some(0) {
+    let events = chain(run, &rows, 6)?;
+    if first.try_get::<_, i64>(6).ok() != Some(0) {
         return Err(strange(run, &"its first events are missing"));
     }
     let summary = summary_of(first, 0, Seq(u64::from(events.count)))
@@ -109,7 +112,7 @@ fn strange(run: RunId, error: &dyn std::fmt::Display) -> Error {
     }
 }
 
-/// The summary in columns `status, round, created_at, completed_at, wake_at` from `first` on.
+/// The summary in columns `status, round, created_at, completed_at, wake_at, waits` from `first` on.
 fn summary_of(row: &tokio_postgres::Row, first: usize, seq: Seq) -> Result<Summary, Problem> {
     let number: i16 = row.try_get(first)?;
     let status = status_of(number).ok_or_else(|| Error::Corrupt {
@@ -122,6 +125,16 @@ fn summary_of(row: &tokio_postgres::Row, first: usize, seq: Seq) -> Result<Summa
         Ok(time.map(|time| time.0))
     };
     let round: i32 = row.try_get(first + 1)?;
+    let waits: Option<&str> = row.try_get(first + 5)?;
+    let waits: Option<Box<[OpenWaits]>> =
+        waits
+            .map(serde_json::from_str)
+            .transpose()
+            .map_err(|error| Error::Corrupt {
+                file: "the rows of runs".to_owned(),
+                offset: 0,
+                detail: format!("invalid open waits: {error}"),
+            })?;
     Ok(Summary {
         seq,
         status,
@@ -129,14 +142,15 @@ fn summary_of(row: &tokio_postgres::Row, first: usize, seq: Seq) -> Result<Summa
         created_at: time(2)?.unwrap_or_default(),
         completed_at: time(3)?,
         wake_at: time(4)?,
+        waits: waits.unwrap_or_default(),
     })
 }
 
-/// A run and its summary in columns `run_id, status, .., wake_at, seq` from `first` on.
+/// A run and its summary in columns `run_id, status, .., waits, seq` from `first` on.
 fn run_of(row: &tokio_postgres::Row, first: usize) -> Result<(RunId, Summary), Error> {
     let read = || {
         let Uuid(run) = row.try_get(first)?;
-        let seq = Seq(unsigned(row.try_get(first + 6)?));
+        let seq = Seq(unsigned(row.try_get(first + 7)?));
         Ok::<_, Problem>((run, summary_of(row, first + 1, seq)?))
     };
     read().map_err(|problem| problem.into_error("the rows of runs cannot be read"))
@@ -162,9 +176,7 @@ pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result
     let offset = i64::try_from(page.offset).unwrap_or(i64::MAX);
     let limit = i64::try_from(page.limit).unwrap_or(i64::MAX);
     let rows = match (filter.statuses.is_empty(), filter.labels.is_empty()) {
-        _ if filter.since.is_some() || filter.until.is_some() || page.before.is_some() => {
-            list_within(shared, filter, page, &labels).await?
-        }
+        _ if is_special(filter, page) => list_within(shared, filter, page, &labels).await?,
         (true, true) => query(shared, "list", sql::LIST, &[&offset, &limit]).await?,
         (false, true) => {
             let params: Params<'_> = &[&offset, &limit, &statuses];
@@ -197,7 +209,13 @@ pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result
     Ok(listing)
 }
 
-/// As [`list`], where not all times are asked for, or what follows a place.
+/// Whether more than statuses and labels decides which runs are listed.
+fn is_special(filter: &Filter, page: Page) -> bool {
+    let within = filter.since.is_some() || filter.until.is_some() || page.before.is_some();
+    within || !filter.waits.is_empty()
+}
+
+/// As [`list`], where not all times are asked for, or what follows a place, or only runs that wait.
 async fn list_within(
     shared: &Shared,
     filter: &Filter,
@@ -216,13 +234,38 @@ async fn list_within(
     let last = (Timestamp(i64::MAX), RunId::from_bytes([0xff; 16]));
     let (at, run) = page.before.unwrap_or(last);
     let (at, run) = (Time(at), Uuid(run));
+    let kinds = WaitKinds::of(filter.waits.iter().copied()).meeting();
+    let kinds: Vec<i16> = kinds.map(|kinds| kinds.number().into()).collect();
     let mut params: Vec<&(dyn ToSql + Sync)> =
         vec![&offset, &limit, &statuses, &since, &until, &at, &run];
+    if !filter.waits.is_empty() {
+        params.extend([&labels as &(dyn ToSql + Sync), &kinds]);
+        return query(shared, "list", sql::LIST_WAITS, &params).await;
+    }
     if filter.labels.is_empty() {
         return query(shared, "list", sql::LIST_WITHIN, &params).await;
     }
     params.push(&labels);
     query(shared, "list", sql::LIST_WITHIN_LABELS, &params).await
+}
+
+/// The open waits of all runs, by kind.
+pub(crate) async fn waits(shared: &Shared) -> Result<Vec<OpenWaits>, Error> {
+    let mut all = Vec::new();
+    for row in query(shared, "waits", sql::WAITS, &[]).await? {
+        let name: &str = row.try_get(0).map_err(unreadable)?;
+        let count: i64 = row.try_get(1).map_err(unreadable)?;
+        let Time(since) = row.try_get(2).map_err(unreadable)?;
+        let mut kinds = WaitKind::ANSWERABLE.into_iter();
+        let count = u32::try_from(count).unwrap_or(u32::MAX);
+        // A kind that only a newer version knows is counted by its nodes.
+        all.extend(
+            kinds
+                .find(|kind| kind.as_str() == name)
+                .map(|kind| OpenWaits { kind, count, since }),
+        );
+    }
+    Ok(OpenWaits::sum(all))
 }
 
 /// Number of runs by status; every status is present.

@@ -13,7 +13,8 @@
 /// * `looked` finds each run's last event. It comes from the statement's snapshot, which is enough:
 ///   only the owner of a shard appends to its runs, and it has seen the answers to all it sent, or
 ///   sends the same again, which the primary key of the journal stops.
-/// * The rows of `runs` change when a run is created, ends, or changes its status.
+/// * The rows of `runs` change when a run is created, ends, changes its status, or waits for
+///   somebody else.
 ///
 /// Sets are asked by `IN` where it cannot become a join (in a list of columns, or behind `IS
 /// TRUE`): that is a hash table, while the planner, which does not know how many rows there are,
@@ -73,13 +74,14 @@ pub(crate) const ROWS: &str = "SELECT shard, key, value FROM table_rows \
 
 /// A run with all its events, a row for each row of the journal.
 pub(crate) const LOAD: &str = "SELECT r.status, r.round, r.created_at, r.completed_at, r.wake_at, \
-            j.after, j.seq, j.events \
+            r.waits::text, j.after, j.seq, j.events \
      FROM runs r JOIN journal j ON j.run_id = r.run_id WHERE r.run_id = $1 ORDER BY j.after";
 
 macro_rules! summaries {
     ($($part:expr),+ $(,)?) => {
         concat!(
-            "SELECT r.run_id, r.status, r.round, r.created_at, r.completed_at, r.wake_at, j.seq ",
+            "SELECT r.run_id, r.status, r.round, r.created_at, r.completed_at, r.wake_at, \
+                    r.waits::text, j.seq ",
             $($part),+
         )
     };
@@ -111,7 +113,7 @@ macro_rules! list {
     ($condition:literal, $behind:literal) => {
         concat!(
             "SELECT t.total, r.run_id, r.status, r.round, r.created_at, r.completed_at, \
-                    r.wake_at, j.seq \
+                    r.wake_at, r.waits::text, j.seq \
              FROM (SELECT count(*) AS total FROM runs WHERE ",
             $condition,
             ") t LEFT JOIN LATERAL (SELECT * FROM runs WHERE ",
@@ -144,6 +146,18 @@ pub(crate) const LIST_WITHIN_LABELS: &str = list!(
     "status = ANY ($3) AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb",
     " AND (created_at, run_id) < ($6, $7)"
 );
+
+/// The same with open waits of some kinds ($9 has all combinations that qualify), and with any labels.
+pub(crate) const LIST_WAITS: &str = list!(
+    "wait_kinds IS NOT NULL AND wait_kinds = ANY ($9) AND status = ANY ($3) \
+     AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb",
+    " AND (created_at, run_id) < ($6, $7)"
+);
+
+/// Open waits by kind: how many, and since when the oldest.
+pub(crate) const WAITS: &str = "SELECT w.kind, sum(w.count)::bigint, min(w.since) \
+     FROM runs r, jsonb_to_recordset(r.waits) AS w (kind text, count bigint, since timestamptz) \
+     WHERE r.wait_kinds IS NOT NULL GROUP BY w.kind";
 
 /// Number of runs by status.
 pub(crate) const COUNTS: &str = "SELECT status, count(*) FROM runs GROUP BY status";

@@ -240,6 +240,8 @@ impl Writer {
                 &columns.wakes,
                 &columns.labels,
                 &me,
+                &columns.wait_kinds,
+                &columns.waits,
             ];
             let answer = self.query(statement, params).await.and_then(|answer| {
                 let verdicts = answer.iter().map(Verdict::read);

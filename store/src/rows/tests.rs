@@ -173,7 +173,8 @@ fn every_limit_is_checked_and_named() {
     let rows: Vec<_> = names.iter().map(|name| (&**name, Some("1"))).collect();
     refused(&data, &write(None, "k", &rows), "number of rows of a write");
     let fits = "x".repeat(limits::ROW_BYTES);
-    let rows: Vec<_> = names[..40].iter().map(|n| (&**n, Some(&*fits))).collect();
+    let names = &names[..=limits::WRITE_BYTES / limits::ROW_BYTES];
+    let rows: Vec<_> = names.iter().map(|n| (&**n, Some(&*fits))).collect();
     refused(&data, &write(None, "k", &rows), "a write of");
 
     for chunk in 0..limits::TABLE_ROWS / limits::WRITE_ROWS {

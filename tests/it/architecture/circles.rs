@@ -72,7 +72,9 @@ fn imports(module: &[String], text: &str, modules: &Modules) -> Vec<Vec<String>>
     for first in ["crate", "super"].into_iter().chain(children) {
         for (at, _) in text.match_indices(&format!("{first}::")) {
             let before = text[..at].chars().next_back();
-            if before.is_some_and(|letter| in_name(letter) || letter == ':') {
+            let is_part = before.is_some_and(|letter| in_name(letter) || letter == ':');
+            // The visibility of an item imports nothing.
+            if is_part || text[..at].ends_with("pub(in ") {
                 continue;
             }
             let mut paths = Vec::new();
@@ -148,7 +150,7 @@ fn a_circle_is_found() {
         ),
         text(&["a", "part"], "use crate::c::C;"),
         text(&["b"], "fn f() { super::a::g(); }"),
-        text(&["c"], ""),
+        text(&["c"], "pub(in super::b) fn h() {}"),
     ]);
     let mut circle = largest_circle(&modules);
     circle.sort_unstable();

@@ -37,7 +37,13 @@ fn reading_creates_no_data_in_another_directory() {
     std::fs::create_dir(home.path("notes")).unwrap();
     home.file("notes/todo.txt", "milk");
     let id = "0199d3a0-1f2e-7c3b-9a4d-5e6f708192a3";
-    for line in ["check", "runs list", &format!("runs show {id}")] {
+    for line in [
+        "check",
+        "runs list",
+        "waits",
+        "plans list",
+        &format!("runs show {id}"),
+    ] {
         let ended = home.crane(&format!("{line} --data notes"));
         assert_eq!(ended.code, Some(1), "{line}: {ended:?}");
         let problem = "error: notes is not a data directory of Crane; use --data DIR to name it";
@@ -52,18 +58,6 @@ fn reading_creates_no_data_in_another_directory() {
 }
 
 #[test]
-fn names_the_server_option_when_a_node_serves_the_data() {
-    let home = Home::new();
-    let _node = Process::serve(&home, "");
-    let ended = home.crane("runs list");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(
-        ended.stderr.contains("--server URL (or set CRANE_SERVER)"),
-        "{ended:?}"
-    );
-}
-
-#[test]
 fn refuses_input_that_the_plan_does_not_know() {
     let home = Home::new();
     let plan = "input: {price: 2}\nsteps: [{id: a, tool: echo, input: {v: \"${input.price}\"}}]\n";
@@ -73,6 +67,26 @@ fn refuses_input_that_the_plan_does_not_know() {
     let finding = "input.prise: unknown input \"prise\"; did you mean \"price\"?";
     assert!(ended.stderr.contains(finding), "{ended:?}");
     assert_eq!(home.crane("run p.yaml --input price=3").code, Some(0));
+}
+
+#[test]
+fn plan_check_hints_at_a_wait_behind_a_skipped_message() {
+    let home = Home::new();
+    let plan = "steps:\n  - {id: ask, tool: echo, when: \"input.sum > 50\"}\n  \
+                - {id: answer, depends_on: [ask], wait: {approval: \"Pay?\"}}\n";
+    home.file("p.yaml", plan);
+    let ended = home.crane("plan check p.yaml");
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    assert_eq!(ended.stdout, "p.yaml is valid, 2 steps\n");
+    let hint = "steps[1]: step answer waits behind ask, which may be skipped";
+    assert!(ended.stderr.starts_with("hint: p.yaml:3:"), "{ended:?}");
+    assert!(ended.stderr.contains(hint), "{ended:?}");
+    let report = home.json("plan check p.yaml -o json");
+    assert_eq!(
+        (&report["valid"], &report["errors"]),
+        (&json!(true), &json!([]))
+    );
+    assert_eq!(report["hints"][0]["line"], 3);
 }
 
 #[test]
@@ -104,6 +118,7 @@ fn a_short_token_is_hashed_with_a_warning() {
         let ended = end(command);
         assert_eq!(ended.code, Some(0), "{ended:?}");
         assert!(ended.stdout.starts_with("tokens = [\"blake3:"), "{ended:?}");
+        assert!(ended.stdout.contains("[api.tokens.NAME]"), "{ended:?}");
         assert_eq!(
             ended.stderr.contains("can be guessed"),
             is_warned,

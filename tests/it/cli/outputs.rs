@@ -33,6 +33,7 @@ fn a_run_as_json_has_the_members_of_the_contract() {
     let expected = sorted([
         "step_number",
         "id",
+        "kind",
         "tool_name",
         "tool_input",
         "status",
@@ -49,6 +50,7 @@ fn a_run_as_json_has_the_members_of_the_contract() {
     let expected = sorted([
         "step_number",
         "id",
+        "kind",
         "tool_name",
         "tool_input",
         "depends_on",
@@ -85,6 +87,25 @@ fn events_as_json_are_numbered_without_gaps() {
     }
     let seqs = home.crane(&format!("runs events {id} -o ids"));
     assert_eq!(seqs.stdout.lines().count(), events.len());
+}
+
+#[test]
+fn events_name_the_user_who_has_caused_them() {
+    let home = Home::new();
+    let plan = home.file(
+        "p.yaml",
+        "steps: [{id: a, tool: fail, input: {kind: permanent}}]",
+    );
+    for line in [format!("run {plan}"), "runs retry last".to_owned()] {
+        let mut command = home.command(line.split_whitespace());
+        command.env("USER", "anna");
+        assert_eq!(end(assert_cmd::Command::from_std(command)).code, Some(1));
+    }
+    let events = home.json("runs events last -o json");
+    let by_anna = events.as_array().unwrap().iter();
+    let by_anna = by_anna.filter(|event| event["by"] == "anna");
+    let types: Vec<&Value> = by_anna.map(|event| &event["type"]).collect();
+    assert_eq!(types, ["run_accepted", "run_reopened"]);
 }
 
 #[test]
@@ -277,6 +298,23 @@ fn without_a_terminal_the_live_view_is_lines_on_standard_error() {
     }
     let result: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!(result, json!({"attempts": 2}));
+}
+
+#[test]
+fn a_loop_is_a_few_lines_on_standard_error() {
+    let home = Home::new();
+    let plan = "steps: [{id: page, for_each: '${range(200)}', tool: echo, input: {n: '${item}'}}]";
+    let plan = home.file("p.yaml", plan);
+    let lines = |options: &str| {
+        let ended = home.crane(&format!("run {plan} {options}"));
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        let result: Value = serde_json::from_str(&ended.stdout).unwrap();
+        assert_eq!(result.as_array().unwrap().len(), 200);
+        ended.stderr.lines().count()
+    };
+    // Start and end of the run, and of the loop, and nine tenths between.
+    assert_eq!(lines(""), 13);
+    assert!(lines("-v") > 400);
 }
 
 #[test]

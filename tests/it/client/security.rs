@@ -79,3 +79,27 @@ fn reports_why_access_failed_and_never_prints_the_token() {
     let ended = refused(&format!("--server {plain} --token-file token"));
     assert!(ended.stderr.contains("https"), "{ended:?}");
 }
+
+#[test]
+fn reports_which_role_a_command_needs() {
+    let home = Home::new();
+    let made = home.json("config token -o json");
+    home.file("token", made["token"].as_str().unwrap());
+    let table = format!(
+        "[api.tokens.dashboard]\nhash = {}\nrole = \"read\"\n",
+        made["hash"]
+    );
+    home.file("server.toml", table);
+    let node = Node::spawn(
+        &home,
+        &["--config", "server.toml", "--listen", "127.0.0.1:0"],
+    );
+    let options = format!("--server {} --token-file token", node.url);
+    let listed = home.crane(&format!("runs list {options}"));
+    assert_eq!(listed.code, Some(0), "{listed:?}");
+    let ended = home.crane(&format!("run --prompt sing {options}"));
+    assert_eq!(ended.code, Some(1), "{ended:?}");
+    let reason =
+        "this request needs the role submit, and the token \"dashboard\" has the role read";
+    assert!(ended.stderr.contains(reason), "{ended:?}");
+}

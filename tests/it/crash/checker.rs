@@ -1,17 +1,18 @@
 //! What must hold after any number of crashes, as sentences about what does not.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 
 use crane_core::event::Event;
-use crane_core::plan::Delivery;
-use crane_core::{Record, Run, RunId};
+use crane_core::plan::{Action, Delivery, Repeat};
+use crane_core::{Json, Record, Run, RunId, StepIndex};
 use crane_store::embedded::EmbeddedStore;
 use crane_store::{RowQuery, RunStore, codec};
+use serde_json::Value;
 
-use super::Notes;
 use super::child::{accepted, store_options};
+use super::{Notes, signals};
 
 /// Effects by idempotency key.
 type Effects = HashMap<String, Vec<Made>>;
@@ -39,9 +40,10 @@ pub(crate) fn check(data: &Path, notes: &Notes) -> Vec<String> {
     };
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let effects = effects(notes);
-    let told = told(notes);
-    let mut todos = 0;
-    for id in accepted(&notes.path("")) {
+    let (told, sent) = (told(notes), signals::sent(notes));
+    let (mut todos, mut begun) = (0, HashSet::new());
+    let accepted = accepted(&notes.path(""));
+    for id in accepted.iter().copied() {
         let image = runtime.block_on(store.load(id));
         let Ok(Some(image)) = image else {
             wrong.push(format!("accepted run {id} is gone: {image:?}"));
@@ -51,10 +53,19 @@ pub(crate) fn check(data: &Path, notes: &Notes) -> Vec<String> {
         let run = Run::fold(id, &records, |_| None).expect("events fold");
         check_run(&run, &records, &effects, &mut wrong);
         check_pure(&run, &effects, told.get(&id), &mut wrong);
+        signals::check(&run, &records, sent.get(&id), &mut wrong);
+        begun.extend(calls(&run, "effect").flat_map(|step| keys(&run, step)));
         todos += records
             .iter()
             .filter(|record| is_todo_added(&run, record))
             .count();
+    }
+    for key in effects.keys().filter(|key| !begun.contains(*key)) {
+        let run = key.split('/').next();
+        let run = run.and_then(|run| run.parse::<RunId>().ok());
+        if run.is_some_and(|run| accepted.contains(&run)) {
+            wrong.push(format!("{key} was made by a step that has never begun"));
+        }
     }
     check_todos(&runtime, store.as_ref(), todos, &mut wrong);
     runtime.block_on(store.close()).expect("the store closes");
@@ -106,19 +117,47 @@ fn check_pure(
             ));
         }
     }
-    let plan = run.plan.as_ref().expect("a plan");
-    for step in &plan.steps {
-        let key = format!("{id}/{}/{}", step.id, run.round);
-        for made in effects.get(&key).into_iter().flatten() {
-            // `e1` is made with what `d1` has drawn.
-            let source = step.id.as_str().replace('e', "d");
-            let place = plan.step_index(&source).map(|step| step.position());
-            if made.seen != "-" && place.and_then(drawn).as_ref() != Some(&made.seen) {
-                wrong.push(format!(
-                    "{key} was made with {}, which was taken back",
-                    made.seen
-                ));
+    for step in calls(run, "effect") {
+        for key in keys(run, step) {
+            for made in effects.get(&key).into_iter().flatten() {
+                // It is made with what the step before it has drawn.
+                let source = step.position().checked_sub(1);
+                if made.seen != "-" && source.and_then(drawn).as_ref() != Some(&made.seen) {
+                    wrong.push(format!(
+                        "{key} was made with {}, which was taken back",
+                        made.seen
+                    ));
+                }
             }
+        }
+    }
+}
+
+/// The steps of a run that have called this tool, also those that came into it later.
+fn calls(run: &Run, tool: &str) -> impl Iterator<Item = StepIndex> {
+    let steps = run.steps.iter().enumerate();
+    let begun = steps.filter(|(_, state)| state.attempt.0 > 0);
+    let begun = begun.map(|(position, _)| StepIndex::from_position(position));
+    begun.filter(move |step| is_call(run, *step, tool))
+}
+
+/// Whether a step calls this tool.
+fn is_call(run: &Run, step: StepIndex, tool: &str) -> bool {
+    let action = run.definition(step).map(|step| &step.action);
+    matches!(action, Some(Action::Call(called)) if called.as_str() == tool)
+}
+
+/// The idempotency keys that a step has used: one, or one for each look of a poll.
+fn keys(run: &Run, step: StepIndex) -> Vec<String> {
+    let address = run.address(step).expect("a plan");
+    let key = |call: String| format!("{}/{call}/{}", run.id, run.round);
+    let definition = run.definition(step).expect("a plan");
+    match definition.repeat {
+        None => vec![key(address.to_string())],
+        Some(_) => {
+            let looks = run.steps[step.position()].turns + 1;
+            let looks = (1..=looks).map(|look| key(format!("{address}.{look}")));
+            looks.collect()
         }
     }
 }
@@ -138,17 +177,21 @@ fn check_run(run: &Run, records: &[Record], effects: &Effects, wrong: &mut Vec<S
         wrong.push(format!("run {id} has {terminal} terminal events"));
     }
     for record in records {
-        if let Event::StepCompleted { output, .. } = &record.event {
-            let (step, _) = record.step.expect("a step");
-            let step = run.definition(step).expect("a plan");
-            if step.tool.as_str() == "effect" {
-                let generation = output.to_value()["generation"].as_u64();
-                let key = format!("{id}/{}/{}", step.id, run.round);
-                check_effect(&key, generation, effects.get(&key), wrong);
-            }
+        if let (Event::StepCompleted { output, .. }, Some((step, _))) = (&record.event, record.step)
+            && is_call(run, step, "effect")
+        {
+            let generation = output.to_value()["generation"].as_u64();
+            // That of a poll's last look.
+            let key = keys(run, step).pop().expect("a key");
+            check_effect(&key, generation, effects.get(&key), wrong);
         }
     }
-    check_at_most_once(run, effects, wrong);
+    for step in calls(run, "effect") {
+        check_calls(run, step, effects, wrong);
+    }
+    for position in 0..run.steps.len() {
+        check_loop(run, StepIndex::from_position(position), wrong);
+    }
 }
 
 /// A completed step: its effect was made by the process whose completion is journaled, exactly
@@ -184,22 +227,66 @@ fn check_effect(
     }
 }
 
-fn check_at_most_once(run: &Run, effects: &Effects, wrong: &mut Vec<String>) {
-    for step in &run.plan.as_ref().expect("a plan").steps {
-        let key = format!("{}/{}/{}", run.id, step.id, run.round);
-        let made = effects.get(&key).map_or(0, Vec::len);
-        if step.delivery == Delivery::AtMostOnce && made > 1 {
-            wrong.push(format!("{key} is at most once and was made {made} times"));
+/// A call that may not be repeated was made once, and no look of a poll after the next had begun.
+fn check_calls(run: &Run, step: StepIndex, effects: &Effects, wrong: &mut Vec<String>) {
+    let delivery = run.definition(step).map(|step| step.delivery);
+    let (keys, mut last) = (keys(run, step), 0);
+    for (number, key) in keys.iter().enumerate() {
+        let made = effects.get(key).map_or(&[][..], Vec::as_slice);
+        if made.is_empty() && number + 1 < keys.len() {
+            wrong.push(format!("{key} is over and was never made"));
+        }
+        if delivery == Some(Delivery::AtMostOnce) && made.len() > 1 {
+            wrong.push(format!(
+                "{key} is at most once and was made {} times",
+                made.len()
+            ));
+        }
+        let mut makers: Vec<u32> = made.iter().map(|made| made.by).collect();
+        if makers.first().is_some_and(|first| *first < last) {
+            wrong.push(format!("{key} began before the look before it was over"));
+        }
+        last = makers.last().copied().unwrap_or(last);
+        makers.dedup();
+        if makers.len() < made.len() {
+            wrong.push(format!("{key} was repeated without a kill: {makers:?}"));
         }
     }
 }
 
+/// The output of a loop has the order of its items; one is missing only where that is tolerated.
+fn check_loop(run: &Run, step: StepIndex, wrong: &mut Vec<String>) {
+    let definition = run.definition(step).expect("a plan");
+    let (Some(Repeat::Each { tolerate, .. }), Some(output)) =
+        (definition.repeat.as_deref(), run.output(step))
+    else {
+        return;
+    };
+    let items = run.steps[step.position()]
+        .input
+        .as_ref()
+        .map(Json::to_value);
+    let (items, outputs) = (items.unwrap_or_default(), output.to_value());
+    let fits = |(item, output): (&Value, &Value)| {
+        output["of"] == *item || (output.is_null() && tolerate.of(1) > 0)
+    };
+    let both = items.as_array().zip(outputs.as_array());
+    let has_all = both.is_some_and(|(items, outputs)| {
+        items.len() == outputs.len() && items.iter().zip(outputs).all(fits)
+    });
+    if !has_all {
+        let name = run.address(step).expect("a plan");
+        wrong.push(format!(
+            "{}: {name} has the outputs {outputs} for {items}",
+            run.id
+        ));
+    }
+}
+
 fn is_todo_added(run: &Run, record: &Record) -> bool {
+    let step = record.step.map(|(step, _)| step);
     matches!(record.event, Event::StepCompleted { .. })
-        && record
-            .step
-            .and_then(|(step, _)| run.definition(step))
-            .is_some_and(|step| step.tool.as_str() == "todo_store")
+        && step.is_some_and(|step| is_call(run, step, "todo_store"))
 }
 
 /// As many todos as completed steps that add one, and no text twice.

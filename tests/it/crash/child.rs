@@ -14,9 +14,8 @@ use crane_actors::clock::Clock;
 use crane_actors::submit::Request;
 use crane_actors::tool::{CallContext, Outcome, Tool};
 use crane_actors::{Options, Owning, Restore, Runtime};
-use crane_core::event::Event;
 use crane_core::tool::{ToolError, ToolSpec};
-use crane_core::{Limits, RunId, Seq};
+use crane_core::{Limits, RunId};
 use crane_store::embedded::{self, EmbeddedStore};
 use crane_store::faults::{Faults, Order};
 use crane_tools::ToolsConfig;
@@ -24,6 +23,9 @@ use crane_tools::planner::RulesPlanner;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
+
+use super::client::Client;
+use super::plans::plan;
 
 pub(crate) const DATA: &str = "CRANE_CHILD_DATA";
 pub(crate) const NOTES: &str = "CRANE_CHILD_NOTES";
@@ -113,11 +115,15 @@ async fn run(data: &Path, notes: &Path, generation: u32, finish: bool) -> i32 {
         }
     };
     let runtime = start(store, notes, generation).await;
+    let sabotage = std::env::var(SABOTAGE).unwrap_or_default();
+    let client = Client::new(&runtime, notes, sabotage != NO_KEYS);
+    // Nobody else sends what the runs of earlier processes wait for.
+    client.follow_all(unfinished(notes));
     let work = async {
         if finish {
             wait_for_all(&runtime, notes).await;
         } else {
-            submit_for_ever(&runtime, notes).await;
+            submit_for_ever(&runtime, &client, notes, sabotage == NO_BARRIER).await;
         }
     };
     tokio::select! {
@@ -137,6 +143,9 @@ async fn run(data: &Path, notes: &Path, generation: u32, finish: bool) -> i32 {
 /// Sabotage of the barrier: steps with effects claim to be pure, so that nothing waits for the disk
 /// before they start.
 pub(crate) const NO_BARRIER: &str = "barrier=skip";
+
+/// Sabotage of signals: they have no idempotency key, so that a repeated one cannot be recognized.
+pub(crate) const NO_KEYS: &str = "keys=skip";
 
 /// `POINT=skip`, or `POINT=error` for an error at the twentieth time.
 fn sabotaged(sabotage: &str) -> Faults {
@@ -166,7 +175,16 @@ pub(crate) fn append_to(path: &Path) -> File {
 }
 
 pub(crate) fn accepted(notes: &Path) -> BTreeSet<RunId> {
-    let text = std::fs::read_to_string(notes.join("accepted")).unwrap_or_default();
+    noted(notes, "accepted")
+}
+
+/// Accepted runs whose end nobody has seen.
+fn unfinished(notes: &Path) -> BTreeSet<RunId> {
+    &accepted(notes) - &noted(notes, "ended")
+}
+
+fn noted(notes: &Path, name: &str) -> BTreeSet<RunId> {
+    let text = std::fs::read_to_string(notes.join(name)).unwrap_or_default();
     text.lines().filter_map(|line| line.parse().ok()).collect()
 }
 
@@ -177,18 +195,9 @@ async fn wait_for_all(runtime: &Runtime, notes: &Path) {
     }
 }
 
-async fn submit_for_ever(runtime: &Runtime, notes: &Path) {
+async fn submit_for_ever(runtime: &Runtime, client: &Arc<Client>, notes: &Path, lying: bool) {
     let under_way = Arc::new(Semaphore::new(UNFINISHED));
     let mut file = append_to(&notes.join("accepted"));
-    let mut ended = append_to(&notes.join("ended"));
-    let told = Arc::new(append_to(&notes.join("told")));
-    let lying = std::env::var(SABOTAGE).is_ok_and(|sabotage| sabotage == NO_BARRIER);
-    let (sender, mut endings) = tokio::sync::mpsc::channel::<RunId>(UNFINISHED);
-    let note_endings = tokio::spawn(async move {
-        while let Some(id) = endings.recv().await {
-            writeln!(ended, "{id}").expect("a note");
-        }
-    });
     // Keys continue where the last process stopped; the last one may be accepted already.
     for number in accepted(notes).len().. {
         let permit = under_way.clone().acquire_owned().await.expect("open");
@@ -205,92 +214,11 @@ async fn submit_for_ever(runtime: &Runtime, notes: &Path) {
         // One write each: a kill may cut it, and then it does not count.
         file.write_all(format!("{id}\n").as_bytes())
             .expect("a note");
-        let (runtime, sender, told) = (runtime.clone(), sender.clone(), told.clone());
+        let client = client.clone();
         tokio::spawn(async move {
-            if follow(&runtime, id, &told).await {
-                let _ = sender.send(id).await;
-            }
+            client.follow(id).await;
             drop(permit);
         });
-    }
-    drop(note_endings);
-}
-
-/// Follows a run and notes the results of `draw` that it receives. Whether the run has ended.
-async fn follow(runtime: &Runtime, id: RunId, mut told: &File) -> bool {
-    let Ok(Some(mut follower)) = runtime.follow(id, Seq(0)).await else {
-        return false;
-    };
-    while let Ok(Some(record)) = follower.next().await {
-        if let (Event::StepCompleted { output, .. }, Some((step, _))) = (&record.event, record.step)
-            && let Some(drawn) = output.to_value()["drawn"].as_str()
-        {
-            let line = format!("{id} {} {drawn}\n", step.position());
-            told.write_all(line.as_bytes()).expect("a note");
-        }
-    }
-    follower.is_at_end()
-}
-
-/// Pure steps and steps with effects in turn: `e1` sees what `d1` has drawn.
-fn mixed(lying: bool) -> Value {
-    let mut steps = Vec::new();
-    for n in 0..4 {
-        let after = if n == 0 {
-            json!([])
-        } else {
-            json!([format!("e{}", n - 1)])
-        };
-        let again = format!("${{steps.first{n}.output.drawn}}");
-        let seen = format!("${{steps.d{n}.output.drawn}}");
-        steps.push(json!({ "id": format!("first{n}"), "tool": "draw", "depends_on": after }));
-        steps.push(json!({ "id": format!("d{n}"), "tool": "draw", "input": { "of": again } }));
-        steps.push(json!({
-            "id": format!("e{n}"), "tool": "effect", "input": { "seen": seen }, "pure": lying
-        }));
-    }
-    json!({ "steps": steps })
-}
-
-/// A mix of shapes, by number.
-fn plan(number: usize, lying: bool) -> Value {
-    let effect = |id: &str| json!({ "id": id, "tool": "effect", "input": {} });
-    match number % 6 {
-        5 => mixed(lying),
-        0 => {
-            let mut steps = vec![effect("s0")];
-            for i in 1..6 {
-                let mut step = effect(&format!("s{i}"));
-                step["depends_on"] = json!([format!("s{}", i - 1)]);
-                steps.push(step);
-            }
-            json!({ "steps": steps })
-        }
-        1 => json!({ "steps": [
-            effect("top"),
-            { "id": "left", "tool": "effect", "input": {}, "depends_on": ["top"] },
-            { "id": "right", "tool": "effect", "input": {}, "depends_on": ["top"] },
-            { "id": "bottom", "tool": "effect", "input": {}, "depends_on": ["left", "right"] },
-        ] }),
-        2 => {
-            let mut steps: Vec<Value> = (0..12).map(|i| effect(&format!("f{i}"))).collect();
-            let all: Vec<String> = (0..12).map(|i| format!("f{i}")).collect();
-            steps.push(json!({ "id": "join", "tool": "effect", "input": {}, "depends_on": all }));
-            json!({ "steps": steps })
-        }
-        3 => json!({ "steps": [
-            { "id": "flaky", "tool": "fail", "input": { "times": 1 },
-              "retry": { "max_attempts": 50, "initial": "1ms", "max": "5ms" } },
-            { "id": "once", "tool": "effect", "input": {}, "delivery": "at_most_once",
-              "on_error": "continue", "depends_on": ["flaky"] },
-            { "id": "after", "tool": "effect", "input": {}, "depends_on": ["once"] },
-        ] }),
-        _ => json!({ "steps": [
-            effect("before"),
-            { "id": "todo", "tool": "todo_store", "depends_on": ["before"],
-              "input": { "action": "add", "text": format!("todo {number}") } },
-            { "id": "after", "tool": "effect", "input": {}, "depends_on": ["todo"] },
-        ] }),
     }
 }
 
@@ -354,7 +282,8 @@ impl Tool for Effect {
             (&*file)
                 .write_all(line.as_bytes())
                 .map_err(|error| ToolError::transient(error.to_string()))?;
-            Ok(json!({ "generation": generation }).into())
+            let (of, turn) = (&input["of"], origin.turn);
+            Ok(json!({ "generation": generation, "of": of, "turn": turn }).into())
         })
     }
 }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::child::NO_BARRIER;
+use super::child::{NO_BARRIER, NO_KEYS};
 use super::{Notes, Random, Task, checker, kill, rounds, spawn_child};
+use crate::program::process::eventually;
 
 /// Rounds by default; CI asks for more.
 const ROUNDS: u32 = 8;
@@ -57,5 +58,23 @@ fn the_checker_goes_red_without_the_barrier() {
     assert!(
         wrong.iter().any(|wrong| wrong.contains("taken back")),
         "effects made with results that were never stored were not noticed: {wrong:#?}"
+    );
+}
+
+#[test]
+fn the_checker_goes_red_when_signals_have_no_keys() {
+    let notes = Notes::new();
+    let data = notes.path("data");
+    let child = spawn_child(&data, &notes, 0, Task::Load, Some(NO_KEYS));
+    eventually("signals are sent", || notes.lines("sent").len() > 10);
+    kill(child);
+    let finished = spawn_child(&data, &notes, 1, Task::Finish, Some(NO_KEYS))
+        .wait()
+        .expect("the child is reaped");
+    assert!(finished.success(), "{finished}");
+    let wrong = checker::check(&data, &notes);
+    assert!(
+        wrong.iter().any(|wrong| wrong.contains("counts twice")),
+        "signals that were repeated and counted again were not noticed: {wrong:#?}"
     );
 }

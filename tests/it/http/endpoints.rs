@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 
 /// Every operation of the document, with a request of it and the status it answers, alone on one node.
-/// `ID` stands for a run that ended as failed, `LIVE` for one that runs.
+/// `ID` stands for a run that ended as failed, `LIVE` for one that runs, `OPEN` for one that waits.
 const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/runs", "/runs?limit=1", "", 200),
     (
@@ -19,6 +19,65 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/runs/{id}/events", "/runs/ID/events", "", 200),
     ("POST", "/runs/{id}/retry", "/runs/ID/retry", "", 202),
     ("DELETE", "/runs/{id}", "/runs/LIVE", "", 202),
+    (
+        "GET",
+        "/runs/{id}/steps",
+        "/runs/OPEN/steps?status=waiting",
+        "",
+        200,
+    ),
+    (
+        "GET",
+        "/runs/{id}/steps/{address}/input",
+        "/runs/OPEN/steps/first/input",
+        "",
+        200,
+    ),
+    (
+        "GET",
+        "/runs/{id}/steps/{address}/output",
+        "/runs/OPEN/steps/first/output",
+        "",
+        200,
+    ),
+    (
+        "POST",
+        "/runs/{id}/signals/{name}",
+        "/runs/OPEN/signals/paid",
+        "",
+        202,
+    ),
+    (
+        "POST",
+        "/runs/{id}/steps/{address}/answer",
+        "/runs/OPEN/steps/ask/answer",
+        r#""yes""#,
+        200,
+    ),
+    (
+        "POST",
+        "/runs/{id}/steps/{address}/approve",
+        "/runs/OPEN/steps/pay/approve",
+        r#"{"comment":"fine"}"#,
+        200,
+    ),
+    (
+        "POST",
+        "/runs/{id}/steps/{address}/reject",
+        "/runs/OPEN/steps/ship/reject",
+        "",
+        200,
+    ),
+    (
+        "PUT",
+        "/plans/{name}",
+        "/plans/one",
+        r#"{"steps":[{"id":"a","tool":"echo"}]}"#,
+        201,
+    ),
+    ("GET", "/plans", "/plans?limit=1", "", 200),
+    ("GET", "/plans/{name}", "/plans/one", "", 200),
+    ("DELETE", "/plans/{name}", "/plans/one", "", 200),
     ("GET", "/tools", "/tools", "", 200),
     ("GET", "/tools/{name}", "/tools/echo", "", 200),
     (
@@ -40,6 +99,7 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/health/ready", "/health/ready", "", 200),
     ("GET", "/metrics", "/metrics", "", 200),
     ("GET", "/supervision", "/supervision", "", 200),
+    ("GET", "/me", "/me", "", 200),
     ("GET", "/cluster", "/cluster", "", 200),
     (
         "DELETE",
@@ -66,6 +126,16 @@ fn every_operation_of_the_document_answers_as_it_should() {
     let home = Home::new();
     let serving = Serving::start(&home);
     let live = serving.submit(&sleeper());
+    let waiting = json!({ "plan": { "steps": [
+        { "id": "first", "tool": "echo" },
+        { "id": "done", "wait": { "signal": "paid" } },
+        { "id": "ask", "wait": { "ask": "Well?" } },
+        { "id": "pay", "wait": { "approval": "Pay?" } },
+        { "id": "ship", "wait": { "approval": "Ship?" } },
+    ] } });
+    // The first step has ended by then.
+    let open = serving.post("/runs?wait=500ms", &waiting).json();
+    let open = open["run_id"].as_str().unwrap();
     let failed = serving
         .post("/runs?wait=10s", &json!({ "prompt": "sing" }))
         .json();
@@ -73,6 +143,7 @@ fn every_operation_of_the_document_answers_as_it_should() {
     let failed = failed["run_id"].as_str().unwrap();
     for (method, _, path, body, status) in ALL {
         let path = path.replace("ID", failed).replace("LIVE", &live);
+        let path = path.replace("OPEN", open);
         let headers = match body.is_empty() {
             true => "",
             false => "content-type: application/json\r\n",

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::process::Stdio;
 
+use serde_json::json;
+
 use super::mixed_load;
 use super::node::{Node, program};
 use super::scrape::{samples, strangers, value};
@@ -12,6 +14,7 @@ use crate::program::{Home, repository};
 /// Every name of the contract that can exist without a cluster.
 const NAMES: &str = "
     runs_submitted_total runs_reopened_total runs_finished_total runs_active run_duration_seconds
+    waits wait_oldest_seconds signals_total
     run_queue_wait_seconds runs_rejected_total runs_deduplicated_total
     steps_total step_duration_seconds step_schedule_to_start_seconds step_retries_total
     step_timeouts_total
@@ -200,6 +203,30 @@ fn metrics_count_what_was_done() {
     assert!(count("journal_bytes_total", &[]) > 0.0);
     assert!(count("journal_batch_records_sum", &[]) >= 8.0, "8 runs");
     assert!(count("storage_bytes", &[("class", "journal")]) > 0.0);
+}
+
+#[test]
+fn open_waits_are_counted_by_kind() {
+    let home = Home::new();
+    let node = Node::start(&home);
+    let steps = json!([
+        { "id": "page", "for_each": [1, 2], "steps": [{ "id": "ok", "wait": { "approval": "Ok?" } }] },
+        { "id": "who", "wait": { "ask": "Who?" } },
+    ]);
+    let run = node.send(
+        "POST",
+        "/api/v1/runs",
+        &json!({ "plan": { "steps": steps } }),
+    );
+    assert_eq!(run.code, 201, "{run:?}");
+    let text = node.scrape();
+    let each = |name: &str| {
+        let kinds = ["signal", "approval", "ask"];
+        kinds.map(|kind| value(&text, name, &[("kind", kind)]))
+    };
+    assert_eq!(format!("{:?}", each("crane_waits")), "[0.0, 2.0, 1.0]");
+    let ages = each("crane_wait_oldest_seconds").map(|age| age > 0.0);
+    assert_eq!(ages, [false, true, true]);
 }
 
 #[test]

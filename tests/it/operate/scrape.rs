@@ -105,6 +105,10 @@ fn is_known(label: &str, value: &str) -> bool {
             "shard",
             "run",
             "step",
+            // waits
+            "signal",
+            "approval",
+            "ask",
         ]),
         "tool" => among(&[
             "calculator",

@@ -1,16 +1,13 @@
 //! How a node starts, stops and comes back.
 
 use std::io::Write;
-use std::os::fd::OwnedFd;
 use std::process::Command;
 
-use rustix::fs::{Mode, OFlags, open};
 use rustix::process::Signal;
-use rustix::pty::{self, OpenptFlags};
 use serde_json::{Value, json};
 
 use super::{Answer, Serving, eventually};
-use crate::program::{Home, Server};
+use crate::program::{Home, Server, terminal};
 
 /// Submits a run whose one step asks the test's own server, and gives its id.
 fn submit_held(node: &Serving, server: &Server) -> String {
@@ -91,17 +88,6 @@ fn cuts_off_a_step_after_the_drain_timeout_and_resumes_it() {
     });
 }
 
-/// A terminal that nobody looks at: its keyboard's side, and what a process gets as its input.
-fn terminal() -> (OwnedFd, OwnedFd) {
-    let keyboard = pty::openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
-    pty::grantpt(&keyboard).unwrap();
-    pty::unlockpt(&keyboard).unwrap();
-    let name = pty::ptsname(&keyboard, Vec::new()).unwrap();
-    // The test does not make it its own.
-    let input = open(name, OFlags::RDWR | OFlags::NOCTTY, Mode::empty()).unwrap();
-    (keyboard, input)
-}
-
 #[test]
 fn sighup_without_tls_changes_nothing_outside_a_terminal() {
     let home = Home::new();
@@ -112,7 +98,7 @@ fn sighup_without_tls_changes_nothing_outside_a_terminal() {
     node.wait_for("nothing to reload");
     assert!(node.is_live());
     drop(node);
-    let (_keyboard, input) = terminal();
+    let (_keyboard, input) = terminal::sides();
     let mut command = hears_hangups(&home.command(["serve", "--listen", "127.0.0.1:0"]));
     command.stdin(input);
     let mut node = Serving::spawn(&home, command);

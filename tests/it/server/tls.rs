@@ -71,6 +71,15 @@ fn ask(
 }
 
 #[test]
+fn commands_on_its_data_directory_need_no_certificate() {
+    let home = Home::new();
+    new_certificate(&home);
+    let node = start(&home);
+    let listed = home.crane("runs list");
+    assert_eq!(listed.code, Some(0), "{listed:?} {}", node.said());
+}
+
+#[test]
 fn speaks_tls_1_2_and_1_3_only_when_it_has_certificates() {
     let home = Home::new();
     let certificate = new_certificate(&home);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crane_actors::tool::{Followers, Origin};
-use crane_core::{Attempt, Round, RunId, StepId, StepIndex, Timestamp};
+use crane_core::{Address, Attempt, Round, RunId, StepIndex, Timestamp};
 use futures_util::future::join_all;
 
 use super::*;
@@ -31,7 +31,8 @@ impl Bench {
         CallContext {
             origin: step.map(|step| Origin {
                 run: RunId::from_bytes([1; 16]),
-                step: StepId::new(step),
+                step: Address::new(step),
+                turn: None,
                 index: StepIndex(0),
                 round: Round(1),
                 attempt: Attempt(1),

@@ -16,11 +16,11 @@ impl ScopeSource for Document {
         &self.0
     }
 
-    fn step_status(&self, step: StepIndex) -> StepStatus {
-        STEPS[step.position()].1
+    fn step_status(&self, step: StepRef) -> StepStatus {
+        STEPS[step.index.position()].1
     }
 
-    fn step_output(&self, step: StepIndex) -> Option<&Json> {
+    fn step_output(&self, step: StepRef) -> Option<&Json> {
         (self.step_status(step) == StepStatus::Completed).then_some(&self.0)
     }
 }
@@ -106,11 +106,12 @@ fn a_whole_document_is_handed_on_without_a_copy() {
         let resolved = compile(&json!(template)).unwrap().resolve_json(&scope);
         std::ptr::eq(resolved.unwrap().as_str(), document.as_str())
     };
+    let at = StepRef {
+        up: 0,
+        index: StepIndex(0),
+    };
     assert!(same("${input}", facts.input()));
-    assert!(same(
-        "${steps.a.output}",
-        facts.step_output(StepIndex(0)).unwrap()
-    ));
+    assert!(same("${steps.a.output}", facts.step_output(at).unwrap()));
 }
 
 #[test]

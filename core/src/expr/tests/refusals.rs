@@ -19,8 +19,8 @@ fn steps_and_their_fields_must_exist() {
         "${steps.my-id.output}",
         "an id with a dash is written steps['my-id']",
     );
-    refused("${steps.a.result}", "a step has output and status");
-    refused("${steps.a[0]}", "a step has output and status");
+    refused("${steps.a.result}", "a step has output, status");
+    refused("${steps.a[0]}", "a step has output, status");
     refused("${steps[0].output}", "named by their id");
     refused("${run.name}", "only run.id is known");
 }

@@ -19,8 +19,8 @@ fn a_stored_plan_loads_whatever_became_of_its_tools_and_limits() {
     let text = Json::from_value(&source);
     let plan = Plan::load(&text).unwrap();
     assert_eq!(plan.source, text);
-    assert_eq!(plan.steps[0].tool.as_str(), "gone");
-    assert_eq!(plan.steps[0].retry.max_attempts, 5000);
+    assert_eq!(plan.tool(&plan.root.steps[0]).unwrap().as_str(), "gone");
+    assert_eq!(plan.root.steps[0].retry.max_attempts, 5000);
     assert!(check(&source).is_err());
 }
 
@@ -30,12 +30,12 @@ fn a_plan_is_the_same_checked_and_loaded() {
     let loaded = Plan::load(&checked.source).unwrap();
     let loaded = loaded.with_tools(&Catalog::new());
     assert_eq!(
-        format!("{:?}", checked.steps),
-        format!("{:?}", loaded.steps)
+        format!("{:?}", checked.root.steps),
+        format!("{:?}", loaded.root.steps)
     );
     assert_eq!(
-        format!("{:?}", checked.output),
-        format!("{:?}", loaded.output)
+        format!("{:?}", checked.root.output),
+        format!("{:?}", loaded.root.output)
     );
     assert_eq!(checked.source, loaded.source);
 }
@@ -103,7 +103,7 @@ fn a_long_chain_has_a_layer_a_step_and_a_fan_has_three() {
         layers.iter().map(Vec::len).collect::<Vec<_>>(),
         [1, 9_998, 1]
     );
-    let last = plan.steps.last().unwrap();
+    let last = plan.root.steps.last().unwrap();
     assert_eq!(last.depends_on.len(), 9_998);
 }
 
@@ -219,7 +219,7 @@ proptest! {
             Ok(plan) => {
                 let loaded = Plan::load(&plan.source).unwrap();
                 let layers: usize = loaded.layers().iter().map(Vec::len).sum();
-                prop_assert_eq!(layers, plan.steps.len());
+                prop_assert_eq!(layers, plan.root.steps.len());
             }
             Err(findings) => {
                 prop_assert!(!findings.is_empty());

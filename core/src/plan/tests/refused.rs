@@ -1,8 +1,12 @@
 //! Malformed plans, each with the place where that is found.
 
 mod fields;
+mod groups;
 mod inputs;
 mod links;
+mod loops;
+mod plans;
+mod waits;
 
 use super::*;
 
@@ -26,7 +30,16 @@ fn refused(source: Value, path: &str, message: &str) {
 
 /// A plan of two good steps, of which the second has these fields as well.
 fn second(fields: Value) -> Value {
-    let mut step = json!({"id": "b", "tool": "echo"});
+    let mut step = json!({"tool": "echo"});
+    for (key, value) in fields.as_object().unwrap() {
+        step[key] = value.clone();
+    }
+    beside(step)
+}
+
+/// A plan of a good step, and one that has nothing but an id and these fields.
+fn beside(fields: Value) -> Value {
+    let mut step = json!({"id": "b"});
     for (key, value) in fields.as_object().unwrap() {
         step[key] = value.clone();
     }

@@ -10,7 +10,11 @@ fn only_step(fields: Value) -> Step {
     for (key, value) in fields.as_object().unwrap() {
         step[key] = value.clone();
     }
-    check(&json!({"steps": [step]})).unwrap().steps.remove(0)
+    check(&json!({"steps": [step]}))
+        .unwrap()
+        .root
+        .steps
+        .remove(0)
 }
 
 #[test]
@@ -27,13 +31,16 @@ fn the_plan_that_the_api_shows_can_be_sent_back() {
         ]
     });
     let plan = check(&source).unwrap();
-    for (name, value) in &plan.steps[1].written_options {
+    for (name, value) in &plan.root.steps[1].written_options {
         assert_eq!(*value, source["steps"][1][name], "{name}");
     }
-    assert_eq!(plan.steps[1].written_options.len(), 7);
-    assert_eq!(plan.steps[0].tool.as_str(), "calculator");
-    assert_eq!(plan.steps[0].written_input, json!({"expression": "1"}));
-    assert_eq!(plan.steps[1].reasoning.as_deref(), Some("because"));
+    assert_eq!(plan.root.steps[1].written_options.len(), 7);
+    assert_eq!(
+        plan.tool(&plan.root.steps[0]).unwrap().as_str(),
+        "calculator"
+    );
+    assert_eq!(plan.root.steps[0].written_input, json!({"expression": "1"}));
+    assert_eq!(plan.root.steps[1].reasoning.as_deref(), Some("because"));
     assert_eq!(plan.final_goal, None);
 }
 
@@ -72,10 +79,10 @@ fn a_field_that_is_null_counts_as_absent() {
         {"id": "b", "tool": "echo", "input": {"x": 1}, "retry": {"max_attempts": 2}},
     ]}))
     .unwrap();
-    assert!(plan.output.is_none() && plan.written_output.is_none());
+    assert!(plan.root.output.is_none() && plan.written_output.is_none());
     assert!(!plan.declares_input);
-    assert!(plan.steps[0].written_options.is_empty());
-    for (step, bare) in plan.steps.iter().zip(&bare.steps) {
+    assert!(plan.root.steps[0].written_options.is_empty());
+    for (step, bare) in plan.root.steps.iter().zip(&bare.root.steps) {
         assert_eq!(step.written_input, bare.written_input);
         assert_eq!(step.retry, bare.retry);
         assert_eq!((step.timeout, step.pure), (bare.timeout, bare.pure));
@@ -154,9 +161,9 @@ fn references_imply_dependencies_in_input_and_condition() {
         {"id": "c", "tool": "echo"}
     ]}))
     .unwrap();
-    let last = &plan.steps[0];
+    let last = &plan.root.steps[0];
     assert_eq!(last.depends_on, [StepIndex(1), StepIndex(2), StepIndex(3)]);
-    assert_eq!(plan.steps[1].dependents, [StepIndex(0), StepIndex(2)]);
+    assert_eq!(plan.root.steps[1].dependents, [StepIndex(0), StepIndex(2)]);
     let layers = plan.layers();
     assert_eq!(
         layers,
@@ -175,10 +182,20 @@ fn references_in_output_are_no_dependencies() {
         "output": {"a": "${steps.a.output}", "b": "${steps['b-1'].output}", "any": "${steps | length}"}
     }))
     .unwrap();
-    assert!(plan.steps.iter().all(|step| step.depends_on.is_empty()));
+    assert!(
+        plan.root
+            .steps
+            .iter()
+            .all(|step| step.depends_on.is_empty())
+    );
     let run = Run::empty(crate::ids::RunId::from_time(1, [0; 10]));
     // A run that has not begun: the status is there, the output is not.
-    let error = plan.output.unwrap().resolve(&Scope::new(&run)).unwrap_err();
+    let error = plan
+        .root
+        .output
+        .unwrap()
+        .resolve(&Scope::new(&run))
+        .unwrap_err();
     assert!(error.to_string().contains("steps.a.output"), "{error}");
 }
 
@@ -193,7 +210,7 @@ fn a_computed_reference_sees_the_steps_that_are_named() {
     .unwrap();
     let run = Run::empty(crate::ids::RunId::from_time(1, [0; 10]));
     assert_eq!(
-        plan.steps[2].input.resolve(&Scope::new(&run)),
+        plan.root.steps[2].input.resolve(&Scope::new(&run)),
         Ok(json!({"x": "pending", "y": 1}))
     );
 }
@@ -225,7 +242,7 @@ fn a_doubled_dollar_reaches_the_schema_as_the_text_it_is() {
         {"id": "a", "tool": "calculator", "input": {"expression": "$${x}"}}
     ]}))
     .unwrap();
-    assert!(plan.steps[0].input.literal().is_some());
+    assert!(plan.root.steps[0].input.literal().is_some());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Random plans, outcomes and interleavings. The bench checks after every turn that replay gives the
+//! Random plans with groups, loops and waits, outcomes and interleavings. The bench checks after every turn that replay gives the
 //! live state, sequences have no gaps, what runs is what was started, and each round has one end;
 //! here is checked in addition that no completed step starts again unless a crash took its completion
 //! back, that a step starts only behind its dependencies, that one with effects starts only when no
@@ -27,6 +27,8 @@ enum Act {
     Start,
     /// The lazy records have reached the disk.
     Save,
+    /// Somebody sends the signal that waits are for.
+    Signal(u8),
 }
 
 fn acts() -> impl Strategy<Value = Vec<Vec<Act>>> {
@@ -41,6 +43,7 @@ fn acts() -> impl Strategy<Value = Vec<Vec<Act>>> {
         1 => Just(Act::Poison),
         1 => Just(Act::Start),
         2 => Just(Act::Save),
+        2 => any::<u8>().prop_map(Act::Signal),
     ];
     prop::collection::vec(prop::collection::vec(act, 1..4), 1..40)
 }
@@ -58,7 +61,71 @@ fn plans() -> impl Strategy<Value = Value> {
 }
 
 fn plan_of(shapes: &[Shape]) -> Value {
-    let steps: Vec<Value> = shapes
+    json!({ "steps": steps_of(shapes, 0) })
+}
+
+/// Makes something else of a call: a group, a loop, a wait. `seed` is different for each step.
+fn dress(step: &mut Value, seed: u16, depth: usize) {
+    if depth > 2 || seed % 2 == 0 {
+        return;
+    }
+    let inner = || {
+        let shape = |factor: u16| Shape {
+            after: seed.wrapping_mul(factor),
+            options: seed.wrapping_mul(factor + 2).rotate_left(5),
+        };
+        steps_of(&[shape(7), shape(13)], depth + 1)
+    };
+    let id = step["id"].clone();
+    let keep = |step: &Value| {
+        let mut kept = json!({"id": id, "depends_on": step["depends_on"]});
+        for field in ["when", "on_error"] {
+            if let Some(value) = step.get(field) {
+                kept[field] = value.clone();
+            }
+        }
+        kept
+    };
+    let mut dressed = keep(step);
+    match (seed >> 1) % 8 {
+        0 => dressed["steps"] = json!(inner()),
+        1 => {
+            dressed["steps"] = json!(inner());
+            dressed["timeout"] = json!("60ms");
+        }
+        2 => {
+            dressed["steps"] = json!(inner());
+            dressed["for_each"] = json!([1, 2, 3]);
+            dressed["max_parallel"] = json!(1 + seed % 3);
+            dressed["tolerate"] = json!(seed % 5 / 3);
+        }
+        3 => {
+            dressed["steps"] = json!(inner());
+            dressed["until"] = json!("turn == 2");
+            if seed & 256 != 0 {
+                dressed["every"] = json!("10ms");
+            }
+        }
+        4 => {
+            step["for_each"] = json!("${range(3)}");
+            step["max_parallel"] = json!(2);
+            return;
+        }
+        5 => {
+            step["until"] = json!("run.id == output or true");
+            return;
+        }
+        6 => {
+            dressed["wait"] = json!({"signal": "ping", "default": 0});
+            dressed["timeout"] = json!("30ms");
+        }
+        _ => dressed["wait"] = json!("20ms"),
+    }
+    *step = dressed;
+}
+
+fn steps_of(shapes: &[Shape], depth: usize) -> Vec<Value> {
+    shapes
         .iter()
         .enumerate()
         .map(|(n, shape)| {
@@ -97,10 +164,10 @@ fn plan_of(shapes: &[Shape]) -> Value {
                 }
                 _ => {}
             }
+            dress(&mut step, shape.options ^ shape.after.rotate_left(3), depth);
             step
         })
-        .collect();
-    json!({ "steps": steps })
+        .collect()
 }
 
 fn outcome(number: u8) -> Outcome {
@@ -166,16 +233,24 @@ impl World {
         if turn.eager {
             self.save();
         }
-        let plan = self.bench.run.plan.clone().unwrap();
-        let is_completion = |record: &&Record| matches!(record.event, Event::StepCompleted { .. });
+        let run = self.bench.run.clone();
+        let is_call = |step| run.definition(step).is_some_and(Step::is_call);
+        let is_completion = |record: &&Record| {
+            let is_end = matches!(record.event, Event::StepCompleted { .. });
+            is_end && is_call(record.step.unwrap().0)
+        };
         let mut needs_disk = false;
         for (place, record) in self.bench.records.iter().enumerate().skip(before) {
             let Some((step, _)) = record.step else {
                 needs_disk = true;
                 continue;
             };
-            let definition = &plan.steps[step.position()];
+            let definition = run.definition(step).unwrap();
             match &record.event {
+                // What follows from the steps inside is decided again after a crash.
+                Event::StepStarted { .. } | Event::StepCompleted { .. }
+                    if definition.body().is_some() => {}
+                Event::StepsAdded { .. } | Event::StepRepeats { .. } => {}
                 Event::StepStarted { .. } => {
                     let earlier = &self.bench.records[..place];
                     assert!(
@@ -210,8 +285,9 @@ impl World {
 
     fn assert_released(&self, step: StepIndex) {
         let run = &self.bench.run;
-        for dependency in &run.plan.as_ref().unwrap().steps[step.position()].depends_on {
-            let status = run.step(*dependency).unwrap().status;
+        let first = run.graph.part(run.graph.part_of(step)).unwrap().first;
+        for dependency in &run.definition(step).unwrap().depends_on {
+            let status = run.step(first.plus(*dependency)).unwrap().status;
             assert!(
                 !matches!(
                     status,
@@ -249,6 +325,13 @@ impl World {
                 Act::Poison => inputs.push(Input::Poison("poisoned".into())),
                 Act::Start => inputs.push(Input::Start),
                 Act::Save => self.save(),
+                Act::Signal(data) => inputs.push(Input::Signal(Box::new(crate::run::Signal {
+                    to: crate::run::SignalTo::Name("ping".into()),
+                    data: Json::from_value(&json!(data)),
+                    by: None,
+                    key: None,
+                    kind: crate::run::SignalKind::Any,
+                }))),
             }
         }
         self.turn(inputs);
@@ -314,7 +397,7 @@ impl World {
         let mut turns = 0;
         while !self.bench.run.status().is_ended() {
             turns += 1;
-            assert!(turns < 200, "the run does not end: {:?}", self.bench.run);
+            assert!(turns < 3_000, "the run does not end: {:?}", self.bench.run);
             if self.bench.run.phase == Phase::Pending {
                 self.turn(vec![Input::Start]);
             } else if let Some(report) = self.report(0, ok(&json!("done"))) {

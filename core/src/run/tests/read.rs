@@ -60,7 +60,10 @@ fn what_is_no_event_of_the_run_is_refused_with_the_reason() {
     );
     for step in [None, Some("a")] {
         let text = event("step_danced", step, &started);
-        assert!(matches!(unreadable(&text), Unreadable::Type(name) if name == "step_danced"));
+        let Unreadable::Type { seq, name } = unreadable(&text) else {
+            panic!("{text}");
+        };
+        assert_eq!((seq, name.as_str()), (Seq(4), "step_danced"));
     }
 }
 

@@ -70,7 +70,7 @@ fn a_retry_must_name_steps_of_unknown_outcome() {
     let Err(Rejected::OutcomeUnknown(steps)) = &answers[0] else {
         panic!("{answers:?}");
     };
-    assert_eq!(steps, &[crate::ids::StepId::new("pay")]);
+    assert_eq!(steps, &[crate::ids::Address::new("pay")]);
     let turn = bench.turn([retry(&[], &["pay"])]);
     let start = starts(&turn).next().unwrap();
     assert_eq!((start.attempt, start.round), (Attempt(2), Round(1)));

@@ -105,6 +105,10 @@ impl ToolCatalog for Anything {
     fn check_input(&self, _: &str, _: &Value) -> Vec<(String, String)> {
         Vec::new()
     }
+
+    fn check_schema(&self, _: &Value) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 #[test]

@@ -200,3 +200,29 @@ fn asks_the_planner_once_when_loaded_and_reopened_in_one_turn() {
     assert_eq!(asked.count(), 1);
     assert!(!turn.effects.contains(&Effect::Close));
 }
+
+#[test]
+fn events_name_who_has_caused_them_and_no_others() {
+    let plan = load(&echoes(&[("a", &[])]));
+    let mut run = Run::empty(RunId::from_time(1, [7; 10]));
+    let inputs = [
+        (Some("anna".into()), submit_plan(&plan)),
+        (None, Input::Start),
+        (Some("ben".into()), Input::Cancel),
+    ];
+    let (turn, _) = run.turn_by(inputs, Timestamp(1), &Limits::default());
+    let by = turn.records.iter().map(|record| record.by.as_deref());
+    assert_eq!(
+        by.collect::<Vec<_>>(),
+        [Some("anna"), None, Some("ben"), None]
+    );
+    assert_eq!(
+        names(&turn),
+        [
+            "run_accepted",
+            "run_started",
+            "run_cancel_requested",
+            "run_cancelled"
+        ]
+    );
+}

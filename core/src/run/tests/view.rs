@@ -42,20 +42,20 @@ fn a_run_looks_as_the_contract_says() {
                 "name": null,
                 "final_goal": "two echoes",
                 "steps": [
-                    {"step_number": 1, "id": "a", "tool_name": "echo", "tool_input": {"from": "a"},
+                    {"step_number": 1, "id": "a", "kind": "tool", "tool_name": "echo", "tool_input": {"from": "a"},
                      "depends_on": [], "reasoning": null},
-                    {"step_number": 2, "id": "b", "tool_name": "echo",
+                    {"step_number": 2, "id": "b", "kind": "tool", "tool_name": "echo",
                      "tool_input": {"of": "${steps.a.output}"}, "depends_on": ["a"], "when": true,
                      "timeout": "5s", "retry": {"max_attempts": 2}, "reasoning": null},
                 ],
             },
             "input": {},
             "execution_log": [
-                {"step_number": 1, "id": "a", "tool_name": "echo", "tool_input": {"from": "a"},
+                {"step_number": 1, "id": "a", "kind": "tool", "tool_name": "echo", "tool_input": {"from": "a"},
                  "status": "completed", "success": true, "output": {"by": "a"}, "error": null,
                  "attempts": 1, "duration_ms": 1.5, "started_at": "1970-01-01T00:00:01.000000Z",
                  "completed_at": "1970-01-01T00:00:01.002000Z"},
-                {"step_number": 2, "id": "b", "tool_name": "echo", "tool_input": {"of": {"by": "a"}},
+                {"step_number": 2, "id": "b", "kind": "tool", "tool_name": "echo", "tool_input": {"of": {"by": "a"}},
                  "status": "running", "success": false, "output": null, "error": null,
                  "attempts": 1, "duration_ms": null, "started_at": "1970-01-01T00:00:01.002000Z",
                  "completed_at": null},
@@ -69,6 +69,30 @@ fn a_run_looks_as_the_contract_says() {
             "completed_at": null,
         })
     );
+}
+
+#[test]
+fn a_plan_can_be_sent_again_as_it_is_shown() {
+    let bench = Bench::started(&json!({
+        "plans": {"tell": {"steps": [{"id": "a", "tool": "echo", "input": {"v": "${input.to}"}}]}},
+        "steps": [
+            {"id": "each", "for_each": [1, 2], "tool": "echo", "input": {"n": "${item}"}},
+            {"id": "all", "for_each": ["x"], "plan": "tell", "input": {"to": "${item}"}},
+            {"id": "wait", "wait": {"signal": "go"}},
+        ],
+    }));
+    let shown = |bench: &Bench| {
+        let mut view = serde_json::to_value(run_view(&bench.run, "n")).unwrap();
+        view["plan"].take()
+    };
+    let plan = shown(&bench);
+    let kinds = ["tool", "plan", "wait"];
+    for (step, kind) in plan["steps"].as_array().unwrap().iter().zip(kinds) {
+        assert_eq!(step["kind"], kind);
+    }
+    assert_eq!(plan["steps"][0]["tool_input"], json!({"n": "${item}"}));
+    assert_eq!(plan["steps"][1]["tool_input"], json!({"to": "${item}"}));
+    assert_eq!(shown(&Bench::started(&plan)), plan);
 }
 
 #[test]
@@ -219,4 +243,30 @@ fn a_result_and_a_plan_from_the_planner_are_in_their_events() {
     let events = events(&bench);
     assert_eq!(events[1]["data"]["plan"], plan.source.to_value());
     assert_eq!(events[5]["data"], json!({"result": {"by": "a"}}));
+}
+
+#[test]
+fn the_end_of_a_group_has_no_output_that_follows_from_its_steps() {
+    let mut bench = Bench::started(&json!({
+        "plans": {"one": {"steps": [{"id": "a", "tool": "echo"}], "output": 1}},
+        "steps": [
+            {"id": "group", "steps": [{"id": "a", "tool": "echo"}]},
+            {"id": "own", "plan": "one"},
+        ],
+    }));
+    for step in ["group.a", "own.a"] {
+        bench.complete(step);
+    }
+    let events = events(&bench);
+    let completed = |step: &str| {
+        let mut completed = events
+            .iter()
+            .filter(|event| event["type"] == "step_completed");
+        &completed.find(|event| event["step"] == step).unwrap()["data"]
+    };
+    assert_eq!(completed("group").get("output"), None);
+    assert!(completed("group")["duration_ms"].is_number());
+    assert_eq!(completed("own")["output"], 1);
+    assert_eq!(completed("group.a")["output"], json!({"by": "group.a"}));
+    assert_eq!(bench.read_back(), bench.run);
 }

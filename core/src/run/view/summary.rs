@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::super::{Run, RunStatus, StepStatus};
 use super::NO_LABELS;
+use super::step::{Waiting, run_waits_for};
 use crate::event::Labels;
 use crate::ids::{RunId, Seq};
 use crate::time::Timestamp;
@@ -21,6 +22,8 @@ pub struct SummaryView<'a> {
     status: &'static str,
     labels: &'a Labels,
     steps: StepCounts,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting_for: Option<Waiting<'a>>,
     error: Option<&'a str>,
     seq: Seq,
     node: &'a str,
@@ -29,7 +32,7 @@ pub struct SummaryView<'a> {
     completed_at: Option<Timestamp>,
 }
 
-/// Steps by status.
+/// The plan's own steps by status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 struct StepCounts {
     pending: usize,
@@ -44,7 +47,8 @@ struct StepCounts {
 impl StepCounts {
     fn of(run: &Run) -> Self {
         let mut counts = Self::default();
-        for step in &run.steps {
+        let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
+        for step in run.steps.iter().take(own) {
             let count = match step.status {
                 StepStatus::Pending => &mut counts.pending,
                 StepStatus::Running => &mut counts.running,
@@ -68,6 +72,7 @@ pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> Summa
         status: status.as_str(),
         labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
         steps: StepCounts::of(run),
+        waiting_for: run_waits_for(run, status),
         error: run.error.as_deref(),
         seq: run.seq,
         node,
@@ -89,7 +94,7 @@ pub fn goal(run: &Run) -> Cow<'_, str> {
     match plan.final_goal.as_deref().or(plan.name.as_deref()) {
         Some(text) => text.into(),
         None => {
-            let steps = plan.steps.iter().take(NAMED_STEPS);
+            let steps = plan.root.steps.iter().take(NAMED_STEPS);
             let ids: Vec<&str> = steps.map(|step| step.id.as_str()).collect();
             ids.join(", ").into()
         }

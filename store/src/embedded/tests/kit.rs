@@ -70,6 +70,7 @@ impl ModelRun {
                 created_at: Timestamp(1_700_000_000_000_000 + i64::try_from(number).unwrap()),
                 completed_at: None,
                 wake_at: None,
+                waits: Box::default(),
             },
             labels,
             events: Encoded::default(),

@@ -23,6 +23,7 @@ fn append(run: u8, after: u64, count: u32, bytes: usize) -> Job {
             created_at: Timestamp(0),
             completed_at: None,
             wake_at: None,
+            waits: Box::default(),
         },
         labels: None,
         events: Encoded {

@@ -11,8 +11,9 @@ ended AS MATERIALIZED (
            x.after = 0 OR r.status < 10
                OR x.run_id IN (SELECT e.run_id FROM ended e) AS is_there,
            x.after > 0 AND (x.status >= 10
-               OR (r.status, r.round, r.completed_at, r.wake_at)
-                  IS DISTINCT FROM (x.status, x.round, x.completed_at, x.wake_at)) AS differs
+               OR (r.status, r.round, r.completed_at, r.wake_at, r.waits)
+                  IS DISTINCT FROM (x.status, x.round, x.completed_at, x.wake_at, x.waits::jsonb)
+              ) AS differs
     FROM x LEFT JOIN runs r ON r.run_id = x.run_id AND x.after > 0
 ), added AS (
     INSERT INTO journal (run_id, after, seq, epoch, incarnation, events)
@@ -22,15 +23,16 @@ ended AS MATERIALIZED (
     ON CONFLICT DO NOTHING
     RETURNING run_id
 ), created AS (
-    INSERT INTO runs (run_id, shard, status, round, seq, created_at, completed_at, wake_at, labels)
+    INSERT INTO runs (run_id, shard, status, round, seq, created_at, completed_at, wake_at, labels,
+                      wait_kinds, waits)
     SELECT l.run_id, l.shard, l.status, l.round, l.seq, l.created_at, l.completed_at, l.wake_at,
-           coalesce(l.labels, '{}')::jsonb
+           coalesce(l.labels, '{}')::jsonb, l.wait_kinds, l.waits::jsonb
     FROM looked l
     WHERE l.after = 0 AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
 ), changed AS (
     UPDATE runs r
     SET status = l.status, round = l.round, seq = l.seq, completed_at = l.completed_at,
-        wake_at = l.wake_at, history = NULL
+        wake_at = l.wake_at, wait_kinds = l.wait_kinds, waits = l.waits::jsonb, history = NULL
     FROM looked l
     WHERE l.differs AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
       AND r.run_id = l.run_id

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::run::OpenWaits;
 use crane_core::{Generation, Json, RunId, RunStatus, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -44,6 +45,11 @@ impl RunStore for PostgresStore {
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { reads::counts(&shared).await })
+    }
+
+    fn waits(&self) -> BoxFuture<'_, Result<Vec<OpenWaits>, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { reads::waits(&shared).await })
     }
 
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {

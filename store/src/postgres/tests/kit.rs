@@ -232,6 +232,7 @@ impl Told {
                 created_at,
                 completed_at: ended.then_some(self.records[upto - 1].at),
                 wake_at: None,
+                waits: Box::default(),
             },
             labels: None,
             events: codec::encode(&self.records[from..upto]),

@@ -44,7 +44,7 @@ fn fields_of_steps_are_checked() {
             "tool",
             "must be the name of a tool, not a number",
         ),
-        (json!({"tool": ""}), "tool", "is missing"),
+        (json!({"tool": ""}), "tool", "is empty"),
         (json!({"tool_name": "echo"}), "tool_name", "leave one out"),
         (
             json!({"input": {}, "tool_input": {}}),

@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use crane_actors::tools::ToolSet;
-use crane_core::expr::{Scope, ScopeSource};
-use crane_core::{Json, Limits, Plan, RunId, StepIndex, StepStatus};
+use crane_core::expr::{Scope, ScopeSource, StepRef};
+use crane_core::{Json, Limits, Plan, RunId, StepStatus};
 use proptest::prelude::*;
 
 use super::*;
@@ -23,11 +23,11 @@ impl ScopeSource for Nothing {
         &self.0
     }
 
-    fn step_status(&self, _: StepIndex) -> StepStatus {
+    fn step_status(&self, _: StepRef) -> StepStatus {
         StepStatus::Pending
     }
 
-    fn step_output(&self, _: StepIndex) -> Option<&Json> {
+    fn step_output(&self, _: StepRef) -> Option<&Json> {
         None
     }
 }
@@ -39,6 +39,7 @@ fn resolved(plan: &Value) -> Vec<Value> {
     let nothing = Nothing(Json::from_trusted("{}"));
     let scope = Scope::new(&nothing);
     let inputs = plan
+        .root
         .steps
         .iter()
         .map(|step| step.input.resolve(&scope).unwrap());

@@ -1,0 +1,174 @@
+//! Stored plans: checked when they are stored, and found by name for runs that are to begin with them.
+
+use crane_core::plan::PlanResolver;
+use crane_core::{Json, limits, plan};
+use crane_store::Error;
+use serde_json::Value;
+
+use super::{ReadError, Runtime};
+use crate::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
+use crate::submit::{self, NamedPlan, Request, UsedPlans};
+
+/// No more names of stored plans than this are listed where one is unknown.
+const PLANS_LISTED: usize = 20;
+
+impl Runtime {
+    /// Checks a plan and stores it under a name, in place of the one that has it; it is durable when this
+    /// returns. Returns whether the name is new. Nodes with a common store have their plans in common. The plan
+    /// is stored as it was written: those that it uses are read when it runs.
+    ///
+    /// # Errors
+    /// Everything that is wrong with plan and name; or a store that refuses or fails.
+    pub async fn put_plan(
+        &self,
+        name: &str,
+        source: &Value,
+    ) -> Result<(PlanHead, bool), PutPlanError> {
+        let mut findings = Vec::new();
+        if let Err(problem) = plan::check_id("name", name) {
+            findings.push(submit::finding("name", problem));
+        }
+        let used = self.resolve(source, Some(name)).await?;
+        let plan = submit::check_with(&self.services, source, Some(&used), &mut findings);
+        let text = Json::from_value(source);
+        let size = plan.as_ref().map_or(0, |_| text.size());
+        if size > limits::STORED_PLAN_BYTES {
+            let limit = limits::STORED_PLAN_BYTES;
+            let message =
+                format!("the plan is {size} bytes of JSON; the limit of stored plans is {limit}");
+            findings.push(submit::finding("plan", message));
+        }
+        let Some(plan) = plan.filter(|_| findings.is_empty()) else {
+            return Err(PutPlanError::Invalid(findings));
+        };
+        if let Some(error) = self.services.store.refusing() {
+            return Err(ReadError::from(error).into());
+        }
+        let head = PlanHead::new(
+            name,
+            &text,
+            plan.root.steps.len(),
+            self.services.clock.now(),
+        );
+        let stored = stored_plans::put(self.services.store.as_ref(), head, &text).await;
+        stored.map_err(|error| match error {
+            ReadError::Store(error @ Error::Limit { .. }) => {
+                let message = format!(
+                    "the plan cannot be stored: {error}; delete stored plans that are not needed"
+                );
+                PutPlanError::Invalid(vec![submit::finding("plan", message)])
+            }
+            error => error.into(),
+        })
+    }
+
+    /// The plan that is stored under a name.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn stored_plan(&self, name: &str) -> Result<Option<StoredPlan>, ReadError> {
+        match plan::check_id("name", name) {
+            Ok(()) => stored_plans::load(self.services.store.as_ref(), name).await,
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// The first stored plans behind the name `after`, by name and without their texts.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn stored_plans(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<PlanHead>, ReadError> {
+        stored_plans::list(self.services.store.as_ref(), after, limit).await
+    }
+
+    /// Deletes a stored plan; `None` for an unknown name. Runs keep the plan that they began with.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn remove_plan(&self, name: &str) -> Result<Option<PlanHead>, ReadError> {
+        match plan::check_id("name", name) {
+            Ok(()) => stored_plans::remove(self.services.store.as_ref(), name).await,
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Adds to a request the stored plans that its plan uses. To be called at the node that gets the request,
+    /// before the run is placed: another node may have other plans.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn complete(&self, request: &mut Request) -> Result<(), ReadError> {
+        if let Some(plan) = &request.plan {
+            let used = self.used_plans(plan).await?;
+            let uses_none = used.as_ref().is_ok_and(|plans| plans.is_empty());
+            request.used_plans = Some(used).filter(|_| !uses_none);
+        }
+        Ok(())
+    }
+
+    /// The stored plans that a plan uses, with those that they use.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn used_plans(&self, plan: &Value) -> Result<UsedPlans, ReadError> {
+        self.resolve(plan, None).await
+    }
+
+    /// The same for a plan that is about to be stored under a name: those that it uses may use it.
+    async fn resolve(&self, plan: &Value, name: Option<&str>) -> Result<UsedPlans, ReadError> {
+        let mut resolver = PlanResolver::new(plan);
+        while let Some(wanted) = resolver.wanted() {
+            let text = match name == Some(wanted) {
+                true => Some(Json::from_value(plan)),
+                false => self.stored_plan(wanted).await?.map(|stored| stored.text),
+            };
+            resolver.add(text.as_ref());
+        }
+        Ok(resolver.finish())
+    }
+
+    /// The plan that has a name now, with the stored ones that it uses, for [`submit::Request::stored_plan`].
+    /// To be asked where [`Runtime::complete`] is called.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn named_plan(&self, name: &str) -> Result<NamedPlan, ReadError> {
+        let plan = match self.stored_plan(name).await? {
+            Some(stored) => {
+                let plan = stored.text.to_value();
+                let used = self.used_plans(&plan).await?;
+                used.map(|used| plan::with_plans(plan, used))
+            }
+            None => Err(self.unknown_plan(name).await?),
+        };
+        Ok(NamedPlan {
+            name: name.to_owned(),
+            plan,
+        })
+    }
+
+    /// The error for a name that no stored plan has, with the nearest name or those that there are.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn unknown_plan(&self, name: &str) -> Result<String, ReadError> {
+        let stored = self.stored_plans(None, limits::STORED_PLANS_COMPARED);
+        let stored = stored.await?;
+        let names = stored.iter().map(|plan| plan.name.as_str());
+        let shown: String = name.chars().take(limits::STEP_ID_BYTES).collect();
+        let nearest = plan::nearest(name, names.clone());
+        if !nearest.is_empty() {
+            return Ok(format!("unknown plan \"{shown}\"{nearest}"));
+        }
+        let listed: Vec<&str> = names.take(PLANS_LISTED).collect();
+        let known = match listed.as_slice() {
+            [] => "no plan is stored".to_owned(),
+            listed => format!("known are {}", listed.join(", ")),
+        };
+        Ok(format!("unknown plan \"{shown}\" ({known})"))
+    }
+}

@@ -1,0 +1,99 @@
+//! What is sent to runs that wait: signals, approvals, answers.
+
+use crane_api_types::DecisionComment;
+use crane_core::RunId;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::runs::new_key;
+use super::{Client, Error, RunSummary};
+
+impl Client {
+    /// Sends a signal to a run; it is durable when this returns. `name` is the name of the signal, or the id of
+    /// a step that asks a person. With the same key again it counts once; without a key the client makes a new
+    /// one, so that the request can be repeated.
+    ///
+    /// # Errors
+    /// As [`Client::run`]; `not_found` for an unknown name, `conflict` when the run has ended or the step was
+    /// answered, `validation_error` when the data is not what the step asks for.
+    pub async fn signal(
+        &self,
+        run: RunId,
+        name: &str,
+        data: &Value,
+        key: Option<&str>,
+    ) -> Result<RunSummary, Error> {
+        let url = self.route(&["runs", &run.to_string(), "signals", name]);
+        let key = match key {
+            Some(key) => key.to_owned(),
+            None => new_key()?,
+        };
+        let request = self.0.http.post(url).json(data);
+        let answer = self.repeat(request.header("idempotency-key", key)).await?;
+        self.read(&answer.body)
+    }
+
+    /// Approves what the step with this address asks for.
+    ///
+    /// # Errors
+    /// As [`Client::signal`]; `conflict` when somebody has decided otherwise.
+    pub async fn approve(
+        &self,
+        run: RunId,
+        step: &str,
+        comment: Option<&str>,
+    ) -> Result<RunSummary, Error> {
+        self.decide(run, step, "approve", comment).await
+    }
+
+    /// Rejects what the step with this address asks for, so that it fails.
+    ///
+    /// # Errors
+    /// As [`Client::approve`].
+    pub async fn reject(
+        &self,
+        run: RunId,
+        step: &str,
+        comment: Option<&str>,
+    ) -> Result<RunSummary, Error> {
+        self.decide(run, step, "reject", comment).await
+    }
+
+    async fn decide(
+        &self,
+        run: RunId,
+        step: &str,
+        verb: &str,
+        comment: Option<&str>,
+    ) -> Result<RunSummary, Error> {
+        let comment = comment.map(str::to_owned);
+        self.send_to(run, step, verb, &DecisionComment { comment })
+            .await
+    }
+
+    /// Answers the question of the step with this address.
+    ///
+    /// # Errors
+    /// As [`Client::signal`]; `conflict` when somebody has given another answer.
+    pub async fn answer(
+        &self,
+        run: RunId,
+        step: &str,
+        answer: &Value,
+    ) -> Result<RunSummary, Error> {
+        self.send_to(run, step, "answer", answer).await
+    }
+
+    /// The same request again has no further effect.
+    async fn send_to(
+        &self,
+        run: RunId,
+        step: &str,
+        verb: &str,
+        body: &impl Serialize,
+    ) -> Result<RunSummary, Error> {
+        let url = self.route(&["runs", &run.to_string(), "steps", step, verb]);
+        let answer = self.repeat(self.0.http.post(url).json(body)).await?;
+        self.read(&answer.body)
+    }
+}

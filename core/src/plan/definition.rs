@@ -1,0 +1,282 @@
+//! What a plan consists of: lists of steps, and what each step does.
+//!
+//! ```text
+//!   Plan ── root ──> Body ──> Step ── action ──> Call(tool)
+//!        └─ nested ─> Body      │                Wait(time, signal, person)
+//!                       ^       │                Steps ──┐
+//!                       │       └─ repeat: each item, turns until a condition holds
+//!                       └────────────────────────────────┘
+//! ```
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Map, Value};
+
+use super::links;
+use crate::expr::{Condition, InputNames, Template};
+use crate::ids::{BodyIndex, StepId, StepIndex, ToolName};
+use crate::names::named;
+use crate::retry::RetryPolicy;
+
+/// A list of steps that comes into a run as a whole: the plan's own, a group, an item or a turn of a
+/// loop, another plan.
+#[derive(Debug)]
+pub struct Body {
+    /// What kind of list it is.
+    pub kind: BodyKind,
+    /// The steps, in the order in which they were written.
+    pub steps: Vec<Step>,
+    /// The result; `None` means the output of the last step.
+    pub output: Option<Template>,
+    /// Where each step is.
+    pub(crate) index: HashMap<StepId, StepIndex>,
+    /// How many steps it brings into a run at least: its own and those of groups, and of loops none.
+    pub(crate) least_steps: u32,
+}
+
+impl Body {
+    /// The steps in layers: each step in the first layer after all that it waits for.
+    pub(super) fn layers(&self) -> Vec<Vec<StepIndex>> {
+        let depends_on: Vec<_> = self.steps.iter().map(|step| &*step.depends_on).collect();
+        let dependents: Vec<_> = self.steps.iter().map(|step| &*step.dependents).collect();
+        links::layers(&depends_on, &dependents)
+    }
+}
+
+/// What kind of list of steps it is.
+#[derive(Debug)]
+pub enum BodyKind {
+    /// The plan's own.
+    Root,
+    /// What stands under `steps` of a step.
+    Group,
+    /// Another plan. Its steps see their own input and names.
+    Plan(Box<NamedPlan>),
+    /// One step that is repeated as a whole; it has the name of the loop.
+    Single,
+}
+
+/// A plan that steps can carry out.
+#[derive(Debug)]
+pub struct NamedPlan {
+    /// Its name.
+    pub name: Arc<str>,
+    /// Defaults of its input, a JSON object.
+    pub input: Value,
+    /// Whether it declares an input at all, be it an empty one.
+    pub(crate) declares_input: bool,
+    /// What it uses of its input.
+    pub(crate) inputs: InputNames,
+}
+
+/// What kind of step it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum StepKind {
+    /// It calls a tool.
+    Tool,
+    /// It waits.
+    Wait,
+    /// It has steps of its own.
+    Group,
+    /// It carries out another plan.
+    Plan,
+}
+
+impl StepKind {
+    /// All kinds.
+    pub const ALL: [Self; 4] = [Self::Tool, Self::Wait, Self::Group, Self::Plan];
+
+    /// The kind as users read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Tool => "tool",
+            Self::Wait => "wait",
+            Self::Group => "group",
+            Self::Plan => "plan",
+        }
+    }
+}
+
+named!(StepKind);
+
+/// What a step does.
+#[derive(Debug)]
+pub enum Action {
+    /// Calls a tool.
+    Call(ToolName),
+    /// Waits.
+    Wait(Box<Wait>),
+    /// Carries out these steps.
+    Steps(BodyIndex),
+}
+
+/// What a step waits for.
+#[derive(Debug)]
+pub struct Wait {
+    /// What ends it.
+    pub on: WaitFor,
+    /// JSON Schema of the data that ends it.
+    pub schema: Option<Value>,
+    /// The output when the time is over; without it the step fails then.
+    pub default: Option<Template>,
+}
+
+/// What ends a wait.
+#[derive(Debug)]
+pub enum WaitFor {
+    /// This much time.
+    Duration(Template),
+    /// This time.
+    Time(Template),
+    /// A signal of this name.
+    Signal(Arc<str>),
+    /// A person's yes or no to this question.
+    Approval(Template),
+    /// A person's answer to this question.
+    Answer(Template),
+}
+
+/// How a step is repeated.
+#[derive(Debug)]
+pub enum Repeat {
+    /// Once for each item of a list.
+    Each {
+        /// The list.
+        items: Template,
+        /// Most items in progress.
+        max_parallel: u32,
+        /// Items that may fail.
+        tolerate: Tolerance,
+    },
+    /// Until a condition holds.
+    Until {
+        /// The condition, over what the turn gave.
+        condition: Condition,
+        /// The pause between two turns.
+        every: Duration,
+        /// Most turns.
+        max_turns: u32,
+    },
+}
+
+/// How many items of a loop may fail.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Tolerance {
+    /// So many.
+    Count(u32),
+    /// This share, in percent, rounded down.
+    Percent(f64),
+}
+
+impl Tolerance {
+    /// How many of so many items may fail.
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // saturates, which is meant
+    pub fn of(self, items: u32) -> u32 {
+        match self {
+            Self::Count(count) => count,
+            Self::Percent(share) => (f64::from(items) * share / 100.0) as u32,
+        }
+    }
+}
+
+/// A step of a plan.
+#[derive(Debug)]
+pub struct Step {
+    /// Its name inside its list.
+    pub id: StepId,
+    /// What it does.
+    pub action: Action,
+    /// How it is repeated, if it is. A loop over anything but a call has [`Action::Steps`].
+    pub repeat: Option<Box<Repeat>>,
+    /// The input as written.
+    pub written_input: Value,
+    /// The rules of the step (`when`, `timeout`, `retry` ...), as far as they are written.
+    pub written_options: Map<String, Value>,
+    /// The input of the tool or of the plan that it carries out, ready to be resolved.
+    pub input: Template,
+    /// The step is skipped when this is false.
+    pub when: Option<Condition>,
+    /// The steps it waits for: those it names and those it refers to, ascending, each once.
+    pub depends_on: Vec<StepIndex>,
+    /// The steps that wait for it, ascending.
+    pub dependents: Vec<StepIndex>,
+    /// Longest time of one attempt, `None` means what the tool declares; longest time of a wait or of a
+    /// group, `None` means no limit.
+    pub timeout: Option<Duration>,
+    /// How long the step may wait until its tool is called: for a permit, the rate, an open breaker.
+    /// `None` means 10 minutes behind an open breaker, and no limit for the others.
+    pub start_within: Option<Duration>,
+    /// When and how often a failed attempt is repeated.
+    pub retry: RetryPolicy,
+    /// Whether an attempt of unknown outcome may be repeated.
+    pub delivery: Delivery,
+    /// Whether a repeat changes nothing and costs nothing; `None` when neither the step nor a known
+    /// tool declares it. Never true with [`Delivery::AtMostOnce`].
+    pub pure: Option<bool>,
+    /// What a failure of the step means for the run.
+    pub on_error: OnError,
+    /// Why the planner chose this step.
+    pub reasoning: Option<Arc<str>>,
+}
+
+impl Step {
+    /// Whether a repeat of the step changes nothing and costs nothing.
+    pub fn is_pure(&self) -> bool {
+        self.pure == Some(true)
+    }
+
+    /// The steps that it brings into a run.
+    pub fn body(&self) -> Option<BodyIndex> {
+        match self.action {
+            Action::Steps(body) => Some(body),
+            Action::Call(_) | Action::Wait(_) => None,
+        }
+    }
+
+    /// Its templates that no tool gets, each with the field that it stands in.
+    pub(super) fn texts(&self) -> Vec<(&'static str, &Template)> {
+        let mut texts = Vec::new();
+        if let Some(Repeat::Each { items, .. }) = self.repeat.as_deref() {
+            texts.push(("for_each", items));
+        }
+        let Action::Wait(wait) = &self.action else {
+            return texts;
+        };
+        match &wait.on {
+            WaitFor::Signal(_) => {}
+            WaitFor::Duration(text)
+            | WaitFor::Time(text)
+            | WaitFor::Approval(text)
+            | WaitFor::Answer(text) => texts.push(("wait", text)),
+        }
+        texts.extend(wait.default.iter().map(|default| ("wait.default", default)));
+        texts
+    }
+
+    /// Whether it calls a tool itself.
+    pub fn is_call(&self) -> bool {
+        matches!(self.action, Action::Call(_))
+    }
+}
+
+/// Whether an attempt of unknown outcome may be repeated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Delivery {
+    /// It may: the tool is idempotent or honors the idempotency key.
+    #[default]
+    AtLeastOnce,
+    /// It may not: the step fails with `outcome_unknown` instead.
+    AtMostOnce,
+}
+
+/// What a failure of a step means for its run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnError {
+    /// Nothing new starts, and the run fails.
+    #[default]
+    Fail,
+    /// The run continues; dependents may look at the status.
+    Continue,
+}

@@ -1,0 +1,57 @@
+//! Hints about a valid plan: what a plan may do and its author seldom wants.
+
+use super::{Action, BodyKind, Finding, Plan, Step, Wait, WaitFor};
+use crate::limits;
+
+impl Plan {
+    /// Hints about the plan, each with its place: waits that nobody may know of. The steps behind a skipped
+    /// one still run, so a wait behind a skipped message begins without it and lasts as long as it may.
+    ///
+    /// A wait with a `default` is left alone: its author expects that nobody answers.
+    pub fn hints(&self) -> Vec<Finding> {
+        let mut hints = Vec::new();
+        self.visit(&mut |path, list, step| {
+            let wait = self.wait(step).filter(|wait| wait.default.is_none());
+            if step.when.is_some() || !wait.is_some_and(Wait::is_for_somebody) {
+                return;
+            }
+            let mut before = step.depends_on.iter();
+            let skipped = before.find_map(|before| {
+                let before = list.steps.get(before.position())?;
+                before.when.is_some().then_some(before)
+            });
+            hints.extend(skipped.map(|before| Finding {
+                path: path.to_owned(),
+                message: format!(
+                    "step {} waits behind {}, which may be skipped: put both into a group with one when",
+                    step.id, before.id
+                ),
+            }));
+        });
+        hints.truncate(limits::FINDINGS);
+        hints
+    }
+
+    /// What a step waits for, be it in a loop.
+    fn wait<'p>(&'p self, step: &'p Step) -> Option<&'p Wait> {
+        match &step.action {
+            Action::Call(_) => None,
+            Action::Wait(wait) => Some(wait),
+            Action::Steps(body) => {
+                let body = self.body(*body);
+                let single = matches!(body.kind, BodyKind::Single).then(|| body.steps.first());
+                single.flatten().and_then(|step| self.wait(step))
+            }
+        }
+    }
+}
+
+impl Wait {
+    /// Whether somebody has to end it, and not the time alone.
+    fn is_for_somebody(&self) -> bool {
+        match self.on {
+            WaitFor::Duration(_) | WaitFor::Time(_) => false,
+            WaitFor::Signal(_) | WaitFor::Approval(_) | WaitFor::Answer(_) => true,
+        }
+    }
+}

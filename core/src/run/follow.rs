@@ -1,0 +1,351 @@
+//! What follows of steps without an input and without a place to run: groups and loops begin, grow and
+//! end, waits begin and end, and what was stopped is given up.
+//!
+//! ```text
+//!   group    StepStarted ─> StepsAdded ──────────────────────────────────> StepCompleted
+//!   for_each StepStarted ─> StepsAdded, one more as soon as one is over ─> StepCompleted
+//!   until    StepStarted ─> StepsAdded ─> done? ─ no ─> (StepRepeats) ─> StepsAdded ...
+//!   wait     StepWaiting ─> SignalReceived ──────────────────────────────> StepCompleted, StepFailed
+//! ```
+
+use serde_json::{Map, Value};
+
+use super::messages::{Decision, Effect};
+use super::report::{cancelled, over_payload};
+use super::{Phase, Run, StepState, StepStatus};
+use crate::event::{Event, Numbers};
+use crate::expr::items;
+use crate::ids::{Attempt, BodyIndex, StepIndex};
+use crate::json::{Json, kind};
+use crate::limits::Limits;
+use crate::plan::{Action, BodyKind, NamedPlan, Repeat, Step};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// Decides what follows of this step.
+    pub(super) fn follow(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
+            return;
+        };
+        if self.part_of(step).is_stopped {
+            let cause = self.groups.get(&step).and_then(|group| group.cause);
+            match cause.filter(|_| self.phase != Phase::Cancelling) {
+                Some(cause) => self.fail_with(step, state, cause, decision),
+                None => decision.note(cancelled(step, state.attempt)),
+            }
+            return;
+        }
+        match (&definition.action, state.status) {
+            (Action::Call(_), _) => {}
+            (_, StepStatus::Pending) => {
+                if let Err(error) = self.begin(step, definition, state, now, limits, decision) {
+                    decision.note(failed(step, Attempt(0), error));
+                }
+            }
+            (Action::Wait(wait), _) => self.answered(step, wait, state, decision),
+            (Action::Steps(body), _) => {
+                if let Err(error) =
+                    self.continue_group(step, definition, *body, now, limits, decision)
+                {
+                    decision.note(failed(step, state.attempt, error));
+                }
+            }
+        }
+    }
+
+    /// A wait, a group, a loop or another plan begins, or is skipped.
+    fn begin(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        state: &StepState,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        if !self.is_wanted(step)? {
+            decision.note(Event::StepSkipped.of(step, Attempt(0)));
+            return Ok(());
+        }
+        let attempt = state.attempt.next();
+        let event = match &definition.action {
+            Action::Wait(wait) => self.begin_wait(step, definition, wait, now)?,
+            Action::Steps(body) => {
+                let input = self.input_of_group(step, definition, *body, limits)?;
+                if let Some(error) = over_payload("input", &input, limits) {
+                    return Err(error);
+                }
+                if let Some(error) = self.over_run(input.size(), limits) {
+                    return Err(error);
+                }
+                Event::StepStarted { input }
+            }
+            Action::Call(_) => return Ok(()),
+        };
+        decision.note(event.of(step, attempt));
+        Ok(())
+    }
+
+    /// The items of a loop, the input of another plan, nothing for a group.
+    fn input_of_group(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        body: BodyIndex,
+        limits: &Limits,
+    ) -> Result<Json, ToolError> {
+        if let Some(Repeat::Each { items, .. }) = definition.repeat.as_deref() {
+            let list = self.resolve(step, "for_each", items)?;
+            self.check_items(&list, body, limits)?;
+            return Ok(list);
+        }
+        self.check_growth(1, body, limits)?;
+        let input = self.resolve(step, "input", &definition.input)?;
+        let Some(plan) = &self.plan else {
+            return Ok(input);
+        };
+        let BodyKind::Plan(called) = &plan.body(body).kind else {
+            return Ok(input);
+        };
+        if definition.repeat.is_some() {
+            return Ok(input);
+        }
+        Ok(input_of_plan(called, &input))
+    }
+
+    /// Whether the value is a list, and the run may have the steps that its items need.
+    fn check_items(&self, list: &Json, body: BodyIndex, limits: &Limits) -> Result<(), ToolError> {
+        let text = list.as_str().trim_ascii();
+        if !text.starts_with('[') {
+            let problem = format!("for_each needs a list, not {}", kind(&list.to_value()));
+            return Err(ToolError::new(ErrorKind::Expression, problem));
+        }
+        self.check_growth(items(text).count(), body, limits)
+    }
+
+    /// Whether the run may have these steps once more for each of `times`. What its loops will add is counted.
+    fn check_growth(
+        &self,
+        times: usize,
+        body: BodyIndex,
+        limits: &Limits,
+    ) -> Result<(), ToolError> {
+        let plan = self.plan.as_deref();
+        let each = plan.map_or(0, |plan| plan.body(body).least_steps as usize);
+        let others = self.steps.len().saturating_add(self.promised);
+        let total = times.saturating_mul(each).saturating_add(others);
+        if total <= limits.steps {
+            return Ok(());
+        }
+        let most = limits.steps;
+        let problem = format!(
+            "the run would have {total} steps, and the limit is {most}: raise limits.steps, or split the work"
+        );
+        Err(ToolError::new(ErrorKind::Limit, problem))
+    }
+
+    /// A step with steps of its own begins the next of them, or ends.
+    fn continue_group(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        body: BodyIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        let Some((group, state)) = self.groups.get(&step).zip(self.step(step)) else {
+            return Ok(());
+        };
+        if let Some(cause) = group.cause {
+            self.fail_with(step, state, cause, decision);
+            return Ok(());
+        }
+        let parts = self.graph.inside(step);
+        let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
+        let next = match (definition.repeat.as_deref(), parts.last()) {
+            (Some(Repeat::Each { max_parallel, .. }), _) => {
+                let items = group.items.as_ref().map_or(0, super::part::Items::count);
+                let places = max_parallel.saturating_sub(group.open);
+                Numbers {
+                    first: begun,
+                    count: places.min(items.saturating_sub(begun)),
+                }
+            }
+            (Some(Repeat::Until { .. }), None) => Numbers { first: 1, count: 1 },
+            (None, None) => Numbers { first: 0, count: 1 },
+            (None, Some(_)) => Numbers { first: 0, count: 0 },
+            (
+                Some(Repeat::Until {
+                    condition,
+                    every,
+                    max_turns,
+                }),
+                Some(last),
+            ) => {
+                if self.is_loop_done(*last, condition)? {
+                    Numbers { first: 0, count: 0 }
+                } else if begun - group.turns_before >= *max_turns {
+                    return Err(not_done(*max_turns));
+                } else if every.is_zero() {
+                    self.next_turn(step)
+                } else {
+                    let at = now.after(*every);
+                    decision.note(Event::StepRepeats { at }.of(step, state.attempt));
+                    return Ok(());
+                }
+            }
+        };
+        let event = if next.count > 0 {
+            // The items of a list were counted when the loop began, and others may be in progress.
+            if group.items.is_none() {
+                self.check_growth(1, body, limits)?;
+            }
+            Event::StepsAdded { numbers: next }
+        } else {
+            let output = match (definition.repeat.as_deref(), parts.last()) {
+                (None, Some(part)) => self.output_of_plan(*part)?,
+                _ => None,
+            };
+            let took = now.since(state.started_at.unwrap_or(now)).as_micros();
+            Event::StepCompleted {
+                output: output.unwrap_or_else(Json::null),
+                duration_us: u64::try_from(took).unwrap_or(u64::MAX),
+            }
+        };
+        decision.note(event.of(step, state.attempt));
+        Ok(())
+    }
+
+    /// The number of the turn that comes next.
+    fn next_turn(&self, step: StepIndex) -> Numbers {
+        let begun = u32::try_from(self.graph.inside(step).len()).unwrap_or(u32::MAX);
+        Numbers {
+            first: begun.saturating_add(1),
+            count: 1,
+        }
+    }
+
+    /// Fails a step with the failure of a step inside of it.
+    fn fail_with(
+        &self,
+        step: StepIndex,
+        state: &StepState,
+        cause: StepIndex,
+        decision: &mut Decision,
+    ) {
+        let error = self.step(cause).and_then(|state| state.error.as_ref());
+        let (kind, message) = match error {
+            Some(error) => (error.kind, &*error.message),
+            None => (ErrorKind::Permanent, "failed"),
+        };
+        let error = ToolError::new(kind, self.blame(cause, message));
+        decision.note(failed(step, state.attempt, error));
+    }
+
+    /// The time of a step is over for which no call runs here.
+    pub(super) fn time_is_over(&self, step: StepIndex, limits: &Limits, decision: &mut Decision) {
+        let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
+            return;
+        };
+        match (&definition.action, state.status) {
+            (Action::Wait(wait), _) => self.end_wait(step, definition, wait, state, decision),
+            (Action::Steps(body), StepStatus::Waiting) => {
+                let numbers = self.next_turn(step);
+                decision.note(match self.check_growth(1, *body, limits) {
+                    Ok(()) => Event::StepsAdded { numbers }.of(step, state.attempt),
+                    Err(error) => failed(step, state.attempt, error),
+                });
+            }
+            (Action::Steps(_), _) => {
+                let inside = self.active_inside(step);
+                self.give_up(&inside, decision);
+                if self.phase == Phase::Cancelling {
+                    decision.note(cancelled(step, state.attempt));
+                    return;
+                }
+                let limit = definition.timeout.unwrap_or_default();
+                let problem = format!("not done within its timeout of {limit:?}");
+                let error = ToolError::new(ErrorKind::Timeout, problem);
+                decision.note(failed(step, state.attempt, error));
+            }
+            (Action::Call(_), _) => {}
+        }
+    }
+
+    /// The steps inside of this one that have begun and not ended, each behind those inside of it.
+    fn active_inside(&self, step: StepIndex) -> Vec<StepIndex> {
+        let mut active = Vec::new();
+        let mut around = vec![step];
+        while let Some(step) = around.pop() {
+            let open = self.graph.inside(step).iter();
+            for part in open.filter(|part| !self.part(**part).is_over) {
+                let plan = self.plan.as_deref();
+                let Some((first, body)) = plan.and_then(|plan| self.graph.steps_of(plan, *part))
+                else {
+                    continue;
+                };
+                for offset in 0..body.steps.len() {
+                    let step = first.plus(StepIndex::from_position(offset));
+                    if self.step(step).is_some_and(StepState::is_active) {
+                        active.push(step);
+                        around.push(step);
+                    }
+                }
+            }
+        }
+        // What came into the run later is further inside.
+        active.sort_unstable_by(|a, b| b.cmp(a));
+        active
+    }
+
+    /// Ends these steps here and now, and aborts what runs of them.
+    pub(super) fn give_up(&self, steps: &[StepIndex], decision: &mut Decision) {
+        for step in steps {
+            let Some(state) = self.step(*step) else {
+                continue;
+            };
+            if state.status == StepStatus::Running && !self.groups.contains_key(step) {
+                decision.effects.push(Effect::AbortStep {
+                    step: *step,
+                    attempt: state.attempt,
+                });
+            }
+            decision.note(cancelled(*step, state.attempt));
+        }
+    }
+}
+
+/// The input of another plan: what the step that carries it out gives, over the plan's own.
+pub(super) fn input_of_plan(called: &NamedPlan, given: &Json) -> Json {
+    let mut merged = called.input.as_object().cloned().unwrap_or_default();
+    if let Value::Object(given) = given.to_value() {
+        merged.extend::<Map<String, Value>>(given);
+    }
+    Json::from_value(&Value::Object(merged))
+}
+
+/// The error of a loop or poll that has had all its turns.
+pub(super) fn not_done(turns: u32) -> ToolError {
+    let turns = match turns {
+        1 => "1 turn".to_owned(),
+        turns => format!("{turns} turns"),
+    };
+    ToolError::permanent(format!("not done after {turns}"))
+}
+
+/// The end of a step with this error.
+pub(super) fn failed(step: StepIndex, attempt: Attempt, error: ToolError) -> crate::event::Fact {
+    let event = Event::StepFailed {
+        error,
+        duration_us: 0,
+    };
+    event.of(step, attempt)
+}

@@ -1,0 +1,250 @@
+//! Where each step of a run belongs.
+//!
+//! A run begins with the steps of its plan. Groups, loops and calls of other plans add theirs as *parts*:
+//! one for each item, turn or call. A step keeps its index for ever; people see its address.
+//!
+//! ```text
+//!   part 0   the run itself        approval, page, report          index 0, 1, 2
+//!   part 1   item 0 of page        page.0.fetch, page.0.summary    index 3, 4
+//!   part 2   item 1 of page        page.1.fetch, page.1.summary    index 5, 6
+//! ```
+
+use std::collections::HashMap;
+
+use crate::event::Numbers;
+use crate::ids::{Address, BodyIndex, PartIndex, StepIndex};
+use crate::plan::{Body, BodyKind, Plan, Repeat, Step};
+
+/// Steps that came into a run as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Part {
+    /// The step that it belongs to; `None` for the run itself.
+    pub parent: Option<StepIndex>,
+    /// Which item (from 0) or turn (from 1) it is; 0 for a group.
+    pub number: u32,
+    /// The steps in the plan.
+    pub body: BodyIndex,
+    /// The first of them in the run; the others follow.
+    pub first: StepIndex,
+}
+
+/// The parts of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Graph {
+    /// In the order of their first steps; empty before there is a plan.
+    parts: Vec<Part>,
+    /// The parts of each step that has some, by number.
+    inside: HashMap<StepIndex, Vec<PartIndex>>,
+    /// Steps in all.
+    steps: u32,
+}
+
+impl Graph {
+    /// That of a run of this plan before it grows.
+    pub fn of(plan: &Plan) -> Self {
+        let mut graph = Self::default();
+        graph.push(plan, None, 0, BodyIndex(0));
+        graph
+    }
+
+    fn push(&mut self, plan: &Plan, parent: Option<StepIndex>, number: u32, body: BodyIndex) {
+        self.parts.push(Part {
+            parent,
+            number,
+            body,
+            first: StepIndex(self.steps),
+        });
+        let steps = StepIndex::from_position(plan.body(body).steps.len());
+        self.steps = self.steps.saturating_add(steps.0);
+    }
+
+    /// Adds the steps of `parent` once for each of these items or turns; the first new part.
+    pub fn add(&mut self, plan: &Plan, parent: StepIndex, numbers: Numbers) -> PartIndex {
+        let first = PartIndex(u32::try_from(self.parts.len()).unwrap_or(u32::MAX));
+        let body = self.definition(plan, parent).and_then(Step::body);
+        let Some(body) = body else { return first };
+        for number in numbers.iter() {
+            let index = PartIndex(u32::try_from(self.parts.len()).unwrap_or(u32::MAX));
+            self.push(plan, Some(parent), number, body);
+            self.inside.entry(parent).or_default().push(index);
+        }
+        first
+    }
+
+    /// The part that a step is in.
+    pub fn part_of(&self, step: StepIndex) -> PartIndex {
+        if self.parts.len() <= 1 {
+            return PartIndex(0);
+        }
+        let after = self.parts.partition_point(|part| part.first <= step);
+        PartIndex(u32::try_from(after.saturating_sub(1)).unwrap_or(u32::MAX))
+    }
+
+    /// A part.
+    pub fn part(&self, index: PartIndex) -> Option<&Part> {
+        self.parts.get(index.0 as usize)
+    }
+
+    /// The part around a part; `None` for the run itself.
+    pub fn around(&self, index: PartIndex) -> Option<PartIndex> {
+        let parent = self.part(index)?.parent?;
+        Some(self.part_of(parent))
+    }
+
+    /// Whether a step is inside of another one, at any depth.
+    pub fn is_inside(&self, step: StepIndex, around: StepIndex) -> bool {
+        let mut part = self.part_of(step);
+        while let Some(parent) = self.part(part).and_then(|part| part.parent) {
+            if parent == around {
+                return true;
+            }
+            part = self.part_of(parent);
+        }
+        false
+    }
+
+    /// The parts of a step, by number.
+    pub fn inside(&self, step: StepIndex) -> &[PartIndex] {
+        self.inside.get(&step).map_or(&[], Vec::as_slice)
+    }
+
+    /// A step as its plan has it.
+    pub fn definition<'p>(&self, plan: &'p Plan, step: StepIndex) -> Option<&'p Step> {
+        if let Some(step) = plan.root.steps.get(step.position()) {
+            return Some(step);
+        }
+        let part = self.part(self.part_of(step))?;
+        let offset = step.0.checked_sub(part.first.0)?;
+        plan.body(part.body).steps.get(offset as usize)
+    }
+
+    /// The name of a step for people, URLs and idempotency keys, such as `page.3.fetch`.
+    pub fn address(&self, plan: &Plan, step: StepIndex) -> Option<Address> {
+        if let Some(step) = plan.root.steps.get(step.position()) {
+            return Some(Address::from(&step.id));
+        }
+        let mut text = String::new();
+        self.write_address(plan, step, false, &mut text)?;
+        Some(Address::new(text))
+    }
+
+    /// Writes the address; with `any_turn` a `*` stands for the number of each turn.
+    fn write_address(
+        &self,
+        plan: &Plan,
+        step: StepIndex,
+        any_turn: bool,
+        text: &mut String,
+    ) -> Option<()> {
+        let part = *self.part(self.part_of(step))?;
+        let definition = self.definition(plan, step)?;
+        if let Some(parent) = part.parent {
+            self.write_address(plan, parent, any_turn, text)?;
+            match self.definition(plan, parent)?.repeat.as_deref() {
+                Some(Repeat::Until { .. }) if any_turn => text.push_str(".*"),
+                Some(_) => {
+                    text.push('.');
+                    text.push_str(&part.number.to_string());
+                }
+                None => {}
+            }
+            if matches!(plan.body(part.body).kind, BodyKind::Single) {
+                return Some(());
+            }
+            text.push('.');
+        }
+        text.push_str(definition.id.as_str());
+        Some(())
+    }
+
+    /// The address of the nearest item of a `for_each` around a part whose steps are `wanted`, with `*` for
+    /// the number of each turn around it.
+    pub fn item(
+        &self,
+        plan: &Plan,
+        mut part: PartIndex,
+        wanted: impl Fn(BodyIndex) -> bool,
+    ) -> Option<String> {
+        loop {
+            let here = self.part(part)?;
+            let parent = here.parent?;
+            let repeat = self.definition(plan, parent)?.repeat.as_deref();
+            if matches!(repeat, Some(Repeat::Each { .. })) && wanted(here.body) {
+                let mut text = String::new();
+                self.write_address(plan, parent, true, &mut text)?;
+                text.push('.');
+                text.push_str(&here.number.to_string());
+                return Some(text);
+            }
+            part = self.part_of(parent);
+        }
+    }
+
+    /// Whether a step is in an item, which is named as [`Graph::item`] does.
+    pub fn is_in_item(&self, plan: &Plan, step: StepIndex, item: &str) -> bool {
+        let mut text = String::new();
+        let written = self.write_address(plan, step, true, &mut text);
+        let rest = written.and_then(|()| text.strip_prefix(item));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    }
+
+    /// The step with this address.
+    pub fn find(&self, plan: &Plan, address: &str) -> Option<StepIndex> {
+        let mut words = address.split('.').peekable();
+        let mut part = PartIndex(0);
+        loop {
+            let (first, body) = self.steps_of(plan, part)?;
+            let step = match body.kind {
+                BodyKind::Single => first,
+                BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) => {
+                    first.plus(*body.index.get(words.next()?)?)
+                }
+            };
+            if words.peek().is_none() {
+                return Some(step);
+            }
+            let number = match self.definition(plan, step)?.repeat.as_deref() {
+                None => 0,
+                Some(Repeat::Each { .. }) => words.next()?.parse::<usize>().ok()?,
+                // Turns count from 1.
+                Some(Repeat::Until { .. }) => {
+                    words.next()?.parse::<usize>().ok()?.checked_sub(1)?
+                }
+            };
+            part = *self.inside(step).get(number)?;
+            // One step that is repeated as a whole ends its address with the number.
+            if words.peek().is_none() {
+                let (first, body) = self.steps_of(plan, part)?;
+                return matches!(body.kind, BodyKind::Single).then_some(first);
+            }
+        }
+    }
+
+    /// The item or turn with this address, such as `page.3`.
+    pub fn find_part(&self, plan: &Plan, address: &str) -> Option<PartIndex> {
+        let (step, number) = address.rsplit_once('.')?;
+        let step = self.find(plan, step)?;
+        self.definition(plan, step)?.repeat.as_ref()?;
+        let number: u32 = number.parse().ok()?;
+        let mut parts = self.inside(step).iter().copied();
+        parts.find(|part| self.part(*part).is_some_and(|part| part.number == number))
+    }
+
+    /// Whether a step is in a part, at any depth.
+    pub fn is_in_part(&self, step: StepIndex, part: PartIndex) -> bool {
+        let mut around = Some(self.part_of(step));
+        while let Some(here) = around {
+            if here == part {
+                return true;
+            }
+            around = self.around(here);
+        }
+        false
+    }
+
+    /// The steps of a part: the first in the run, and all of them in the plan.
+    pub fn steps_of<'p>(&self, plan: &'p Plan, part: PartIndex) -> Option<(StepIndex, &'p Body)> {
+        let part = self.part(part)?;
+        Some((part.first, plan.body(part.body)))
+    }
+}

@@ -1,0 +1,131 @@
+//! How far the parts of a run are, and the steps that have parts.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
+
+use crate::expr::items;
+use crate::ids::{PartIndex, StepIndex};
+use crate::json::Json;
+
+/// How far a part is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Progress {
+    /// Steps that have not come to an end of their own. One that was cancelled has not: it starts over with a
+    /// retry.
+    pub(super) open: u32,
+    /// Steps that have begun and not ended.
+    pub(super) active: u32,
+    /// The first failure that its plan does not allow for.
+    pub(super) failed: Option<StepIndex>,
+    /// Nothing new begins in it: it has failed, or something around it has ended.
+    pub(super) is_stopped: bool,
+    /// It was counted as over.
+    pub(super) is_over: bool,
+    /// A retry has opened it again, and nothing of it begins yet: its loop has no place for it, or the step
+    /// around it waits for another one.
+    pub(super) is_held: bool,
+}
+
+impl Progress {
+    /// Whether nothing is left to do.
+    pub(super) fn is_done(&self) -> bool {
+        let has_ended = self.open == 0 && !self.is_held;
+        has_ended || (self.is_stopped && self.active == 0)
+    }
+
+    /// Whether it came to a good end: nothing of it starts over with a retry.
+    pub(super) fn is_completed(&self) -> bool {
+        self.open == 0 && self.failed.is_none()
+    }
+}
+
+/// A step that has steps of its own, once it has begun.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Group {
+    /// Parts that are not over.
+    pub(super) open: u32,
+    /// Parts that failed, of those that count in this round.
+    pub(super) failed: u32,
+    /// The step whose failure was one too many.
+    pub(super) cause: Option<StepIndex>,
+    /// Nothing new begins in it.
+    pub(super) is_stopped: bool,
+    /// Turns of earlier rounds, which do not count any more.
+    pub(super) turns_before: u32,
+    /// The items of a `for_each`.
+    pub(super) items: Option<Items>,
+    /// Parts that a retry has opened again and that wait for a place, in their order.
+    pub(super) held: VecDeque<PartIndex>,
+    /// The output, once somebody has asked for it: it follows from the steps.
+    pub(super) output: OnceLock<Json>,
+    /// The same of the error, which lists all items that have failed.
+    pub(super) error: OnceLock<Option<Json>>,
+}
+
+impl PartialEq for Group {
+    /// Equal when every durable fact is; what somebody has asked for does not count.
+    fn eq(&self, other: &Self) -> bool {
+        let facts = |group: &Self| {
+            let Self {
+                open,
+                failed,
+                cause,
+                is_stopped,
+                turns_before,
+                ..
+            } = group;
+            (*open, *failed, *cause, *is_stopped, *turns_before)
+        };
+        facts(self) == facts(other) && self.items == other.items && self.held == other.held
+    }
+}
+
+/// The items of a list, each found without a look at those before it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Items {
+    list: Json,
+    /// Where each item begins and ends in the text. Shared, since readers get copies of a run.
+    places: Arc<[(u32, u32)]>,
+}
+
+impl Items {
+    /// The items of a JSON array.
+    pub(super) fn of(list: &Json) -> Self {
+        let text = list.as_str();
+        let start = text.as_ptr() as usize;
+        let place = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
+        let places = items(text.trim_ascii()).map(|item| {
+            let at = item.as_ptr() as usize - start;
+            (place(at), place(at + item.len()))
+        });
+        Self {
+            places: places.collect(),
+            list: list.clone(),
+        }
+    }
+
+    pub(super) fn count(&self) -> u32 {
+        u32::try_from(self.places.len()).unwrap_or(u32::MAX)
+    }
+
+    /// The JSON text of an item.
+    pub(super) fn get(&self, number: u32) -> Option<&str> {
+        let (start, end) = self.places.get(number as usize)?;
+        self.list.as_str().get(*start as usize..*end as usize)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn items_are_found_by_their_number() {
+        let items = Items::of(&Json::from_trusted(r#" [1, {"a":[2]} ,"x,]"]"#));
+        assert_eq!(items.count(), 3);
+        assert_eq!(items.get(1), Some(r#"{"a":[2]}"#));
+        assert_eq!(items.get(2), Some(r#""x,]""#));
+        assert_eq!(items.get(3), None);
+        assert_eq!(Items::of(&Json::from_trusted("[]")).count(), 0);
+    }
+}

@@ -1,0 +1,245 @@
+//! What the expressions of a step see of its run: the steps of its part and of those around it, and the
+//! loops that it is in.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use super::{Run, StepStatus};
+use crate::expr::{ScopeSource, StepRef, Word};
+use crate::ids::{PartIndex, RunId, StepIndex};
+use crate::json::Json;
+use crate::plan::{Body, BodyKind, Repeat};
+
+/// The input of a run that has none.
+static NOTHING: LazyLock<Json> = LazyLock::new(|| Json::from_trusted("{}"));
+
+/// A run as the steps of one part see it.
+pub(super) struct Inside<'a> {
+    run: &'a Run,
+    part: PartIndex,
+    /// What the last call of a poll gave.
+    output: Option<&'a Json>,
+}
+
+impl<'a> Inside<'a> {
+    /// At the steps of this part.
+    pub(super) fn part(run: &'a Run, part: PartIndex) -> Self {
+        Self {
+            run,
+            part,
+            output: None,
+        }
+    }
+
+    /// At this step.
+    pub(super) fn step(run: &'a Run, step: StepIndex) -> Self {
+        Self::part(run, run.graph.part_of(step))
+    }
+
+    /// The same with what a call has just given.
+    pub(super) fn with_output(self, output: &'a Json) -> Self {
+        Self {
+            output: Some(output),
+            ..self
+        }
+    }
+
+    fn find(&self, step: StepRef) -> Option<StepIndex> {
+        let mut part = self.part;
+        for _ in 0..step.up {
+            part = self.run.graph.around(part)?;
+        }
+        Some(self.run.graph.part(part)?.first.plus(step.index))
+    }
+
+    /// The nearest item or turn around: the loop's step and the number.
+    fn nearest(&self, is_wanted: impl Fn(&Repeat) -> bool) -> Option<(StepIndex, u32)> {
+        let mut part = self.part;
+        loop {
+            let here = self.run.graph.part(part)?;
+            let parent = here.parent?;
+            let repeat = self.run.definition(parent)?.repeat.as_deref();
+            if repeat.is_some_and(&is_wanted) {
+                return Some((parent, here.number));
+            }
+            part = self.run.graph.part_of(parent);
+        }
+    }
+
+    fn item(&self) -> Option<(StepIndex, u32)> {
+        self.nearest(|repeat| matches!(repeat, Repeat::Each { .. }))
+    }
+
+    fn turn(&self) -> Option<(StepIndex, u32)> {
+        self.nearest(|repeat| matches!(repeat, Repeat::Until { .. }))
+    }
+}
+
+impl ScopeSource for Inside<'_> {
+    fn run_id(&self) -> RunId {
+        self.run.id
+    }
+
+    fn input(&self) -> &Json {
+        let mut part = self.part;
+        let of_run = || self.run.accepted.as_ref().map(|accepted| &accepted.input);
+        let input = loop {
+            let Some(parent) = self.run.graph.part(part).and_then(|part| part.parent) else {
+                break of_run();
+            };
+            let plan = self.run.plan.as_deref();
+            let body = plan.and_then(|plan| self.run.graph.steps_of(plan, part));
+            let kind = body.map(|(_, body): (StepIndex, &Body)| &body.kind);
+            if matches!(kind, Some(BodyKind::Plan(_))) {
+                break self.run.step(parent).and_then(|state| state.input.as_ref());
+            }
+            part = self.run.graph.part_of(parent);
+        };
+        input.unwrap_or(&*NOTHING)
+    }
+
+    fn step_status(&self, step: StepRef) -> StepStatus {
+        let state = self.find(step).and_then(|step| self.run.step(step));
+        state.map_or(StepStatus::Pending, |state| state.status)
+    }
+
+    fn step_output(&self, step: StepRef) -> Option<&Json> {
+        self.run.output(self.find(step)?)
+    }
+
+    fn step_input(&self, step: StepRef) -> Option<&Json> {
+        self.run.step(self.find(step)?)?.input.as_ref()
+    }
+
+    fn step_error(&self, step: StepRef) -> Option<Json> {
+        self.run.error_of(self.find(step)?)
+    }
+
+    fn word(&self, word: Word) -> Option<Cow<'_, str>> {
+        match word {
+            Word::Item => {
+                let (step, number) = self.item()?;
+                let items = self.run.groups.get(&step)?.items.as_ref()?;
+                items.get(number).map(Cow::Borrowed)
+            }
+            Word::Index => Some(Cow::Owned(self.item()?.1.to_string())),
+            Word::Turn => Some(Cow::Owned(self.turn()?.1.to_string())),
+            Word::Last => {
+                let (step, turn) = self.turn()?;
+                let Some(before) = turn.checked_sub(2) else {
+                    return Some(Cow::Borrowed("{}"));
+                };
+                let part = self.run.graph.inside(step).get(before as usize)?;
+                let result = self.run.result_of(*part);
+                Some(Cow::Borrowed(result.map_or("null", Json::as_str)))
+            }
+            Word::Output => {
+                let output = self.output.or_else(|| self.run.result_of(self.part));
+                Some(Cow::Borrowed(output.map_or("null", Json::as_str)))
+            }
+        }
+    }
+
+    fn signal_url(&self, name: &str) -> Option<String> {
+        Some(self.run.link_to(self.part, name))
+    }
+}
+
+/// A run as the steps of its plan see it.
+impl ScopeSource for Run {
+    fn run_id(&self) -> RunId {
+        self.id
+    }
+
+    fn input(&self) -> &Json {
+        let input = self.accepted.as_ref().map(|accepted| &accepted.input);
+        input.unwrap_or(&*NOTHING)
+    }
+
+    fn step_status(&self, step: StepRef) -> StepStatus {
+        self.step(step.index)
+            .map_or(StepStatus::Pending, |state| state.status)
+    }
+
+    fn step_output(&self, step: StepRef) -> Option<&Json> {
+        self.output(step.index)
+    }
+}
+
+impl Run {
+    /// The output of a step, once it is completed. That of a group or loop follows from its steps.
+    pub fn output(&self, step: StepIndex) -> Option<&Json> {
+        let state = self.step(step)?;
+        if state.status != StepStatus::Completed {
+            return None;
+        }
+        if let Some(output) = &state.output {
+            return Some(output);
+        }
+        let group = self.groups.get(&step)?;
+        Some(group.output.get_or_init(|| self.joined(step)))
+    }
+
+    /// The results of the parts of a step: a list for a `for_each`, else that of the last.
+    fn joined(&self, step: StepIndex) -> Json {
+        let parts = self.graph.inside(step);
+        let repeat = self
+            .definition(step)
+            .and_then(|step| step.repeat.as_deref());
+        if !matches!(repeat, Some(Repeat::Each { .. })) {
+            let last = parts.last().and_then(|part| self.result_of(*part));
+            return last.cloned().unwrap_or_else(Json::null);
+        }
+        let results = parts.iter().map(|part| self.result_of(*part));
+        let results: Vec<&str> = results
+            .map(|json| json.map_or("null", Json::as_str))
+            .collect();
+        Json::from_trusted(format!("[{}]", results.join(",")))
+    }
+
+    /// What a part gave: the output of its last step; `None` when it failed, or that step gave nothing.
+    pub(super) fn result_of(&self, index: PartIndex) -> Option<&Json> {
+        if self.part(index).failed.is_some() {
+            return None;
+        }
+        let (first, body) = self.graph.steps_of(self.plan.as_deref()?, index)?;
+        let last = body.steps.len().checked_sub(1)?;
+        self.output(first.plus(StepIndex::from_position(last)))
+    }
+
+    /// Why a step failed, as expressions see it; of a loop also its failed items.
+    pub fn error_of(&self, step: StepIndex) -> Option<Json> {
+        let has_ended = self.step(step)?.status.is_ended();
+        match self.groups.get(&step).filter(|_| has_ended) {
+            Some(group) => group.error.get_or_init(|| self.find_error(step)).clone(),
+            None => self.find_error(step),
+        }
+    }
+
+    fn find_error(&self, step: StepIndex) -> Option<Json> {
+        let parts = self.graph.inside(step).iter();
+        let failed = parts.filter_map(|part| {
+            let failed = self.part(*part).failed?;
+            let error = self.step(failed)?.error.as_ref()?;
+            let number = self.graph.part(*part)?.number;
+            Some((number, error))
+        });
+        let failed: Vec<_> = failed.collect();
+        let own = self.step(step)?.error.as_ref();
+        let error = own.or_else(|| failed.first().map(|(_, error)| *error))?;
+        let (kind, message) = (error.kind.as_str(), &error.message);
+        let mut error = serde_json::json!({ "kind": kind, "message": message });
+        let repeat = self.definition(step)?.repeat.as_deref();
+        if matches!(repeat, Some(Repeat::Each { .. })) {
+            let item = |(index, error): &(u32, &crate::tool::ToolError)| {
+                serde_json::json!({
+                    "index": index,
+                    "kind": error.kind.as_str(),
+                    "message": error.message,
+                })
+            };
+            error["items"] = failed.iter().map(item).collect();
+        }
+        Some(Json::from_value(&error))
+    }
+}

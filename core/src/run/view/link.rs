@@ -1,0 +1,120 @@
+//! What a link leads to, for the page behind it. Anybody who has the link can read that, so it contains no
+//! more of the run than the question.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::super::link::LinkPlace;
+use super::super::{Run, RunStatus, StepStatus};
+use crate::event::WaitKind;
+use crate::ids::{Address, Attempt, StepIndex};
+use crate::plan::{Action, Wait};
+use crate::time::Timestamp;
+
+/// What a link leads to at the moment.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LinkView {
+    /// The status of the run.
+    pub status: RunStatus,
+    /// The name of the signal, or the id of the step that asks.
+    pub name: Arc<str>,
+    /// What is asked there.
+    pub kind: WaitKind,
+    /// JSON Schema of the data, if it has one.
+    pub schema: Option<Value>,
+    /// The waits that are open there, in the order of their steps.
+    pub open: Vec<OpenWait>,
+    /// The last one that has ended.
+    pub last: Option<PastWait>,
+}
+
+/// A wait that can be answered.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct OpenWait {
+    /// The step.
+    pub step: Address,
+    /// The attempt in which it asks.
+    pub attempt: Attempt,
+    /// What it asks for.
+    pub kind: WaitKind,
+    /// The question, or the name of the signal.
+    pub text: Option<Arc<str>>,
+    /// JSON Schema of the data, if it has one.
+    pub schema: Option<Value>,
+    /// When the time is over.
+    pub until: Option<Timestamp>,
+}
+
+/// A wait that has ended.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PastWait {
+    /// The question, or the name of the signal.
+    pub text: Option<Arc<str>>,
+    /// When it was answered; `None` when it ended without an answer.
+    pub answered_at: Option<Timestamp>,
+    /// Who has answered, if the sender has a name.
+    pub by: Option<Arc<str>>,
+    /// The answer to an approval.
+    pub approved: Option<bool>,
+}
+
+/// What a link to this place leads to; `None` when the plan asks nothing there.
+pub fn link_view(run: &Run, place: &LinkPlace) -> Option<LinkView> {
+    let mut steps = run.plan.as_deref()?.steps();
+    let asks = steps.find(|step| step.answers_to() == Some(&*place.name))?;
+    let Action::Wait(wait) = &asks.action else {
+        return None;
+    };
+    let open = run.waits_at(place).into_iter();
+    let open = open.filter(|step| run.is_open(*step));
+    let mut steps = (0..run.steps.len()).map(StepIndex::from_position);
+    let last =
+        steps.rfind(|step| !run.is_open(*step) && run.has_asked(*step) && run.is_at(*step, place));
+    Some(LinkView {
+        status: run.status(),
+        name: place.name.clone(),
+        kind: wait.kind(),
+        schema: wait.schema.clone(),
+        open: open.filter_map(|step| open_wait(run, step)).collect(),
+        last: last.and_then(|step| past_wait(run, step)),
+    })
+}
+
+fn wait_of(run: &Run, step: StepIndex) -> Option<&Wait> {
+    match &run.definition(step)?.action {
+        Action::Wait(wait) => Some(wait),
+        Action::Call(_) | Action::Steps(_) => None,
+    }
+}
+
+fn open_wait(run: &Run, step: StepIndex) -> Option<OpenWait> {
+    let (wait, state) = (wait_of(run, step)?, run.step(step)?);
+    Some(OpenWait {
+        step: run.address(step)?,
+        attempt: state.attempt,
+        kind: wait.kind(),
+        text: state.question.clone(),
+        schema: wait.schema.clone(),
+        until: state.until,
+    })
+}
+
+fn past_wait(run: &Run, step: StepIndex) -> Option<PastWait> {
+    let (wait, state) = (wait_of(run, step)?, run.step(step)?);
+    let answer = run.signals.answer(step);
+    let approved = match state.status {
+        StepStatus::Completed => Some(true),
+        StepStatus::Failed => Some(false),
+        // What follows of the answer is yet to come.
+        _ => None,
+    };
+    let is_approval = answer.is_some() && wait.kind() == WaitKind::Approval;
+    Some(PastWait {
+        text: state.question.clone(),
+        answered_at: answer.as_ref().map(|answer| answer.at),
+        by: answer.and_then(|answer| answer.by),
+        approved: approved.filter(|_| is_approval),
+    })
+}

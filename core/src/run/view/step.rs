@@ -1,0 +1,237 @@
+//! A step as users see it: how far it is, what it waits for, and how far the steps inside of it are.
+
+use std::borrow::Cow;
+
+use serde::Serialize;
+
+use super::super::{Run, RunStatus, StepState, StepStatus, hide};
+use crate::event::WaitKind;
+use crate::ids::{Address, Attempt, PartIndex, StepIndex, ToolName};
+use crate::json::Json;
+use crate::plan::{Action, StepKind};
+use crate::time::{Timestamp, milliseconds};
+
+/// A step as users see it.
+#[derive(Debug, Serialize)]
+pub struct StepView<'a> {
+    step_number: u32,
+    id: Address,
+    kind: StepKind,
+    tool_name: Option<&'a ToolName>,
+    tool_input: Option<Cow<'a, Json>>,
+    status: &'static str,
+    success: bool,
+    output: Option<&'a Json>,
+    error: Option<&'a str>,
+    attempts: Attempt,
+    duration_ms: Option<f64>,
+    started_at: Option<Timestamp>,
+    completed_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting_for: Option<Waiting<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parts: Option<PartCounts>,
+}
+
+/// What a step waits for.
+#[derive(Debug, Serialize)]
+pub struct Waiting<'a> {
+    kind: WaitKind,
+    since: Timestamp,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    until: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tool: Option<&'a ToolName>,
+}
+
+/// The items or turns of a step by how far they are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+struct PartCounts {
+    /// Of a `for_each` all items, also those that have not begun.
+    total: u32,
+    completed: u32,
+    failed: u32,
+    running: u32,
+    waiting: u32,
+}
+
+/// How far the items or turns of a step are, as the run counts them anyway: none of them is looked at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LoopProgress {
+    /// All items of a `for_each`, also those that have not begun; `None` for turns, whose number is not
+    /// known before the last.
+    pub total: Option<u32>,
+    /// Items or turns that have begun.
+    pub begun: u32,
+    /// Those of them that have not ended.
+    pub running: u32,
+    /// Those that failed.
+    pub failed: u32,
+    /// Nothing new begins in the step, and what had begun is being given up.
+    pub is_stopped: bool,
+}
+
+impl LoopProgress {
+    /// That of a step; `None` if it has not begun, or has no steps of its own.
+    pub fn of(run: &Run, step: StepIndex) -> Option<Self> {
+        let group = run.groups.get(&step)?;
+        Some(Self {
+            total: group.items.as_ref().map(|items| items.count()),
+            begun: u32::try_from(run.graph.inside(step).len()).unwrap_or(u32::MAX),
+            running: group.open,
+            failed: group.failed,
+            is_stopped: group.is_stopped,
+        })
+    }
+
+    /// Items or turns that ended well.
+    pub fn completed(&self) -> u32 {
+        self.begun
+            .saturating_sub(self.running)
+            .saturating_sub(self.failed)
+    }
+}
+
+/// A step that has started in this round; `None` for any other.
+pub fn step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
+    run.step(step)?.started_at?;
+    any_step_view(run, step)
+}
+
+/// A step of the run, also if it has not started.
+pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
+    let (plan, definition, state) = (run.plan.as_deref()?, run.definition(step)?, run.step(step)?);
+    // A group or loop of which nothing runs waits, too.
+    let status = match state.status {
+        StepStatus::Running if all_waits(run, step) => StepStatus::Waiting,
+        status => status,
+    };
+    let measured = match state.status {
+        StepStatus::Completed | StepStatus::Failed | StepStatus::Waiting => true,
+        StepStatus::Pending | StepStatus::Running | StepStatus::Skipped | StepStatus::Cancelled => {
+            false
+        }
+    };
+    Some(StepView {
+        step_number: step.0.saturating_add(1),
+        id: run.address(step)?,
+        kind: plan.kind(definition),
+        tool_name: plan.tool(definition),
+        tool_input: step_input(run, step),
+        status: status.as_str(),
+        success: state.status == StepStatus::Completed,
+        output: run.output(step),
+        error: state.error.as_ref().map(|error| &*error.message),
+        attempts: state.attempt,
+        duration_ms: measured.then(|| milliseconds(state.duration_us)),
+        started_at: state.started_at,
+        completed_at: state.completed_at,
+        waiting_for: waiting_for(run, step),
+        parts: PartCounts::of(run, step),
+    })
+}
+
+/// The resolved input of a step as users see it, without credentials.
+pub fn step_input(run: &Run, step: StepIndex) -> Option<Cow<'_, Json>> {
+    run.step(step)?.input.as_ref().map(hide::json)
+}
+
+/// What a step waits for; `None` when it does not wait.
+pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
+    let (plan, definition, state) = (run.plan.as_deref()?, run.definition(step)?, run.step(step)?);
+    if state.status == StepStatus::Running && all_waits(run, step) {
+        return waiting_for(run, first_wait(run, step)?);
+    }
+    if state.status != StepStatus::Waiting {
+        return None;
+    }
+    let kind = match &definition.action {
+        Action::Wait(wait) => wait.kind(),
+        Action::Call(_) | Action::Steps(_) => state.waits_for(),
+    };
+    Some(Waiting {
+        kind,
+        since: state.attempted_at,
+        until: state.until.or(state.retry_at),
+        text: state.question.as_deref(),
+        tool: plan.tool(definition),
+    })
+}
+
+/// What the run waits for: the question that was asked first, else what ends first.
+pub(super) fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
+    if status != RunStatus::Waiting {
+        return None;
+    }
+    let waiting = run.steps_that_are(StepStatus::Waiting);
+    let first = waiting.min_by_key(|(_, state): &(StepIndex, &StepState)| {
+        let is_asked = state.question.is_some();
+        let end = state.until.or(state.retry_at);
+        (!is_asked, end.map_or(i64::MAX, |end| end.0))
+    });
+    waiting_for(run, first?.0)
+}
+
+impl PartCounts {
+    /// Those of a group or loop.
+    fn of(run: &Run, step: StepIndex) -> Option<Self> {
+        let group = run.groups.get(&step)?;
+        let parts = run.graph.inside(step);
+        let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
+        let mut counts = Self {
+            total: group.items.as_ref().map_or(begun, |items| items.count()),
+            ..Self::default()
+        };
+        for part in parts {
+            let progress = run.part(*part);
+            let count = if progress.failed.is_some() {
+                &mut counts.failed
+            } else if progress.is_completed() {
+                &mut counts.completed
+            } else if progress.is_over {
+                // Given up with its loop or with the run.
+                continue;
+            } else if is_waiting(run, *part) {
+                &mut counts.waiting
+            } else {
+                &mut counts.running
+            };
+            *count += 1;
+        }
+        Some(counts)
+    }
+}
+
+/// Whether everything inside of a step that has begun waits.
+fn all_waits(run: &Run, step: StepIndex) -> bool {
+    let parts = run.graph.inside(step).iter();
+    let mut open = parts.filter(|part| !run.part(**part).is_over).peekable();
+    open.peek().is_some() && open.all(|part| is_waiting(run, *part))
+}
+
+/// The first wait inside of a step.
+fn first_wait(run: &Run, around: StepIndex) -> Option<StepIndex> {
+    let mut waiting = run
+        .steps_that_are(StepStatus::Waiting)
+        .map(|(step, _)| step);
+    waiting.find(|step| run.graph.is_inside(*step, around))
+}
+
+/// Whether everything in a part that has begun waits.
+fn is_waiting(run: &Run, part: PartIndex) -> bool {
+    let plan = run.plan.as_deref();
+    let Some((first, body)) = plan.and_then(|plan| run.graph.steps_of(plan, part)) else {
+        return false;
+    };
+    let steps = (0..body.steps.len()).map(|offset| first.plus(StepIndex::from_position(offset)));
+    let mut active = steps.filter(|step| run.step(*step).is_some_and(StepState::is_active));
+    let waits = |step: StepIndex| match run.groups.contains_key(&step) {
+        true => all_waits(run, step),
+        false => run
+            .step(step)
+            .is_some_and(|state| state.status == StepStatus::Waiting),
+    };
+    active.next().is_some_and(&waits) && active.all(waits)
+}

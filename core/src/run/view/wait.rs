@@ -1,0 +1,43 @@
+//! A wait that somebody can end, as users see it in the list of all such waits.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::super::Run;
+use super::NO_LABELS;
+use crate::event::{Labels, WaitKind};
+use crate::ids::{Address, RunId, StepIndex};
+use crate::plan::Action;
+use crate::time::Timestamp;
+
+/// A wait that somebody can end, as users see it.
+#[derive(Debug, Serialize)]
+pub struct WaitView<'a> {
+    run_id: RunId,
+    step: Address,
+    kind: WaitKind,
+    text: Option<&'a str>,
+    schema: Option<&'a Value>,
+    since: Timestamp,
+    expires_at: Option<Timestamp>,
+    labels: &'a Labels,
+}
+
+/// The wait of a step, whose kind [`Run::open_waits`] gives; `None` for a step that does not wait.
+pub fn wait_view(run: &Run, step: StepIndex, kind: WaitKind) -> Option<WaitView<'_>> {
+    let (definition, state) = (run.definition(step)?, run.step(step)?);
+    let schema = match &definition.action {
+        Action::Wait(wait) => wait.schema.as_ref(),
+        Action::Call(_) | Action::Steps(_) => return None,
+    };
+    Some(WaitView {
+        run_id: run.id,
+        step: run.address(step)?,
+        kind,
+        text: state.question.as_deref(),
+        schema,
+        since: state.attempted_at,
+        expires_at: state.until,
+        labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
+    })
+}

@@ -1,0 +1,34 @@
+//! Links: the runtime makes sure that the token is its own, for each request anew.
+
+use crane_core::NodeName;
+
+use super::{Answered, Local};
+use crate::error::RouteError;
+use crate::protocol::{LinkRequest, RenderedRun, Response};
+
+impl Local {
+    /// What a link leads to, after what was sent through it.
+    pub(super) async fn link(&self, link: &LinkRequest, node: &NodeName) -> Answered {
+        let view = match &link.answer {
+            None => match self.runtime.linked(&link.token).await {
+                Ok(view) => view,
+                Err(error) => return self.of_read(error),
+            },
+            Some(answer) => match self.runtime.answer_link(&link.token, answer.clone()).await {
+                Ok(view) => view,
+                Err(error) => return self.changed(Err(error), node),
+            },
+        };
+        let Some(view) = view else {
+            return Ok(Response::NotFound);
+        };
+        Ok(match serde_json::to_vec(&view) {
+            Ok(text) => Response::Run(RenderedRun {
+                text: text.into(),
+                status: view.status,
+                created: false,
+            }),
+            Err(error) => Response::Refused(RouteError::internal(error)),
+        })
+    }
+}

@@ -1,0 +1,244 @@
+//! The waits of all runs that somebody can end, page by page.
+//!
+//! ```text
+//!   runs with such waits, newest first ──> the waits of each, from the node that has the run
+//! ```
+//!
+//! Only the runs of the page are read. A run may have more waits than a page holds; the next page then begins
+//! in the middle of the run.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crane_core::event::WaitKind;
+use crane_core::{Address, NodeName, RunId, Timestamp};
+use crane_store::{Filter, Page, Position};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::{Router, run_of};
+use crate::error::{ErrorKind, RouteError};
+use crate::protocol::{ListedRun, Request, RunWaits};
+
+/// Longest address in a [`WaitPosition`], in bytes; those of steps are shorter.
+const ADDRESS_BYTES: usize = 1_000;
+
+/// Which waits to list.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WaitQuery {
+    /// Only waits of these kinds; empty means all that somebody can end.
+    pub kinds: Vec<WaitKind>,
+    /// Only waits of runs with all of these labels.
+    pub labels: Vec<(String, String)>,
+    /// How many at most.
+    pub limit: usize,
+    /// Only what follows this place in the list.
+    pub before: Option<WaitPosition>,
+}
+
+/// The place of a wait in the list. Users get it as a text that only has to be sent back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WaitPosition {
+    run: Position,
+    step: Address,
+}
+
+/// A page of waits.
+#[derive(Debug, Default)]
+pub struct WaitPage {
+    /// The waits as JSON: those of the newest run first, and of a run in the order of its steps.
+    pub waits: Vec<Box<RawValue>>,
+    /// The place of the last one, if others follow.
+    pub next: Option<WaitPosition>,
+    /// Members whose runs are missing, because they cannot be reached.
+    pub missing: BTreeSet<NodeName>,
+}
+
+impl WaitPosition {
+    /// Reads what its `Display` has written; `None` for any other text.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(3, '.');
+        let (at, run, step) = (parts.next()?, parts.next()?, parts.next()?);
+        let is_time = at.len() <= 18 && at.bytes().all(|byte| byte.is_ascii_digit());
+        let is_of_address = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:".contains(&byte);
+        let is_address =
+            (1..=ADDRESS_BYTES).contains(&step.len()) && step.bytes().all(is_of_address);
+        let id: RunId = run.parse().ok()?;
+        if !is_time || !is_address || id.to_string() != run {
+            return None;
+        }
+        Some(Self {
+            run: (Timestamp(at.parse().ok()?), id),
+            step: Address::new(step),
+        })
+    }
+}
+
+impl fmt::Display for WaitPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Timestamp(at), run) = self.run;
+        write!(f, "{at}.{run}.{}", self.step)
+    }
+}
+
+/// A page that is being filled.
+struct Filling {
+    kinds: Vec<WaitKind>,
+    /// One more than the page has, which shows whether others follow.
+    most: usize,
+    waits: Vec<(Position, Box<RawValue>)>,
+    missing: BTreeSet<NodeName>,
+}
+
+impl Filling {
+    fn left(&self) -> usize {
+        self.most.saturating_sub(self.waits.len())
+    }
+
+    fn page(mut self) -> Result<WaitPage, RouteError> {
+        #[derive(Deserialize)]
+        struct Wait {
+            step: Address,
+        }
+        let has_more = self.left() == 0;
+        self.waits.truncate(self.most.saturating_sub(1));
+        let next = match self.waits.last().filter(|_| has_more) {
+            Some((run, wait)) => {
+                let wait: Wait = serde_json::from_str(wait.get()).map_err(RouteError::internal)?;
+                let (run, step) = (*run, wait.step);
+                Some(WaitPosition { run, step })
+            }
+            None => None,
+        };
+        Ok(WaitPage {
+            waits: self.waits.into_iter().map(|(_, wait)| wait).collect(),
+            next,
+            missing: self.missing,
+        })
+    }
+}
+
+impl Router {
+    /// A page of the open waits of all runs that somebody can end.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn waits(&self, query: WaitQuery) -> Result<WaitPage, RouteError> {
+        let kinds = match query.kinds.is_empty() {
+            true => WaitKind::ANSWERABLE.to_vec(),
+            false => query.kinds,
+        };
+        let filter = Filter {
+            labels: query.labels,
+            waits: kinds.clone(),
+            ..Filter::default()
+        };
+        let mut filling = Filling {
+            kinds,
+            most: query.limit.saturating_add(1),
+            waits: Vec::new(),
+            missing: BTreeSet::new(),
+        };
+        let mut page = Page::new(0, 0);
+        if let Some(WaitPosition { run, step }) = query.before {
+            page.before = Some(run);
+            self.add_waits(run, None, Some(step), &mut filling).await?;
+        }
+        while filling.left() > 0 {
+            page.limit = filling.left();
+            let listed = self.list(filter.clone(), page).await?;
+            filling.missing.extend(listed.missing);
+            let is_last = listed.runs.len() < page.limit;
+            for ListedRun { id, outline, home } in listed.runs {
+                let run = (outline.created_at, id);
+                page.before = Some(run);
+                self.add_waits(run, home, None, &mut filling).await?;
+                if filling.left() == 0 {
+                    break;
+                }
+            }
+            if is_last {
+                break;
+            }
+        }
+        filling.page()
+    }
+
+    /// Adds the open waits of a run, or those behind a step. A run that cannot be read hides no other.
+    async fn add_waits(
+        &self,
+        run: Position,
+        home: Option<NodeName>,
+        after: Option<Address>,
+        filling: &mut Filling,
+    ) -> Result<(), RouteError> {
+        let is_away = |home: &NodeName| filling.missing.contains(home);
+        if home.as_ref().is_some_and(is_away) {
+            return Ok(());
+        }
+        let id = run.1;
+        let request = Request::Waits(Box::new(RunWaits {
+            kinds: filling.kinds.clone(),
+            after,
+            limit: filling.left(),
+        }));
+        let response = Box::pin(self.routing.send(id, &request)).await;
+        let error = match response.and_then(|response| run_of(id, response)) {
+            Ok(Some(rendered)) => {
+                let waits: Vec<Box<RawValue>> =
+                    serde_json::from_slice(&rendered.text).map_err(RouteError::internal)?;
+                filling
+                    .waits
+                    .extend(waits.into_iter().map(|wait| (run, wait)));
+                return Ok(());
+            }
+            // Its retention has ended meanwhile.
+            Ok(None) => return Ok(()),
+            Err(error) => error,
+        };
+        match (error.kind, home) {
+            (ErrorKind::Damaged | ErrorKind::Internal, _) => {
+                tracing::error!(run_id = %id, cause = error.cause, "the waits of a run cannot be read");
+                Ok(())
+            }
+            (ErrorKind::Unavailable, Some(home)) => {
+                tracing::debug!(node = %home, message = error.message, "a run that waits is away");
+                filling.missing.insert(home);
+                Ok(())
+            }
+            _ => Err(error),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_is_read_as_it_was_written() {
+        let run = (Timestamp(1_700_000_000_000_001), RunId::from_key("", "k"));
+        for step in ["pay", "page.3.ask", "hotel:undo"] {
+            let step = Address::new(step);
+            let position = WaitPosition { run, step };
+            assert_eq!(WaitPosition::parse(&position.to_string()), Some(position));
+        }
+        let id = run.1.to_string();
+        for text in [
+            String::new(),
+            id.clone(),
+            format!("17.{id}"),
+            format!("17.{id}."),
+            format!("17.{id}.a b"),
+            format!("-17.{id}.a"),
+            format!("+17.{id}.a"),
+            format!(".{id}.a"),
+            format!("9999999999999999999.{id}.a"),
+            format!("17.{}.a", id.to_uppercase()),
+            format!("17.{}.a", id.replace('-', "")),
+            format!("17.{id}.{}", "a".repeat(ADDRESS_BYTES + 1)),
+        ] {
+            assert_eq!(WaitPosition::parse(&text), None, "{text}");
+        }
+    }
+}

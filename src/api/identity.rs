@@ -1,0 +1,32 @@
+//! The caller as this node knows it.
+
+use axum::extract::State;
+use axum::{Extension, Json};
+use crane_api_types::Identity;
+use crane_core::ToolName;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::openapi::under_base;
+use super::state::Api;
+use crate::token::Caller;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new().routes(under_base(routes!(get_me)))
+}
+
+/// Shows the name of your token, and what you may do with it.
+#[utoipa::path(
+    get, path = "/me", tag = "operating", operation_id = "me",
+    responses((status = OK, description = "The caller", body = Identity)),
+)]
+async fn get_me(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Json<Identity> {
+    let tools = caller.tools.as_deref();
+    let names = |tools: &[ToolName]| tools.iter().map(ToolName::to_string).collect::<Vec<_>>();
+    Json(Identity {
+        name: caller.name.as_deref().map(str::to_owned),
+        role: caller.role,
+        tools: tools.map(names),
+        token_required: !api.config.tokens.is_empty(),
+    })
+}

@@ -1,0 +1,351 @@
+//! The pages behind links: they work on a phone and without JavaScript, and load nothing.
+
+use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::response::Response;
+use crane_core::Timestamp;
+use crane_core::event::WaitKind;
+use crane_core::plan::Finding;
+use crane_core::run::view::{LinkView, OpenWait, PastWait};
+use serde_json::Value;
+
+use super::form::{self, Control, Field, Fields, ONLY};
+use super::html::Html;
+use super::{KEY, WAIT};
+use crate::api::error::ApiError;
+
+const STYLES: &str = "
+:root { color-scheme: light dark; font: 100%/1.5 system-ui, sans-serif; }
+body { max-width: 34rem; margin: 0 auto; padding: 1rem; overflow-wrap: anywhere; }
+h1 { font-size: 1.4rem; white-space: pre-line; }
+label { display: block; margin: 1rem 0; }
+small { display: block; opacity: .75; }
+input, select, textarea { box-sizing: border-box; width: 100%; padding: .6rem; font: inherit; }
+button { min-width: 7rem; margin: .5rem .5rem 0 0; padding: .8rem 1.2rem; font: inherit; }
+.wrong { border-left: .3rem solid #c33; padding-left: .7rem; }
+";
+
+/// What was sent with a form that the run has refused.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Refused<'a> {
+    pub(super) given: &'a Fields,
+    pub(super) findings: &'a [Finding],
+}
+
+/// The page of a link. With `step` that of one wait, where several are open.
+pub(super) fn show(
+    status: StatusCode,
+    view: &LinkView,
+    step: Option<&str>,
+    refused: Refused<'_>,
+) -> Response {
+    match super::chosen(view, step) {
+        Some(wait) => {
+            let title = question(wait.kind, wait.text.as_deref());
+            page(status, &title, |html| {
+                if let Some(until) = wait.until {
+                    html.line("p", &format!("Please answer before {}.", time(until)));
+                }
+                form(html, wait.kind, wait.schema.as_ref(), Some(wait), refused);
+            })
+        }
+        None if view.open.len() > 1 => page(status, "Several questions are open", |html| {
+            html.line("p", "Choose one:");
+            html.element("ul", &[], |html| {
+                for wait in &view.open {
+                    choice(html, wait);
+                }
+            });
+        }),
+        None => closed(status, view, refused),
+    }
+}
+
+/// A wait in the list of those that are open.
+fn choice(html: &mut Html, wait: &OpenWait) {
+    let address = format!("?step={}", wait.step);
+    html.element("li", &[], |html| {
+        let text = question(wait.kind, wait.text.as_deref());
+        html.element("a", &[("href", &address)], |html| html.text(&text));
+        html.line("small", wait.step.as_str());
+    });
+}
+
+/// The page when nothing is open.
+fn closed(status: StatusCode, view: &LinkView, refused: Refused<'_>) -> Response {
+    let last = view.last.as_ref();
+    let title = last.map(|last| question(view.kind, last.text.as_deref()));
+    let is_ended = view.status.is_ended();
+    let is_signal = view.kind == WaitKind::Signal;
+    match (last, title) {
+        (Some(last), Some(title)) => page(status, &title, |html| {
+            html.line("p", &outcome(last));
+            if is_ended {
+                html.line("p", "The run has ended.");
+            }
+        }),
+        _ if is_ended => page(status, "The run has ended", |html| {
+            html.line("p", "It needs no answer any more.");
+        }),
+        _ if is_signal => page(status, &question(view.kind, Some(&view.name)), |html| {
+            let early = "The run does not wait for this yet. It keeps what you send until then.";
+            html.line("p", early);
+            form(html, view.kind, view.schema.as_ref(), None, refused);
+        }),
+        _ => {
+            let mut response = page(status, "The question is not open yet", |html| {
+                html.line("p", "This page looks again every five seconds.");
+            });
+            // The message with the link was faster than the run.
+            let headers = response.headers_mut();
+            headers.insert(header::REFRESH, HeaderValue::from_static("5"));
+            response
+        }
+    }
+}
+
+/// The outcome of a wait, in a sentence.
+fn outcome(last: &PastWait) -> String {
+    let Some(at) = last.answered_at else {
+        return "Nobody has answered in time, or the run did not need an answer any more."
+            .to_owned();
+    };
+    let verb = match last.approved {
+        Some(true) => "approved",
+        Some(false) => "rejected",
+        None => "answered",
+    };
+    let by = match last.by.as_deref() {
+        Some("link") => " through a link".to_owned(),
+        Some(name) => format!(" by {name}"),
+        None => String::new(),
+    };
+    format!("This was {verb}{by} on {}.", time(at))
+}
+
+/// The page after an answer.
+pub(super) fn thanks(view: &LinkView) -> Response {
+    page(StatusCode::OK, "Thank you", |html| {
+        html.line("p", "Your answer is saved.");
+        if !view.open.is_empty() {
+            html.element("p", &[], |html| {
+                html.element("a", &[("href", "?")], |html| {
+                    html.text("Another question is open")
+                });
+            });
+        }
+    })
+}
+
+/// The page of an error.
+pub(super) fn error(error: &ApiError) -> Response {
+    let status = StatusCode::from_u16(error.error_type.status());
+    let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let title = match status {
+        StatusCode::NOT_FOUND => "This link leads nowhere",
+        StatusCode::CONFLICT => "Your answer does not count",
+        status if status.is_server_error() => "This does not work at the moment",
+        _ => "This answer cannot be read",
+    };
+    page(status, title, |html| {
+        html.line("p", &sentence(&error.detail));
+        if status != StatusCode::NOT_FOUND {
+            html.element("p", &[], |html| {
+                html.element("a", &[("href", "?")], |html| html.text("Look again"));
+            });
+        }
+    })
+}
+
+/// A message as a sentence.
+fn sentence(message: &str) -> String {
+    let mut rest = message.chars();
+    let first = rest.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(rest).chain(['.']).collect()
+}
+
+fn question(kind: WaitKind, text: Option<&str>) -> String {
+    let text = text.unwrap_or("Your answer");
+    match kind {
+        WaitKind::Signal => format!("Send \u{201c}{text}\u{201d}"),
+        WaitKind::Time
+        | WaitKind::Approval
+        | WaitKind::Ask
+        | WaitKind::Retry
+        | WaitKind::Breaker
+        | WaitKind::Rate
+        | WaitKind::AllBusy => text.to_owned(),
+    }
+}
+
+/// A time to the minute, such as `2026-01-02 at 03:04 UTC`.
+fn time(at: Timestamp) -> String {
+    let text = at.to_string();
+    match (text.get(..10), text.get(11..16)) {
+        (Some(date), Some(time)) => format!("{date} at {time} UTC"),
+        _ => text,
+    }
+}
+
+/// The form for an answer. It names the very wait that it shows, and without one a key: a second click
+/// counts for nothing else.
+fn form(
+    html: &mut Html,
+    kind: WaitKind,
+    schema: Option<&Value>,
+    wait: Option<&OpenWait>,
+    refused: Refused<'_>,
+) {
+    for Finding { path, message } in refused.findings {
+        let text = match path.as_str() {
+            "" => message.clone(),
+            path => format!("{path}: {message}"),
+        };
+        html.element("p", &[("class", "wrong")], |html| html.text(&text));
+    }
+    html.element("form", &[("method", "post")], |html| {
+        let (name, value) = match wait {
+            Some(wait) => (WAIT, format!("{}#{}", wait.step, wait.attempt)),
+            None => (KEY, nonce()),
+        };
+        html.void(
+            "input",
+            &[("type", "hidden"), ("name", name), ("value", &value)],
+        );
+        if kind == WaitKind::Approval {
+            let comment = text_of(refused.given, "comment").unwrap_or_default();
+            html.element("label", &[], |html| {
+                html.text("Comment");
+                html.element("textarea", &[("name", "comment"), ("rows", "2")], |html| {
+                    html.text(comment);
+                });
+            });
+            for (value, text) in [("yes", "Yes"), ("no", "No")] {
+                let button = [("type", "submit"), ("name", "approved"), ("value", value)];
+                html.element("button", &button, |html| html.text(text));
+            }
+            return;
+        }
+        for field in form::fields(schema) {
+            let given = text_of(refused.given, field.name).map(str::to_owned);
+            let is_required = field.is_required || kind == WaitKind::Ask && schema.is_none();
+            let text = given.unwrap_or_else(|| field.default());
+            html.element("label", &[], |html| label(html, &field, &text, is_required));
+        }
+        html.element("button", &[("type", "submit")], |html| html.text("Send"));
+    });
+}
+
+fn text_of<'f>(given: &'f Fields, name: &str) -> Option<&'f str> {
+    let (_, text) = given.iter().find(|(known, _)| known == name)?;
+    Some(text)
+}
+
+/// A field with its name and what the schema states about it.
+fn label(html: &mut Html, field: &Field<'_>, text: &str, is_required: bool) {
+    let name = match field.name {
+        ONLY => "Your answer",
+        name => name,
+    };
+    html.text(field.words("title").unwrap_or(name));
+    if let Some(description) = field.words("description") {
+        html.line("small", description);
+    }
+    let mut attributes = vec![("name", field.name)];
+    attributes.extend(is_required.then_some(("required", "")));
+    let choices = |html: &mut Html, choices: &[(String, String)]| {
+        html.element("select", &attributes, |html| {
+            for (value, shown) in choices {
+                let mut option = vec![("value", value.as_str())];
+                option.extend((value == text).then_some(("selected", "")));
+                html.element("option", &option, |html| html.text(shown));
+            }
+        });
+    };
+    let nothing = || (String::new(), "\u{2013}".to_owned());
+    match field.control() {
+        Control::Line(kind) => {
+            attributes.extend([("type", kind), ("value", text)]);
+            html.void("input", &attributes);
+        }
+        Control::Number { is_whole } => {
+            let step = if is_whole { "1" } else { "any" };
+            attributes.extend([("type", "number"), ("step", step), ("value", text)]);
+            html.void("input", &attributes);
+        }
+        Control::YesNo => {
+            let words = [("yes", "Yes"), ("no", "No")];
+            let words = words.map(|(value, shown)| (value.to_owned(), shown.to_owned()));
+            let all: Vec<_> = std::iter::once(nothing()).chain(words).collect();
+            choices(html, &all);
+        }
+        Control::Choice(values) => {
+            let values = values.iter().map(form::shown);
+            let values = values.map(|value| (value.clone(), value));
+            let all: Vec<_> = std::iter::once(nothing()).chain(values).collect();
+            choices(html, &all);
+        }
+        Control::Lines => {
+            attributes.push(("rows", "4"));
+            html.element("textarea", &attributes, |html| html.text(text));
+        }
+        Control::Json => {
+            attributes.extend([("rows", "6"), ("placeholder", "JSON")]);
+            html.element("textarea", &attributes, |html| html.text(text));
+        }
+    }
+}
+
+/// A random text that no other page has.
+fn nonce() -> String {
+    let mut random = [0; 32];
+    if let Err(error) = getrandom::fill(&mut random) {
+        tracing::warn!(%error, "no random numbers from the system");
+    }
+    blake3::Hash::from_bytes(random).to_hex().to_string()
+}
+
+fn page(status: StatusCode, title: &str, content: impl FnOnce(&mut Html)) -> Response {
+    let nonce = nonce();
+    let text = Html::document(|html| {
+        html.element("head", &[], |html| {
+            html.void("meta", &[("charset", "utf-8")]);
+            let viewport = "width=device-width, initial-scale=1";
+            html.void("meta", &[("name", "viewport"), ("content", viewport)]);
+            html.line("title", title);
+            html.style(&nonce, STYLES);
+        });
+        html.element("body", &[], |html| {
+            html.line("h1", title);
+            content(html);
+        });
+    });
+    let mut response = Response::new(text.into());
+    *response.status_mut() = status;
+    let policy = format!(
+        "default-src 'none'; style-src 'nonce-{nonce}'; form-action 'self'; base-uri 'none'; \
+         frame-ancestors 'none'"
+    );
+    let headers = response.headers_mut();
+    if let Ok(policy) = HeaderValue::from_maybe_shared(bytes::Bytes::from(policy)) {
+        headers.insert(header::CONTENT_SECURITY_POLICY, policy);
+    }
+    let html = HeaderValue::from_static("text/html; charset=utf-8");
+    headers.insert(header::CONTENT_TYPE, html);
+    protect(response)
+}
+
+/// Adds what keeps a link where it is: nobody stores the response, and other sites do not learn its address.
+pub(super) fn protect(mut response: Response) -> Response {
+    const HEADERS: [(HeaderName, &str); 4] = [
+        (header::CACHE_CONTROL, "no-store"),
+        // The page's own form needs it: without a referrer browsers send no origin either.
+        (header::REFERRER_POLICY, "same-origin"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (HeaderName::from_static("x-robots-tag"), "noindex"),
+    ];
+    for (name, value) in HEADERS {
+        let headers = response.headers_mut();
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    response
+}

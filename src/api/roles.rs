@@ -1,0 +1,174 @@
+//! Which request needs which role: one table for the whole API.
+//!
+//! ```text
+//!   read ──> submit ──> operate ──> admin      each role includes the ones before it
+//!                         work ───────^
+//! ```
+//!
+//! A request that is not in the table needs `read` if it changes nothing, otherwise `admin`. So a new
+//! route is closed until it has its line here.
+
+use axum::http::Method;
+use crane_api_types::{BASE, ErrorType, Role};
+use serde_json::json;
+
+use super::error::ApiError;
+use crate::token::Caller;
+
+/// What a request needs where there are tokens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// No token: a page without data, or a link that is a proof of its own.
+    Nothing,
+    /// Any token.
+    Token,
+    /// A token with this role, or with one that includes it.
+    Role(Role),
+}
+
+const READ: Need = Need::Role(Role::Read);
+const SUBMIT: Need = Need::Role(Role::Submit);
+const OPERATE: Need = Need::Role(Role::Operate);
+const WORK: Need = Need::Role(Role::Work);
+const ADMIN: Need = Need::Role(Role::Admin);
+
+/// Method, route and need. Routes are at the root or below the base of the API; names of parameters do
+/// not count.
+const TABLE: &[(&str, &str, Need)] = &[
+    ("GET", "/docs", Need::Nothing),
+    ("GET", "/answer/{token}", Need::Nothing),
+    ("POST", "/answer/{token}", Need::Nothing),
+    ("GET", "/me", Need::Token),
+    // Only a worker knows the name of its task.
+    ("GET", "/work/{task}/input", Need::Token),
+    ("POST", "/runs", SUBMIT),
+    ("POST", "/runs/{id}/fork", SUBMIT),
+    // One that approves needs more: its handler checks that.
+    ("POST", "/runs/{id}/signals/{name}", SUBMIT),
+    ("POST", "/runs/{id}/steps/{address}/answer", SUBMIT),
+    ("POST", "/plans/{name}/run", SUBMIT),
+    // A run of one step could do the same.
+    ("POST", "/tools/{name}/test", SUBMIT),
+    ("POST", "/mcp", SUBMIT),
+    ("DELETE", "/runs/{id}", OPERATE),
+    ("POST", "/runs/{id}/retry", OPERATE),
+    ("POST", "/runs/{id}/pause", OPERATE),
+    ("POST", "/runs/{id}/resume", OPERATE),
+    ("POST", "/runs/{id}/steps/{address}/approve", OPERATE),
+    ("POST", "/runs/{id}/steps/{address}/reject", OPERATE),
+    ("POST", "/runs/bulk", OPERATE),
+    ("POST", "/plans/{name}/pause", OPERATE),
+    ("POST", "/plans/{name}/resume", OPERATE),
+    ("POST", "/tools/{name}/breaker", OPERATE),
+    ("POST", "/work", WORK),
+    ("PUT", "/work/{task}/output", WORK),
+    ("PUT", "/tools/{name}", WORK),
+    ("DELETE", "/tools/{name}", ADMIN),
+    ("PUT", "/plans/{name}", ADMIN),
+    ("DELETE", "/plans/{name}", ADMIN),
+    ("PUT", "/admin/log-level", ADMIN),
+    ("POST", "/admin/drain", ADMIN),
+    ("DELETE", "/cluster/members/{name}", ADMIN),
+];
+
+/// What a request needs. `route` is the pattern that matched, such as `/api/v1/runs/{id}`, or empty if
+/// none did.
+pub(super) fn need(method: &Method, route: &str) -> Need {
+    let only_reads = method.is_safe();
+    let method = if only_reads { "GET" } else { method.as_str() };
+    let route = route.strip_prefix(BASE).unwrap_or(route);
+    let mut lines = TABLE.iter();
+    let line = lines.find(|(known, pattern, _)| *known == method && is_same(pattern, route));
+    match line {
+        Some((_, _, need)) => *need,
+        None if only_reads => READ,
+        None => ADMIN,
+    }
+}
+
+/// Whether two patterns match the same paths.
+fn is_same(one: &str, other: &str) -> bool {
+    parts(one).eq(parts(other))
+}
+
+/// The parts of a pattern, with `None` for each parameter.
+fn parts(pattern: &str) -> impl Iterator<Item = Option<&str>> {
+    let parts = pattern.split('/');
+    parts.map(|part| Some(part).filter(|part| !part.starts_with('{')))
+}
+
+/// Checks whether a caller has the role `needed`, or one that includes it. Handlers use it where the need
+/// depends on more than the route.
+///
+/// # Errors
+/// `forbidden`, with both roles.
+pub(super) fn permit(caller: &Caller, needed: Role) -> Result<(), ApiError> {
+    if includes(caller.role, needed) {
+        return Ok(());
+    }
+    let (needed, role) = (needed.as_str(), caller.role.as_str());
+    let token = match &caller.name {
+        Some(name) => format!("the token \"{name}\""),
+        None => "this token".to_owned(),
+    };
+    let detail = format!("this request needs the role {needed}, and {token} has the role {role}");
+    Err(ApiError::new(ErrorType::Forbidden, detail).with(json!({ "needed": needed, "role": role })))
+}
+
+fn includes(role: Role, needed: Role) -> bool {
+    match role {
+        Role::Read | Role::Work => needed == role,
+        Role::Submit => matches!(needed, Role::Read | Role::Submit),
+        Role::Operate => matches!(needed, Role::Read | Role::Submit | Role::Operate),
+        Role::Admin => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn includes_smaller_roles_and_keeps_workers_apart() {
+        let included = |role| Role::ALL.map(|needed| includes(role, needed));
+        assert_eq!(included(Role::Read), [true, false, false, false, false]);
+        assert_eq!(included(Role::Submit), [true, true, false, false, false]);
+        assert_eq!(included(Role::Operate), [true, true, true, false, false]);
+        assert_eq!(included(Role::Work), [false, false, false, true, false]);
+        assert_eq!(included(Role::Admin), [true; 5]);
+    }
+
+    #[test]
+    fn finds_the_need_by_method_and_route() {
+        for (method, route, expected) in [
+            (Method::GET, "/api/v1/runs", READ),
+            (Method::HEAD, "/api/v1/runs/{id}", READ),
+            (Method::GET, "/metrics", READ),
+            (Method::GET, "/api/v1/of-a-later-version", READ),
+            (Method::GET, "", READ),
+            (Method::HEAD, "/docs", Need::Nothing),
+            (Method::GET, "/api/v1/docs", Need::Nothing),
+            (Method::GET, "/api/v1/me", Need::Token),
+            (Method::POST, "/api/v1/runs", SUBMIT),
+            (Method::POST, "/api/v1/runs/{run}/retry", OPERATE),
+            (Method::POST, "/api/v1/runs/bulk", OPERATE),
+            (Method::PUT, "/api/v1/tools/{tool}", WORK),
+            (Method::PUT, "/api/v1/runs", ADMIN),
+            (Method::POST, "/api/v1/runs/{id}", ADMIN),
+            (Method::POST, "/api/v1/runs/{id}/of-a-later-version", ADMIN),
+            (Method::POST, "/docs", ADMIN),
+            (Method::POST, "", ADMIN),
+        ] {
+            assert_eq!(need(&method, route), expected, "{method} {route}");
+        }
+    }
+
+    #[test]
+    fn every_line_of_the_table_is_found() {
+        for (method, route, expected) in TABLE {
+            let method = Method::try_from(*method).unwrap();
+            let route = format!("{BASE}{route}");
+            assert_eq!(need(&method, &route), *expected, "{method} {route}");
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! What people and programs send to a run: signals, approvals, answers.
+//!
+//! ```text
+//!   signals/NAME ───────────────────> the next wait of that name ─┐
+//!   steps/ADDRESS/approve, reject ──> that wait, if it asks for approval ──> Router::signal (durable)
+//!   steps/ADDRESS/answer ───────────> that wait ──────────────────┘
+//! ```
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use crane_api_types::{DecisionComment, Role, RunSummary};
+use crane_core::plan::Finding;
+use crane_core::run::{Signal, SignalKind, SignalTo};
+use crane_core::{Address, Json, RunId};
+use crane_router::ErrorKind;
+use serde_json::{Value, json};
+
+use super::change::about;
+use crate::api::answer::{self, NamedInRun};
+use crate::api::error::ApiError;
+use crate::api::state::Api;
+use crate::api::{body, key, roles};
+use crate::token::Caller;
+
+/// Sends a signal to a run, with any JSON as its data.
+///
+/// It ends the next wait for a signal of this name, also one that begins later. The name can also be the id
+/// of a step that asks a person; an approval is `{"approved": true}` and requires the role `operate`.
+#[utoipa::path(
+    post, path = "/runs/{id}/signals/{name}", tag = "runs", operation_id = "send_signal",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("name" = String, Path, description = "The name of the signal, or the id of the step that asks"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
+            description = "A key of your choice. A repeated request with the same key counts once"),
+        ("webhook-id" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
+            description = "The same for services that send webhooks"),
+    ),
+    request_body(content = Option<Value>, content_type = "application/json",
+        description = "The data; without a body `{}`"),
+    responses(
+        (status = ACCEPTED, body = RunSummary, description = "The signal is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the question was answered already, or details.steps lists several steps that wait under this name"),
+    ),
+)]
+pub(super) async fn post_signal(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(run, name): NamedInRun,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let key = signal_key(request.headers(), &name)?;
+    let data = data(&api, request).await?;
+    let signal = Signal {
+        to: SignalTo::Name(name.into()),
+        data,
+        by: caller.name.clone(),
+        key,
+        kind: kind(&caller),
+    };
+    send(&api, &caller, run, signal, StatusCode::ACCEPTED).await
+}
+
+/// Approves what a step asks for.
+///
+/// The first decision counts. The same one again gets the same response, another one a conflict.
+#[utoipa::path(
+    post, path = "/runs/{id}/steps/{address}/approve", tag = "runs", operation_id = "approve_step",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, description = "The step, such as `approval` or `order.3.approval`"),
+    ),
+    request_body(content = Option<DecisionComment>, content_type = "application/json"),
+    responses(
+        (status = OK, body = RunSummary, description = "The approval is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the step does not wait for an approval, or details.by has decided otherwise at details.at"),
+    ),
+)]
+pub(super) async fn post_approve(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(run, step): NamedInRun,
+    request: Request,
+) -> Result<Response, ApiError> {
+    decide(&api, &caller, (run, step), request, true).await
+}
+
+/// Rejects what a step asks for: the step fails.
+///
+/// The first decision counts. The same one again gets the same response, another one a conflict.
+#[utoipa::path(
+    post, path = "/runs/{id}/steps/{address}/reject", tag = "runs", operation_id = "reject_step",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, description = "The step, such as `approval` or `order.3.approval`"),
+    ),
+    request_body(content = Option<DecisionComment>, content_type = "application/json"),
+    responses(
+        (status = OK, body = RunSummary, description = "The rejection is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the step does not wait for an approval, or details.by has decided otherwise at details.at"),
+    ),
+)]
+pub(super) async fn post_reject(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(run, step): NamedInRun,
+    request: Request,
+) -> Result<Response, ApiError> {
+    decide(&api, &caller, (run, step), request, false).await
+}
+
+/// Answers the question of a step. The body is the answer, any JSON that fits the step's schema.
+///
+/// The first answer counts. The same one again gets the same response, another one a conflict.
+#[utoipa::path(
+    post, path = "/runs/{id}/steps/{address}/answer", tag = "runs", operation_id = "answer_step",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, description = "The step, such as `question` or `order.3.question`"),
+    ),
+    request_body(content = Option<Value>, content_type = "application/json",
+        description = "The answer; without a body `{}`"),
+    responses(
+        (status = OK, body = RunSummary, description = "The answer is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the step does not wait any more, or details.by has answered otherwise at details.at"),
+    ),
+)]
+pub(super) async fn post_answer(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(run, step): NamedInRun,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let signal = Signal {
+        to: SignalTo::Step(Address::new(step)),
+        data: data(&api, request).await?,
+        by: caller.name.clone(),
+        key: None,
+        kind: kind(&caller),
+    };
+    send(&api, &caller, run, signal, StatusCode::OK).await
+}
+
+/// A person's yes or no to one step.
+async fn decide(
+    api: &Api,
+    caller: &Caller,
+    (run, step): (RunId, String),
+    request: Request,
+    is_approved: bool,
+) -> Result<Response, ApiError> {
+    let given: Value = body::read_options(request, api.limits.request_bytes).await?;
+    let DecisionComment { comment } = decision(given)?;
+    let signal = Signal {
+        to: SignalTo::Step(Address::new(step)),
+        data: Signal::decision(is_approved, comment.as_deref()),
+        by: caller.name.clone(),
+        key: None,
+        kind: SignalKind::Decision,
+    };
+    send(api, caller, run, signal, StatusCode::OK).await
+}
+
+fn decision(given: Value) -> Result<DecisionComment, ApiError> {
+    let refuse = |path: &str, message: String| {
+        let path = path.to_owned();
+        ApiError::invalid(&[Finding { path, message }])
+    };
+    if given.get("input").is_some_and(|input| !input.is_null()) {
+        let message = "only the call of an agent has an input that can be changed, and this step is \
+                       not one; leave it out";
+        return Err(refuse("input", message.to_owned()));
+    }
+    match given {
+        Value::Null => Ok(DecisionComment::default()),
+        given => serde_json::from_value(given).map_err(|error| refuse("", error.to_string())),
+    }
+}
+
+/// The waits that a caller may end.
+fn kind(caller: &Caller) -> SignalKind {
+    match roles::permit(caller, Role::Operate) {
+        Ok(()) => SignalKind::Any,
+        Err(_) => SignalKind::Data,
+    }
+}
+
+/// What identifies a repeated signal. The same webhook may go to several names.
+fn signal_key(headers: &HeaderMap, name: &str) -> Result<Option<u128>, ApiError> {
+    let key = match key::read(headers, key::IDEMPOTENCY)? {
+        Some(key) => Some(key),
+        None => key::read(headers, key::WEBHOOK)?,
+    };
+    Ok(key.map(|key| Json::from_value(&json!([name, key])).fingerprint()))
+}
+
+/// The body as it was sent; `{}` if it is empty, so that it differs from no answer.
+async fn data(api: &Api, request: Request) -> Result<Json, ApiError> {
+    let document = body::read_json(request, api.limits.request_bytes).await?;
+    Ok(match document {
+        Some(document) => Json::from_value(&document),
+        None => Json::from_trusted("{}"),
+    })
+}
+
+async fn send(
+    api: &Api,
+    caller: &Caller,
+    run: RunId,
+    signal: Signal,
+    status: StatusCode,
+) -> Result<Response, ApiError> {
+    match api.node.router().signal(run, signal).await {
+        Ok(summary) => Ok(answer::respond(status, summary)),
+        Err(error) => {
+            // Only the run knows that its step asks for an approval.
+            if error.kind == ErrorKind::Forbidden {
+                roles::permit(caller, Role::Operate)?;
+            }
+            Err(about(run, error.into()))
+        }
+    }
+}

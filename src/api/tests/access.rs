@@ -1,0 +1,131 @@
+//! What the token of each role allows.
+
+use crane_api_types::Role;
+
+use super::*;
+use crate::token::{Caller, TokenHash};
+
+/// Each operation of the document that changes something, with the role that it needs.
+const CHANGES: &[(&str, &str, Role)] = &[
+    ("post", "/runs", Role::Submit),
+    ("delete", "/runs/{id}", Role::Operate),
+    ("post", "/runs/{id}/retry", Role::Operate),
+    ("post", "/runs/{id}/signals/{name}", Role::Submit),
+    ("post", "/runs/{id}/steps/{address}/approve", Role::Operate),
+    ("post", "/runs/{id}/steps/{address}/reject", Role::Operate),
+    ("post", "/runs/{id}/steps/{address}/answer", Role::Submit),
+    ("put", "/plans/{name}", Role::Admin),
+    ("delete", "/plans/{name}", Role::Admin),
+    ("post", "/tools/{name}/test", Role::Submit),
+    ("post", "/tools/{name}/breaker", Role::Operate),
+    ("put", "/admin/log-level", Role::Admin),
+    ("post", "/admin/drain", Role::Admin),
+    ("delete", "/cluster/members/{name}", Role::Admin),
+];
+
+/// The role that an operation needs; `None` if every caller may use it.
+fn needed(method: &str, path: &str) -> Option<Role> {
+    let path = path.strip_prefix(BASE).unwrap_or(path);
+    if path.starts_with("/health") || ["/docs", "/me", "/answer/{token}"].contains(&path) {
+        return None;
+    }
+    if method == "get" {
+        return Some(Role::Read);
+    }
+    let mut changes = CHANGES.iter();
+    let change = changes.find(|(known, route, _)| (*known, *route) == (method, path));
+    let (_, _, role) = change.unwrap_or_else(|| panic!("{method} {path} is missing here"));
+    Some(*role)
+}
+
+fn allows(role: Role, needed: Role) -> bool {
+    let order = [Role::Read, Role::Submit, Role::Operate, Role::Admin];
+    let place = |role| order.iter().position(|one| *one == role);
+    place(role) >= place(needed)
+}
+
+/// A node with a token for each role; the name of the role is the token and its name.
+pub(super) async fn secured() -> Bench {
+    let tokens = Role::ALL.map(|role| {
+        let caller = Caller {
+            name: Some(role.as_str().into()),
+            role,
+            tools: None,
+        };
+        (TokenHash::of(role.as_str().as_bytes()), caller)
+    });
+    let mut config = Config::default();
+    config.api.tokens = tokens.into_iter().collect();
+    Bench::with(config).await
+}
+
+async fn ask(bench: &Bench, role: Role, method: &str, path: &str) -> Answer {
+    let request = Request::builder()
+        .method(method.to_uppercase().as_str())
+        .uri(path)
+        .header("authorization", format!("Bearer {}", role.as_str()));
+    bench.call(request.body(Body::empty()).unwrap()).await
+}
+
+#[tokio::test]
+async fn each_operation_needs_its_role() {
+    let bench = secured().await;
+    let path = format!("{BASE}/openapi.json");
+    let document = ask(&bench, Role::Admin, "get", &path).await.json();
+    for (route, item) in document["paths"].as_object().unwrap() {
+        let parameters = ["{id}", "{name}", "{address}", "{token}"];
+        let path = parameters
+            .iter()
+            .fold(route.clone(), |path, name| path.replace(name, "x"));
+        for (method, operation) in item.as_object().unwrap() {
+            let needed = needed(method, route);
+            for role in Role::ALL {
+                let answer = ask(&bench, role, method, &path).await;
+                let Some(needed) = needed.filter(|needed| !allows(role, *needed)) else {
+                    let status = answer.status.as_u16();
+                    assert!(![401, 403].contains(&status), "{role:?} {method} {path}");
+                    continue;
+                };
+                let details = answer.refused(403, "forbidden");
+                let (needed, role) = (needed.as_str(), role.as_str());
+                assert_eq!(details, json!({ "needed": needed, "role": role }), "{path}");
+                let detail = format!(
+                    "this request needs the role {needed}, and the token \"{role}\" has the role {role}"
+                );
+                assert_eq!(answer.json()["detail"], json!(detail));
+            }
+            if let Some(needed) = needed {
+                let security = json!([{ "token": [needed.as_str()] }]);
+                assert_eq!(operation["security"], security, "{method} {path}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn unknown_routes_are_closed_for_changes() {
+    let bench = secured().await;
+    let path = format!("{BASE}/nowhere");
+    let refused = ask(&bench, Role::Operate, "post", &path).await;
+    refused.refused(403, "forbidden");
+    let unknown = ask(&bench, Role::Admin, "post", &path).await;
+    unknown.refused(404, "not_found");
+    let unknown = ask(&bench, Role::Read, "get", &path).await;
+    unknown.refused(404, "not_found");
+}
+
+#[tokio::test]
+async fn callers_learn_who_they_are() {
+    let bench = secured().await;
+    let path = format!("{BASE}/me");
+    for role in Role::ALL {
+        let identity = ask(&bench, role, "get", &path).await.json();
+        let name = role.as_str();
+        let expected = json!({ "name": name, "role": name, "tools": null, "token_required": true });
+        assert_eq!(identity, expected);
+    }
+    bench.get("/me").await.refused(401, "unauthorized");
+    let identity = Bench::new().await.get("/me").await.json();
+    let anyone = json!({ "name": null, "role": "admin", "tools": null, "token_required": false });
+    assert_eq!(identity, anyone);
+}

@@ -1,0 +1,302 @@
+//! How commands reach the node that has their data directory open: `node.json` in that directory.
+//!
+//! ```text
+//!   crane serve ── at the address where it listens; with TLS on a port of its own ──┐
+//!   crane run   ── on a port of its own, as soon as a run waits for somebody ───────┴─> node.json
+//!                                                                                          │
+//!   crane runs, tools, plans ... --data DIR <── address and one-off token ────────────────┘
+//! ```
+//!
+//! A port of its own is any free one of the loopback interface. The token allows everything, is valid as long
+//! as the process lives, and can be read by the user who has started it. The file is removed at the end. One
+//! that a killed process has left is ignored: the lock of the directory names another process, or is free.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_store::embedded;
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::api::{self, Api, Parts};
+use crate::config::Config;
+use crate::life::{Life, Phase};
+use crate::node::Node;
+use crate::output;
+use crate::server::{self, Server};
+use crate::token::{self, Caller, TokenHash, Tokens};
+
+/// The file in the data directory.
+const FILE: &str = "node.json";
+/// How often a command that is done looks whether runs of other commands have ended.
+const LOOK: Duration = Duration::from_millis(50);
+/// After this time it prints what it waits for.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// What the file contains.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Contact {
+    /// The URL of the node.
+    pub(super) address: String,
+    /// A token that it accepts.
+    pub(super) token: String,
+    /// The process that has the directory open.
+    process: u32,
+}
+
+impl Contact {
+    /// That of the node that has the data directory open; `None` if none has, or if it accepts no
+    /// connections.
+    pub(super) fn find(data: &Path) -> Option<Self> {
+        let content = fs::read(data.join(FILE)).ok()?;
+        let contact: Self = serde_json::from_slice(&content).ok()?;
+        (embedded::holder(data) == Some(contact.process)).then_some(contact)
+    }
+}
+
+/// The file, which is removed with this value.
+struct NodeFile {
+    path: PathBuf,
+    content: String,
+    address: String,
+}
+
+impl NodeFile {
+    fn write(data: &Path, address: String, token: String) -> io::Result<Self> {
+        let contact = Contact {
+            address: address.clone(),
+            token,
+            process: std::process::id(),
+        };
+        let content = serde_json::to_string(&contact)?;
+        // Its mode is 0600. It gets its name when it is complete.
+        let mut file = tempfile::NamedTempFile::new_in(data)?;
+        writeln!(file, "{content}")?;
+        let path = data.join(FILE);
+        file.persist(&path)?;
+        Ok(Self {
+            path,
+            content,
+            address,
+        })
+    }
+}
+
+impl Drop for NodeFile {
+    /// Removes the file, unless another process has opened the directory since and written its own.
+    fn drop(&mut self) {
+        let is_own = |content: String| content.trim_end() == self.content;
+        if fs::read_to_string(&self.path).is_ok_and(is_own) {
+            // What stays is ignored.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+/// The way for other commands to the node of this process.
+pub(super) struct Door {
+    file: NodeFile,
+    life: Life,
+    /// What answers on a port of its own, if it has one.
+    serving: JoinSet<()>,
+}
+
+impl Door {
+    /// The URL of the node.
+    pub(super) fn url(&self) -> &str {
+        &self.file.address
+    }
+
+    /// Listens on a port of its own, for a node with a data directory. A failure is logged.
+    pub(super) fn open(node: &Node, config: &Config, life: Life) -> Option<Self> {
+        let data = node.data()?;
+        Self::listen(node, data, config, life)
+            .inspect_err(warn)
+            .ok()
+    }
+
+    /// The way to a server that listens at `address` and accepts `tokens`, and from now on one more. With
+    /// TLS it is a port of its own, since the certificate names another host.
+    pub(super) fn of_server(
+        node: &Node,
+        config: &Config,
+        address: SocketAddr,
+        tokens: &mut Tokens,
+        life: Life,
+    ) -> Option<Self> {
+        let data = node.data()?;
+        if config.api.tls.is_some() {
+            return Self::open(node, config, life);
+        }
+        let url = config.api.url(reachable(address));
+        let written = new_token().and_then(|token| {
+            // Without any tokens nobody needs one.
+            if !tokens.is_empty() {
+                tokens.add(TokenHash::of(token.as_bytes()), owner());
+            }
+            NodeFile::write(data, url, token)
+        });
+        Some(Self {
+            file: written.inspect_err(warn).ok()?,
+            life,
+            serving: JoinSet::new(),
+        })
+    }
+
+    fn listen(node: &Node, data: &Path, config: &Config, life: Life) -> io::Result<Self> {
+        let token = new_token()?;
+        let mut access = config.api.clone();
+        access.tls = None;
+        access.tokens = Tokens::default();
+        access.tokens.add(TokenHash::of(token.as_bytes()), owner());
+        let bound = server::bind(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0))?;
+        let address = bound.address()?;
+        let listener = bound.listen()?;
+        let api = Api::new(Parts {
+            node: node.clone(),
+            name: config.node.name.clone(),
+            limits: config.limits.clone(),
+            config: access.clone(),
+            life: life.clone(),
+        });
+        let server = Server::new(api::router(api), &access, None, life.clone());
+        let file = NodeFile::write(data, access.url(address), token)?;
+        let mut serving = JoinSet::new();
+        serving.spawn(server.run(listener));
+        Ok(Self {
+            file,
+            life,
+            serving,
+        })
+    }
+
+    /// Waits for the runs that other commands have started here, and closes the port when requests in
+    /// progress have their responses.
+    pub(super) async fn close(mut self, node: &Node) {
+        let begun = Instant::now();
+        let mut is_noted = false;
+        while runs(node) > 0 {
+            if begun.elapsed() > PATIENCE && !std::mem::replace(&mut is_noted, true) {
+                output::note(
+                    "waiting for runs that other commands have started here; press Ctrl-C to stop them, \
+                     and `crane run --resume` continues them",
+                );
+            }
+            sleep(LOOK).await;
+        }
+        drop(self.file);
+        self.life.advance(Phase::Closing);
+        while self.serving.join_next().await.is_some() {}
+    }
+}
+
+/// Runs that the node executes, or is about to.
+fn runs(node: &Node) -> usize {
+    let tree = node.runtime().supervision();
+    let shards = tree.shards.iter();
+    shards.map(|shard| shard.runs + shard.waiting).sum()
+}
+
+/// Logs why there is no door; the node works without one, too.
+fn warn(error: &io::Error) {
+    tracing::warn!(%error, "other commands cannot reach this node through its data directory");
+}
+
+fn new_token() -> io::Result<String> {
+    token::generate().map_err(|error| io::Error::other(error.to_string()))
+}
+
+/// The user who has started this process, and who alone can read the token.
+fn owner() -> Caller {
+    Caller {
+        name: user(),
+        ..Caller::admin()
+    }
+}
+
+/// The name of the user of this process, as events show who has answered.
+pub(super) fn user() -> Option<Arc<str>> {
+    let name = std::env::var_os("USER").or_else(|| std::env::var_os("LOGNAME"))?;
+    let name = name.into_string().ok()?;
+    (!name.is_empty()).then(|| name.into())
+}
+
+/// An address at which this machine reaches a listener.
+fn reachable(mut address: SocketAddr) -> SocketAddr {
+    match address.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        IpAddr::V4(_) | IpAddr::V6(_) => {}
+    }
+    address
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    /// A data directory that this process has open, if `process` is its id.
+    fn open(data: &Path, process: u32) -> File {
+        fs::write(data.join("LOCK"), process.to_string()).unwrap();
+        let lock = File::open(data.join("LOCK")).unwrap();
+        lock.lock().unwrap();
+        lock
+    }
+
+    fn write(data: &Path) -> NodeFile {
+        NodeFile::write(data, "http://127.0.0.1:1".to_owned(), "secret".to_owned()).unwrap()
+    }
+
+    #[test]
+    fn the_file_leads_to_the_node_and_is_removed_with_it() {
+        let data = tempfile::tempdir().unwrap();
+        let _lock = open(data.path(), std::process::id());
+        assert!(Contact::find(data.path()).is_none());
+        let file = write(data.path());
+        let mode = fs::metadata(&file.path).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600);
+        let contact = Contact::find(data.path()).unwrap();
+        assert_eq!(contact.address, "http://127.0.0.1:1");
+        assert_eq!(contact.token, "secret");
+        drop(file);
+        assert_eq!(fs::read_dir(data.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_file_of_a_process_that_is_gone_is_ignored() {
+        let data = tempfile::tempdir().unwrap();
+        let _file = write(data.path());
+        assert!(Contact::find(data.path()).is_none(), "nobody has it open");
+        let _lock = open(data.path(), std::process::id() + 1);
+        assert!(Contact::find(data.path()).is_none(), "another process has");
+    }
+
+    #[test]
+    fn the_file_of_the_next_process_stays() {
+        let data = tempfile::tempdir().unwrap();
+        let file = write(data.path());
+        fs::write(&file.path, "{}").unwrap();
+        drop(file);
+        assert!(data.path().join(FILE).exists());
+    }
+
+    #[test]
+    fn a_listener_on_all_interfaces_is_reached_by_loopback() {
+        for (address, expected) in [
+            ("0.0.0.0:8080", "127.0.0.1:8080"),
+            ("[::]:8080", "[::1]:8080"),
+            ("192.0.2.7:80", "192.0.2.7:80"),
+        ] {
+            let found = reachable(address.parse().unwrap());
+            assert_eq!(found.to_string(), expected);
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! `crane runs approve`, `reject`, `answer` and `signal`: what people send to runs that wait.
+
+use clap::Args;
+use crane_core::plan::{Action, WaitFor};
+use crane_core::run::{Signal, SignalKind, SignalTo};
+use crane_core::{Address, Json, Run, RunId, StepIndex, StepStatus, number};
+use serde_json::{Value, json};
+
+use super::reference::Reference;
+use crate::cli::door;
+use crate::cli::failure::Failure;
+use crate::cli::format::Format;
+use crate::cli::remote::{Place, SenderPlace};
+
+/// Steps that are named when several wait.
+const NAMED: usize = 20;
+
+#[derive(Debug, Args)]
+pub(crate) struct Decide {
+    /// The run
+    #[arg(value_name = "ID")]
+    id: Reference,
+
+    /// The step, such as `pay` or `order.3.pay`; not needed if only one waits for an approval
+    #[arg(value_name = "STEP")]
+    step: Option<String>,
+
+    /// Why; it is saved with the decision
+    #[arg(long, value_name = "TEXT")]
+    comment: Option<String>,
+
+    /// How to print the run
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Format,
+
+    #[command(flatten)]
+    pub(super) place: Place,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Answer {
+    /// The run
+    #[arg(value_name = "ID")]
+    id: Reference,
+
+    /// The step, such as `color` or `order.3.color`; not needed if only one asks
+    #[arg(value_name = "STEP")]
+    step: Option<String>,
+
+    /// The answer
+    #[arg(long, value_name = "JSON", value_parser = json_text)]
+    data: Value,
+
+    /// How to print the run
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Format,
+
+    #[command(flatten)]
+    pub(super) place: SenderPlace,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SendSignal {
+    /// The run
+    #[arg(value_name = "ID")]
+    id: Reference,
+
+    /// The name of the signal
+    #[arg(value_name = "NAME")]
+    name: String,
+
+    /// What to send with it [default: {}]
+    #[arg(long, value_name = "JSON", value_parser = json_text)]
+    data: Option<Value>,
+
+    /// How to print the run
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Format,
+
+    #[command(flatten)]
+    pub(super) place: SenderPlace,
+}
+
+/// JSON in which a number that would lose digits stays a string.
+fn json_text(text: &str) -> Result<Value, String> {
+    number::read_exact(text).map_err(|error| {
+        format!(
+            "invalid JSON: {error}; a string needs quotes, as in '\"yes\"' (to name the data directory, use \
+             --data-dir)"
+        )
+    })
+}
+
+/// A message on its way to a run.
+#[derive(Debug)]
+pub(super) struct Sending {
+    pub(super) run: Reference,
+    /// The step, or the name of the signal; `None` means the only step that waits for such a message.
+    pub(super) to: Option<String>,
+    pub(super) message: Message,
+    /// How the run is printed.
+    pub(super) output: Format,
+}
+
+/// What is sent to a run.
+#[derive(Debug)]
+pub(super) enum Message {
+    /// Yes or no, to a step that waits for it.
+    Decision {
+        is_approved: bool,
+        comment: Option<String>,
+    },
+    /// An answer to the question of a step.
+    Answer(Value),
+    /// A signal.
+    Signal(Value),
+}
+
+impl Decide {
+    pub(super) fn sending(&self, is_approved: bool) -> Sending {
+        let comment = self.comment.clone();
+        Sending {
+            run: self.id.clone(),
+            output: self.output,
+            to: self.step.clone(),
+            message: Message::Decision {
+                is_approved,
+                comment,
+            },
+        }
+    }
+}
+
+impl Answer {
+    pub(super) fn sending(&self) -> Sending {
+        Sending {
+            run: self.id.clone(),
+            output: self.output,
+            to: self.step.clone(),
+            message: Message::Answer(self.data.clone()),
+        }
+    }
+}
+
+impl SendSignal {
+    pub(super) fn sending(&self) -> Sending {
+        let data = self.data.clone();
+        Sending {
+            run: self.id.clone(),
+            output: self.output,
+            to: Some(self.name.clone()),
+            message: Message::Signal(data.unwrap_or_else(|| json!({}))),
+        }
+    }
+}
+
+impl Message {
+    /// The address of the only step that waits for a message like this one.
+    pub(super) fn only_step(&self, run: &Run) -> Result<String, Failure> {
+        let id = run.id;
+        let what = match self {
+            Self::Decision { .. } => "an approval",
+            Self::Answer(_) | Self::Signal(_) => "an answer",
+        };
+        match self.open_steps(run).as_slice() {
+            [only] => Ok(only.to_string()),
+            [] => {
+                let status = run.status().as_str();
+                Err(Failure::failed(format!(
+                    "no step of run {id} waits for {what}; the run is {status}"
+                )))
+            }
+            several => {
+                let named: Vec<&str> = several.iter().take(NAMED).map(Address::as_str).collect();
+                let more = if several.len() > NAMED { ", ..." } else { "" };
+                Err(Failure::failed(format!(
+                    "several steps of run {id} wait for {what}; name one of {}{more}",
+                    named.join(", ")
+                )))
+            }
+        }
+    }
+
+    fn open_steps(&self, run: &Run) -> Vec<Address> {
+        let is_open = |step: &StepIndex| {
+            let state = run.step(*step);
+            let is_waiting = state.is_some_and(|state| state.status == StepStatus::Waiting);
+            let definition = run.definition(*step).filter(|_| is_waiting);
+            match definition.map(|step| &step.action) {
+                Some(Action::Wait(wait)) => match self {
+                    Self::Decision { .. } => matches!(wait.on, WaitFor::Approval(_)),
+                    Self::Answer(_) | Self::Signal(_) => matches!(wait.on, WaitFor::Answer(_)),
+                },
+                Some(Action::Call(_) | Action::Steps(_)) | None => false,
+            }
+        };
+        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        let open = steps.filter(is_open);
+        open.filter_map(|step| run.address(step)).collect()
+    }
+
+    /// What a run of this process receives.
+    pub(super) fn signal(&self, to: &str) -> Signal {
+        let step = || SignalTo::Step(Address::new(to));
+        let (to, data, kind) = match self {
+            Self::Decision {
+                is_approved,
+                comment,
+            } => {
+                let data = Signal::decision(*is_approved, comment.as_deref());
+                (step(), data, SignalKind::Decision)
+            }
+            Self::Answer(data) => (step(), Json::from_value(data), SignalKind::Any),
+            Self::Signal(data) => {
+                let name = SignalTo::Name(to.into());
+                (name, Json::from_value(data), SignalKind::Any)
+            }
+        };
+        Signal {
+            to,
+            data,
+            by: door::user(),
+            key: None,
+            kind,
+        }
+    }
+
+    /// What has happened, for people.
+    pub(super) fn sentence(&self, to: &str, run: RunId) -> String {
+        match self {
+            Self::Decision {
+                is_approved: true, ..
+            } => format!("approved step {to} of run {run}"),
+            Self::Decision {
+                is_approved: false, ..
+            } => format!("rejected step {to} of run {run}"),
+            Self::Answer(_) => format!("answered step {to} of run {run}"),
+            Self::Signal(_) => format!("sent signal {to} to run {run}"),
+        }
+    }
+}

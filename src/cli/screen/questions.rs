@@ -1,0 +1,251 @@
+//! The questions of the runs that are followed: which are open, and in which order they were asked.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crane_core::event::WaitKind;
+use crane_core::plan::{Action, WaitFor};
+use crane_core::{Address, Event, Record, Run, RunId, StepIndex, StepStatus};
+use serde_json::Value;
+use tokio::sync::watch;
+
+use super::answer;
+use crate::output::one_line;
+
+/// A step of a run.
+type Key = (RunId, StepIndex);
+
+/// A wait that somebody can end.
+#[derive(Clone, Debug)]
+pub(super) struct Question {
+    pub(super) run: RunId,
+    pub(super) step: Address,
+    index: StepIndex,
+    kind: WaitKind,
+    /// The question, or the name of the signal.
+    text: String,
+    /// What the data has to be.
+    schema: Option<Value>,
+}
+
+impl Question {
+    /// That of a step; `None` if it waits for nobody.
+    fn of(run: &Run, index: StepIndex) -> Option<Self> {
+        let state = run
+            .step(index)
+            .filter(|state| state.status == StepStatus::Waiting)?;
+        let Action::Wait(wait) = &run.definition(index)?.action else {
+            return None;
+        };
+        let kind = match &wait.on {
+            WaitFor::Signal(_) => WaitKind::Signal,
+            WaitFor::Approval(_) => WaitKind::Approval,
+            WaitFor::Answer(_) => WaitKind::Ask,
+            WaitFor::Duration(_) | WaitFor::Time(_) => return None,
+        };
+        Some(Self {
+            run: run.id,
+            step: run.address(index)?,
+            index,
+            kind,
+            text: state.question.as_deref().unwrap_or_default().to_owned(),
+            schema: wait.schema.clone(),
+        })
+    }
+
+    fn key(&self) -> Key {
+        (self.run, self.index)
+    }
+
+    /// Whether a person has to answer it, and no service.
+    pub(super) fn is_for_people(&self) -> bool {
+        matches!(self.kind, WaitKind::Approval | WaitKind::Ask)
+    }
+
+    /// The question with the name of its step, and `with_run` that of its run.
+    pub(super) fn text(&self, with_run: bool) -> String {
+        let lines = self.text.lines().map(|line| one_line(line, usize::MAX));
+        let (step, text) = (&self.step, lines.collect::<Vec<_>>().join("\n"));
+        match with_run {
+            true => format!("{step} of run {} asks: {text}", self.run),
+            false => format!("{step} asks: {text}"),
+        }
+    }
+
+    /// What stands before the cursor.
+    pub(super) fn prompt(&self) -> String {
+        match (self.kind, answer::expected(self.schema.as_ref())) {
+            (WaitKind::Approval, _) => "y or n, and a comment if you like: ".to_owned(),
+            (_, Some(expected)) => format!("answer ({expected}): "),
+            (_, None) => "answer: ".to_owned(),
+        }
+    }
+
+    /// The data that a typed line means.
+    ///
+    /// # Errors
+    /// What has to be typed instead.
+    pub(super) fn read(&self, line: &str) -> Result<Value, &'static str> {
+        match self.kind {
+            WaitKind::Approval => answer::verdict(line),
+            // Nobody is asked for the others.
+            _ => answer::value(self.schema.as_ref(), line),
+        }
+    }
+
+    /// The command that answers it; `option` leads it to the run.
+    pub(super) fn how_to_answer(&self, option: &str) -> String {
+        let (run, step, text) = (self.run, &self.step, &self.text);
+        // What is sent is the --data of these commands.
+        let sending = format!("{} --data JSON", option.replace("--data ", "--data-dir "));
+        match self.kind {
+            WaitKind::Approval => format!(
+                "to answer {step}: crane runs approve {run} {step}{option}   (or reject, in place of \
+                 approve)"
+            ),
+            WaitKind::Signal => {
+                format!("to continue {step}: crane runs signal {run} {text}{sending}")
+            }
+            // Nobody is asked for the others.
+            _ => {
+                format!("to answer {step}: crane runs answer {run} {step}{sending}")
+            }
+        }
+    }
+}
+
+/// The open questions of some runs.
+#[derive(Debug, Default)]
+pub(super) struct Questions(watch::Sender<Open>);
+
+#[derive(Debug, Default)]
+struct Open {
+    all: BTreeMap<Key, Question>,
+    /// Those that nobody has looked at yet, oldest first; some may be closed by now.
+    new: VecDeque<Key>,
+}
+
+impl Open {
+    fn add(&mut self, question: Question) {
+        self.new.push_back(question.key());
+        self.all.insert(question.key(), question);
+    }
+
+    fn take(&mut self) -> Option<Question> {
+        while let Some(key) = self.new.pop_front() {
+            if let Some(question) = self.all.get(&key) {
+                return Some(question.clone());
+            }
+        }
+        None
+    }
+}
+
+impl Questions {
+    /// Adds what a run waits for that was loaded.
+    pub(super) fn resumes(&self, run: &Run) {
+        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        self.0.send_modify(|open| {
+            for question in steps.filter_map(|step| Question::of(run, step)) {
+                open.add(question);
+            }
+        });
+    }
+
+    /// Notes what an event opens or closes; `run` is the run right after it.
+    pub(super) fn event(&self, run: &Run, record: &Record) {
+        let Some((step, _)) = record.step else {
+            return;
+        };
+        match &record.event {
+            Event::StepWaiting { .. } => {
+                if let Some(question) = Question::of(run, step) {
+                    self.0.send_modify(|open| open.add(question));
+                }
+            }
+            // The end of the wait is an event of its own.
+            Event::SignalReceived { .. } => {}
+            _ => {
+                let key = (run.id, step);
+                self.0
+                    .send_if_modified(|open| open.all.remove(&key).is_some());
+            }
+        }
+    }
+
+    /// Waits for the next question that nobody has looked at yet.
+    pub(super) async fn next(&self) -> Question {
+        let mut changes = self.0.subscribe();
+        loop {
+            let mut next = None;
+            self.0.send_if_modified(|open| {
+                next = open.take();
+                false
+            });
+            if let Some(question) = next {
+                return question;
+            }
+            // The sender lives in `self`, so that this cannot fail.
+            let _ = changes.changed().await;
+        }
+    }
+
+    /// Waits until a question has an answer, or needs none any more.
+    pub(super) async fn closed(&self, question: &Question) {
+        let key = question.key();
+        let mut changes = self.0.subscribe();
+        let _ = changes.wait_for(|open| !open.all.contains_key(&key)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn question(kind: WaitKind, index: u32) -> Question {
+        Question {
+            run: RunId::from_time(1, [7; 10]),
+            step: Address::new(format!("page.{index}.ask")),
+            index: StepIndex(index),
+            kind,
+            text: "Which one?\n(a or b)".to_owned(),
+            schema: None,
+        }
+    }
+
+    #[tokio::test]
+    async fn open_questions_are_taken_once_in_their_order() {
+        let questions = Questions::default();
+        for index in [2, 0, 1] {
+            let open = question(WaitKind::Ask, index);
+            questions.0.send_modify(|questions| questions.add(open));
+        }
+        questions
+            .0
+            .send_modify(|open| _ = open.all.remove(&question(WaitKind::Ask, 0).key()));
+        let first = questions.next().await;
+        assert_eq!(first.step.as_str(), "page.2.ask");
+        assert_eq!(questions.next().await.step.as_str(), "page.1.ask");
+        assert!(questions.0.borrow().new.is_empty());
+        questions.closed(&question(WaitKind::Ask, 0)).await;
+        let both = tokio::join!(questions.closed(&first), async {
+            questions
+                .0
+                .send_modify(|open| _ = open.all.remove(&first.key()));
+        });
+        assert_eq!(both, ((), ()));
+    }
+
+    #[test]
+    fn a_question_names_its_step_and_the_command_that_answers_it() {
+        let question = question(WaitKind::Ask, 3);
+        let run = question.run;
+        assert_eq!(
+            question.text(false),
+            "page.3.ask asks: Which one?\n(a or b)"
+        );
+        assert!(question.text(true).contains(&run.to_string()));
+        let command = format!("crane runs answer {run} page.3.ask --data-dir d --data JSON");
+        assert!(question.how_to_answer(" --data d").ends_with(&command));
+        assert_eq!(question.prompt(), "answer: ");
+    }
+}

@@ -1,0 +1,142 @@
+//! `crane waits`: what runs wait for and somebody can send, in a data directory or at a server.
+
+use clap::Args;
+use crane_client::{OpenWait, WaitPage, WaitQuery};
+use crane_core::event::WaitKind;
+use crane_router::{WaitPosition, WaitQuery as LocalQuery};
+
+use super::failure::Failure;
+use super::format::Format;
+use super::place::Data;
+use super::remote::{Found, Place, attend};
+use super::{request, session};
+use crate::node::Node;
+use crate::output::{self, Table, one_line, seconds};
+
+/// Longest question in a table, in characters.
+const TEXT_CHARS: usize = 100;
+
+/// List the steps that wait for an approval, an answer or a signal
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Examples:\n  crane waits --kind approval,ask --server http://127.0.0.1:8080\n  \
+    crane waits --label team=red -o json\n\n\
+    With -o ids each line has the id of a run and the address of the step that waits."
+)]
+pub(super) struct Arguments {
+    /// Only waits of this kind: approval, ask or signal; may be repeated, or separated by commas
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind)]
+    kind: Vec<WaitKind>,
+
+    /// Only waits of runs with this label; if repeated, of runs that have all of them
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
+    labels: Vec<(String, String)>,
+
+    /// Show at most this many waits
+    #[arg(long, value_name = "N", default_value_t = 20,
+        value_parser = clap::value_parser!(u16).range(1..=100))]
+    limit: u16,
+
+    /// Only what follows in the list: the text that is printed below a page
+    #[arg(long, value_name = "PLACE")]
+    before: Option<String>,
+
+    /// How to print it
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Format,
+
+    #[command(flatten)]
+    place: Place,
+}
+
+fn kind(text: &str) -> Result<WaitKind, String> {
+    let mut known = WaitKind::ANSWERABLE.into_iter();
+    known.find(|kind| kind.as_str() == text).ok_or_else(|| {
+        let names = WaitKind::ANSWERABLE.map(WaitKind::as_str);
+        format!("use one of {}", names.join(", "))
+    })
+}
+
+/// Executes the command.
+pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
+    let query = WaitQuery {
+        kinds: arguments.kind,
+        labels: arguments.labels,
+        limit: usize::from(arguments.limit),
+        before: arguments.before,
+    };
+    let page = match arguments.place.find()? {
+        Found::Data(data) => local(query, &data).await?,
+        Found::Server(server) => attend(async { Ok(server.client.waits(&query).await?) }).await?,
+    };
+    if !page.missing.is_empty() {
+        output::note(&format!(
+            "warning: the list lacks the runs of nodes that cannot be reached: {}",
+            page.missing.join(", ")
+        ));
+    }
+    match arguments.output {
+        Format::Table | Format::Ids if page.waits.is_empty() => {
+            output::note("no waits found");
+        }
+        Format::Table => output::print(&table(&page.waits))?,
+        Format::Json => output::print_json(&page.waits)?,
+        Format::Ids => {
+            let line = |wait: &OpenWait| format!("{} {}", wait.run_id, wait.step);
+            let lines: Vec<String> = page.waits.iter().map(line).collect();
+            output::print(&lines.join("\n"))?;
+        }
+    }
+    if let Some(next) = &page.next {
+        output::note(&format!(
+            "there are more; to see the next ones: --before {next}"
+        ));
+    }
+    Ok(0)
+}
+
+/// The waits of a data directory. Nothing is executed there.
+async fn local(query: WaitQuery, data: &Data) -> Result<WaitPage, Failure> {
+    let before = query.before.map(|text| {
+        WaitPosition::parse(&text).ok_or_else(|| {
+            let problem = format!("invalid --before {text}; copy it from the end of a list");
+            Failure::usage(problem)
+        })
+    });
+    let query = LocalQuery {
+        kinds: query.kinds,
+        labels: query.labels,
+        limit: query.limit,
+        before: before.transpose()?,
+    };
+    session::with_existing(data, async |node: &Node| {
+        let page = node.router().waits(query).await;
+        let page = page.map_err(|error| Failure::failed(error.to_string()))?;
+        let waits = page.waits.iter();
+        let waits: Result<Vec<OpenWait>, serde_json::Error> =
+            waits.map(|wait| serde_json::from_str(wait.get())).collect();
+        Ok(WaitPage {
+            waits: waits.map_err(|error| Failure::failed(error.to_string()))?,
+            next: page.next.map(|next| next.to_string()),
+            missing: page.missing.iter().map(ToString::to_string).collect(),
+        })
+    })
+    .await
+}
+
+/// The waits, a line each.
+fn table(waits: &[OpenWait]) -> String {
+    let columns = ["RUN", "STEP", "KIND", "SINCE", "EXPIRES", "TEXT"];
+    let mut table = Table::new(columns).optional(&["EXPIRES", "SINCE"]);
+    for wait in waits {
+        table.row([
+            wait.run_id.to_string(),
+            wait.step.to_string(),
+            wait.kind.as_str().to_owned(),
+            seconds(wait.since),
+            wait.expires_at.map_or_else(String::new, seconds),
+            one_line(wait.text.as_deref().unwrap_or_default(), TEXT_CHARS),
+        ]);
+    }
+    table.render()
+}

@@ -1,0 +1,107 @@
+//! `[api] tokens`: a list of tokens that allow everything, or a table `[api.tokens.NAME]` for each token,
+//! with its role.
+
+use std::sync::Arc;
+
+use crane_api_types::Role;
+use crane_core::ToolName;
+
+use super::origin::Origin;
+use super::reader::{Reader, Section};
+use super::sections::{NAME_CHARS, is_name};
+use crate::token::{Caller, Entry, TokenHash, Tokens};
+
+const SETTING: &str = "api.tokens";
+
+/// Reads the tokens in either form.
+pub(super) fn read(reader: &mut Reader, warnings: &mut Vec<String>) -> Tokens {
+    if reader.is_table(SETTING) {
+        return table(reader);
+    }
+    let entries =
+        reader
+            .section("api")
+            .list("tokens", |text| text.parse::<Entry>(), |_| "***".to_owned());
+    let origin = reader.origin(SETTING);
+    if let Origin::File { .. } = origin
+        && entries.iter().any(|entry| entry.is_plain)
+    {
+        warnings.push(format!(
+            "{origin}: api.tokens contains a token in plain text; store its hash instead, which \
+             `crane config token --stdin` prints"
+        ));
+    }
+    entries.iter().map(|entry| entry.hash).collect()
+}
+
+fn table(reader: &mut Reader) -> Tokens {
+    let mut tokens: Vec<(TokenHash, Caller)> = Vec::new();
+    for name in reader.tables(SETTING) {
+        let place = format!("{SETTING}.{name}");
+        if !is_name(&name) {
+            reader.complain(
+                &place,
+                format!(
+                    "invalid name of a token; use 1 to {NAME_CHARS} letters, digits, \"_\" and \"-\""
+                ),
+            );
+        }
+        let (hash, role, tools) = token(reader.section(&place));
+        for (key, advice) in [
+            ("hash", "`crane config token` prints one".to_owned()),
+            ("role", format!("use one of {}", roles())),
+        ] {
+            if !reader.is_set(&format!("{place}.{key}")) {
+                reader.complain(&place, format!("missing {key}; {advice}"));
+            }
+        }
+        if tools.is_some() && role.is_some_and(|role| role != Role::Work) {
+            let problem = "has no effect, requires role = \"work\"";
+            reader.complain(&format!("{place}.tools"), problem);
+        }
+        let Some((hash, role)) = hash.zip(role) else {
+            continue;
+        };
+        if tokens.iter().any(|(known, _)| *known == hash) {
+            let problem = "is the hash of another token, too; create a token for each name";
+            reader.complain(&format!("{place}.hash"), problem);
+        }
+        let caller = Caller {
+            name: Some(name.into()),
+            role,
+            tools: tools.map(Arc::from),
+        };
+        tokens.push((hash, caller));
+    }
+    tokens.into_iter().collect()
+}
+
+fn token(mut section: Section<'_>) -> (Option<TokenHash>, Option<Role>, Option<Vec<ToolName>>) {
+    let hash = section.optional("hash", hash, |_| "***".to_owned());
+    let role = section.optional("role", role, |role| role.as_str().to_owned());
+    let tools = section.optional_list("tools", |name| Ok(ToolName::new(name)), ToolName::to_string);
+    (hash, role, tools)
+}
+
+/// Never repeats the text: it may be the token itself.
+fn hash(text: &str) -> Result<TokenHash, String> {
+    match text.parse::<Entry>() {
+        Ok(entry) if !entry.is_plain => Ok(entry.hash),
+        Ok(_) | Err(_) => Err(
+            "must be blake3: and 64 hexadecimal digits; `crane config token --stdin` prints the \
+             hash of a token"
+                .to_owned(),
+        ),
+    }
+}
+
+fn role(text: &str) -> Result<Role, String> {
+    let mut all = Role::ALL.into_iter();
+    let role = all.find(|role| role.as_str() == text);
+    role.ok_or_else(|| format!("invalid role {text:?}; use one of {}", roles()))
+}
+
+/// The names of all roles, for people.
+fn roles() -> String {
+    Role::ALL.map(Role::as_str).join(", ")
+}

@@ -1,0 +1,165 @@
+//! Loops: one line shows how far all items or turns are, instead of a line for each step inside.
+//!
+//! Everything is read from counts that the run keeps, so that an event costs the same in a loop over 100,000
+//! items as in one over three.
+
+use std::collections::HashMap;
+
+use crane_core::plan::{Action, Repeat, WaitFor};
+use crane_core::run::view::LoopProgress;
+use crane_core::{Event, Record, Run, RunId, StepIndex};
+
+use crate::output::counted;
+
+/// Failed steps inside of a loop that have lines of their own; further ones are only counted.
+const FAILURES: u32 = 20;
+/// Parts of the way after which a loop has a line.
+const PARTS: u64 = 10;
+
+/// A step of a run.
+pub(super) type Key = (RunId, StepIndex);
+
+/// The loop that an event of this step is about: the outermost one around the step, or the step itself.
+pub(super) fn outermost(run: &Run, step: StepIndex) -> Option<StepIndex> {
+    let graph = run.graph();
+    let mut found = None;
+    let mut next = Some(step);
+    while let Some(step) = next {
+        if run
+            .definition(step)
+            .is_some_and(|step| step.repeat.is_some())
+        {
+            found = Some(step);
+        }
+        next = graph.part(graph.part_of(step)).and_then(|part| part.parent);
+    }
+    found
+}
+
+/// How far a loop is.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Standing {
+    /// In words, such as `34 of 200 done, 1 failed, 10 running`.
+    pub(super) text: String,
+    /// Items or turns that have ended, and the most there can be.
+    pub(super) progress: (u32, u32),
+    /// Nothing new begins in it.
+    is_stopped: bool,
+}
+
+impl Standing {
+    /// That of a step; `None` if it is not a loop, or has not begun.
+    pub(super) fn of(run: &Run, step: StepIndex) -> Option<Self> {
+        let counts = LoopProgress::of(run, step);
+        let is_stopped = counts.is_some_and(|counts| counts.is_stopped);
+        let (text, progress) = match run.definition(step)?.repeat.as_deref()? {
+            Repeat::Each { .. } => items(counts?),
+            Repeat::Until { max_turns, .. } => {
+                let (text, turns) = match counts {
+                    Some(counts) => {
+                        let ended = counts.begun.saturating_sub(counts.running);
+                        (counted(counts.begun, "turn"), ended)
+                    }
+                    // A tool that is called again and again has no steps of its own.
+                    None => match run.step(step)?.turns {
+                        0 => ("running".to_owned(), 0),
+                        calls => (format!("not done after {}", counted(calls, "call")), calls),
+                    },
+                };
+                (text, (turns, *max_turns))
+            }
+        };
+        Some(Self {
+            text,
+            progress,
+            is_stopped,
+        })
+    }
+}
+
+fn items(counts: LoopProgress) -> (String, (u32, u32)) {
+    let total = counts.total.unwrap_or(counts.begun);
+    let mut text = format!("{} of {total} done", counts.completed());
+    for (count, what) in [(counts.failed, "failed"), (counts.running, "running")] {
+        if count > 0 {
+            text.push_str(&format!(", {count} {what}"));
+        }
+    }
+    (text, (counts.completed() + counts.failed, total))
+}
+
+/// What the line about the start or the end of a loop adds to that of any step.
+pub(super) fn addition(run: &Run, record: &Record, index: StepIndex) -> Option<String> {
+    let counts = LoopProgress::of(run, index);
+    match (&record.event, counts) {
+        (Event::StepStarted { .. }, Some(counts)) => {
+            counts.total.map(|total| counted(total, "item"))
+        }
+        (Event::StepCompleted { .. }, Some(_)) => {
+            Standing::of(run, index).map(|standing| standing.text)
+        }
+        (Event::StepCompleted { .. }, None) => {
+            let calls = run.step(index)?.turns.saturating_add(1);
+            Some(counted(calls, "call"))
+        }
+        _ => None,
+    }
+}
+
+/// Whether the step asks a person something.
+pub(super) fn asks_a_person(run: &Run, step: StepIndex) -> bool {
+    let action = run.definition(step).map(|step| &step.action);
+    let Some(Action::Wait(wait)) = action else {
+        return false;
+    };
+    matches!(wait.on, WaitFor::Approval(_) | WaitFor::Answer(_))
+}
+
+/// What was shown of each loop.
+#[derive(Debug, Default)]
+pub(super) struct Shown(HashMap<Key, Lines>);
+
+#[derive(Debug, Default)]
+struct Lines {
+    /// Parts of the way that had a line.
+    parts: u64,
+    /// Failures inside.
+    failures: u32,
+}
+
+impl Shown {
+    /// Whether an event inside of the loop has a line of its own: people need to see failures, and what they
+    /// are asked.
+    pub(super) fn has_line(&mut self, run: &Run, record: &Record, index: StepIndex) -> bool {
+        let Some((step, _)) = record.step else {
+            return true;
+        };
+        match &record.event {
+            Event::StepFailed { .. } => {
+                let lines = self.0.entry((run.id, index)).or_default();
+                lines.failures += 1;
+                lines.failures <= FAILURES
+            }
+            Event::StepWaiting { .. } | Event::SignalReceived { .. } => asks_a_person(run, step),
+            _ => false,
+        }
+    }
+
+    /// Whether the loop has come so far that a line is due: one at each tenth of the way.
+    pub(super) fn is_due(&mut self, key: Key, standing: &Standing) -> bool {
+        let (reached, all) = standing.progress;
+        if standing.is_stopped || reached >= all {
+            return false;
+        }
+        let parts = u64::from(reached) * PARTS / u64::from(all);
+        let lines = self.0.entry(key).or_default();
+        let is_new = parts > lines.parts;
+        lines.parts = lines.parts.max(parts);
+        is_new
+    }
+
+    /// Forgets a loop that has ended.
+    pub(super) fn forget(&mut self, key: Key) {
+        self.0.remove(&key);
+    }
+}

@@ -1,0 +1,73 @@
+//! Sets of the kinds of waits that somebody can end: what stores find runs by.
+
+use crane_core::event::WaitKind;
+use crane_core::run::OpenWaits;
+
+/// A set of such kinds, a bit each: 1 signal, 2 approval, 4 question. PostgreSQL stores the number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct WaitKinds(u8);
+
+impl WaitKinds {
+    /// How many sets there can be.
+    pub(crate) const COUNT: usize = 1 << WaitKind::ANSWERABLE.len();
+
+    /// The set of these kinds, without those that nobody can end.
+    pub(crate) fn of(kinds: impl IntoIterator<Item = WaitKind>) -> Self {
+        let kinds = kinds.into_iter();
+        let places = kinds.filter_map(|kind| WaitKind::ANSWERABLE.iter().position(|k| *k == kind));
+        Self(places.fold(0, |set, place| set | 1 << place))
+    }
+
+    /// What a run with these open waits waits for.
+    pub(crate) fn of_waits(waits: &[OpenWaits]) -> Self {
+        Self::of(waits.iter().map(|waits| waits.kind))
+    }
+
+    /// Whether no kind is in it.
+    pub(crate) fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// The set as a number below [`WaitKinds::COUNT`].
+    pub(crate) fn number(self) -> u8 {
+        self.0
+    }
+
+    /// Whether a kind is in both.
+    pub(crate) fn meets(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
+
+    /// All sets that have a kind in common with this one.
+    pub(crate) fn meeting(self) -> impl Iterator<Item = Self> {
+        let all = (0..=u8::MAX).take(Self::COUNT).map(Self);
+        all.filter(move |other| self.meets(*other))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kinds_have_the_numbers_that_are_stored() {
+        let number = |kinds: &[WaitKind]| WaitKinds::of(kinds.iter().copied()).number();
+        assert_eq!(number(&[]), 0);
+        assert_eq!(number(&[WaitKind::Signal]), 1);
+        assert_eq!(number(&[WaitKind::Approval]), 2);
+        assert_eq!(number(&[WaitKind::Ask]), 4);
+        assert_eq!(number(&WaitKind::ALL), 7);
+        assert_eq!(number(&[WaitKind::Time, WaitKind::Retry]), 0);
+    }
+
+    #[test]
+    fn a_set_meets_those_with_a_kind_in_common() {
+        let meeting = |kinds: &[WaitKind]| {
+            let sets = WaitKinds::of(kinds.iter().copied()).meeting();
+            sets.map(WaitKinds::number).collect::<Vec<_>>()
+        };
+        assert_eq!(meeting(&[]), [0; 0]);
+        assert_eq!(meeting(&[WaitKind::Approval]), [2, 3, 6, 7]);
+        assert_eq!(meeting(&WaitKind::ANSWERABLE), [1, 2, 3, 4, 5, 6, 7]);
+    }
+}
