@@ -45,6 +45,7 @@ mod journal;
 mod lease;
 mod mailbox;
 mod options;
+pub mod payloads;
 mod places;
 mod plans;
 mod queued;

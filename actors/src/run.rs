@@ -23,6 +23,7 @@
 mod barrier;
 mod driver;
 mod effects;
+mod loading;
 mod pending_ack;
 
 pub(crate) use driver::Refused;

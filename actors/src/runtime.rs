@@ -23,6 +23,7 @@ use tokio::sync::{oneshot, watch};
 use crate::follow::{Follower, ProgressReader, Tail};
 use crate::mailbox::Mailbox;
 use crate::metrics::ActorKind;
+use crate::payloads::PayloadReader;
 use crate::probe::Prober;
 use crate::queued::{Queued, Reply};
 use crate::runs::Runs;
@@ -226,6 +227,11 @@ impl Runtime {
             self.services.waiting.show(run, self.services.clock.now());
         }
         Ok(run)
+    }
+
+    /// Reads the inputs and outputs of runs that are stored apart; a loaded run has references in their places.
+    pub fn payloads(&self) -> &PayloadReader {
+        &self.services.payloads
     }
 
     /// What is known of a run without reading its events; `None` when this node's store has no such run.

@@ -18,6 +18,7 @@ use crate::lease::Lease;
 use crate::links::Links;
 use crate::metrics::{ActorKind, RuntimeMetrics};
 use crate::options::{Options, Owning};
+use crate::payloads::PayloadReader;
 use crate::places::Places;
 use crate::planner::Planner;
 use crate::plans::{self, PlanCache};
@@ -30,6 +31,7 @@ use crate::waiting::WaitingCalls;
 /// Everything that the actors of a node share.
 pub(crate) struct Services {
     pub(crate) store: Arc<dyn RunStore>,
+    pub(crate) payloads: PayloadReader,
     pub(crate) clock: Clock,
     pub(crate) limits: Limits,
     pub(crate) tools: Registry,
@@ -71,6 +73,7 @@ impl Services {
         Ok(Self {
             places: Places::new(options.limits.pending_runs),
             slots: Arc::new(Semaphore::new(options.limits.active_runs)),
+            payloads: PayloadReader(options.store.clone()),
             store: options.store,
             clock: options.clock,
             limits: options.limits,

@@ -22,10 +22,10 @@ const TIME: &str = "time of an item";
 /// `task` is the number of items.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
     let items: usize = task.parse()?;
-    // More than a configuration allows: 100,000 items need 17 MB of events.
+    // 100,000 items need 17 MB of events.
     let limits = Limits {
         steps: items + 1,
-        run_bytes: usize::MAX,
+        run_bytes: 64 << 20,
         ..Limits::default()
     };
     let metrics = Metrics::install()?;
@@ -33,7 +33,6 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let node = Node::open(dir, limits).await?;
         load::one(&node.runtime, &plans::chain("warm up", 10)).await?;
         reset_peak()?;
-        let (before, _) = resident()?;
         let journal = metrics.counter("crane_journal_bytes_total")?;
         let mut times = Vec::new();
         for _ in 0..RUNS {
@@ -49,10 +48,7 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         Ok(vec![
             Value::median(TIME, each.collect(), "us"),
             Value::median("time of a run", times, "s"),
-            Value::megabytes(
-                "growth of resident memory at most",
-                peak.saturating_sub(before),
-            ),
+            Value::megabytes("resident memory at most", peak).at_most(300.0),
             Value::new(
                 "bytes of journal an item",
                 journal as f64 / (RUNS * items) as f64,

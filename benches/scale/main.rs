@@ -147,14 +147,10 @@ const FIGURES: &[Figure] = &[
     },
     Figure {
         name: "payloads",
-        about: "200 pages of 200 KiB, and a conversation that grows to 1 MB, in one run each",
-        groups: &[
-            &["pages, configured"],
-            &["pages, unlimited"],
-            &["conversation"],
-        ],
+        about: "200 pages of 200 KiB, and conversations of 50 and 100 turns of 10 kB, in one run each",
+        groups: &[&["pages"], &["50"], &["100"]],
         run: payloads::run,
-        derive: nothing,
+        derive: payloads::ratios,
     },
     Figure {
         name: "signals",
@@ -186,7 +182,7 @@ struct Args {
     #[arg(long, default_value = env!("CARGO_TARGET_TMPDIR"))]
     dir: PathBuf,
     /// How many runs wait in the figure "signals".
-    #[arg(long, default_value_t = 100_000)]
+    #[arg(long, default_value_t = 1_000_000)]
     runs: u32,
     /// Carry out this task of the one figure, in `--dir`.
     #[arg(long, hide = true)]

@@ -1,51 +1,37 @@
-//! Runs whose inputs and outputs are large: how far they get, and what the journal stores of them.
+//! Runs whose inputs and outputs are large: what the journal stores of them, and what is stored apart.
 //!
 //! ```text
 //!   pages          fetch ── 200 KiB ──> summary      stored twice: as an output and as an input
-//!   conversation   think ── 10 kB ──> memory         each turn stores all messages so far three times
+//!   conversation   think ── 10 kB ──> memory         each turn stores all messages so far twice
 //! ```
 
 use std::path::Path;
 
-use crane_core::{Limits, Run, StepIndex, StepStatus, limits};
-use crane_store::codec;
+use crane_core::{Limits, Run, StepIndex, StepStatus};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
 use crate::machine::{reset_peak, resident, written};
 use crate::node::{self, Node};
 use crate::recorder::Metrics;
-use crate::rows::Value;
+use crate::rows::{Row, Value};
 use crate::{load, plans};
 
 const PAGES: usize = 200;
 const PAGE_BYTES: usize = 200 << 10;
-/// Turns of the conversation.
-const TURNS: usize = 100;
-/// What each adds to the messages.
+const JOURNAL: &str = "bytes of journal";
+/// What each turn adds to the messages.
 const MESSAGE_BYTES: usize = 10_000;
 
-/// `task` is the plan, and with which limits.
+/// `task` is `pages`, or the turns of a conversation. All limits have their defaults.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
-    // As far as a configuration can raise them.
-    let configured = Limits {
-        steps: 100_000,
-        payload_bytes: limits::RESOLVED_BYTES,
-        run_bytes: codec::VALUE_BYTES,
-        ..Limits::default()
-    };
-    let unlimited = Limits {
-        run_bytes: usize::MAX,
-        ..configured.clone()
-    };
-    let (plan, last, wanted, limits) = match task {
-        "pages, configured" => (pages(), "summary", PAGES, configured),
-        "pages, unlimited" => (pages(), "summary", PAGES, unlimited),
-        _ => (conversation(), "memory", TURNS, unlimited),
+    let (plan, last, wanted) = match task.parse() {
+        Ok(turns) => (conversation(turns), "memory", turns),
+        Err(_) => (pages(), "summary", PAGES),
     };
     let metrics = Metrics::install()?;
     node::block_on(async {
-        let node = Node::open(dir, limits).await?;
+        let node = Node::open(dir, Limits::default()).await?;
         load::one(&node.runtime, &plans::chain("warm up", 10)).await?;
         reset_peak()?;
         let (before, _) = resident()?;
@@ -62,7 +48,8 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         Ok(vec![
             Value::new("pages or turns done", done, "").at_least(wanted as f64),
             Value::new("time of the run", seconds, "s"),
-            Value::megabytes("bytes of journal", journal),
+            Value::new(JOURNAL, journal as f64 / 1e3, "kB"),
+            Value::megabytes("bytes of payloads", run.payload_bytes() as u64),
             Value::megabytes("bytes written to disk, with snapshots and history", disk),
             Value::megabytes(
                 "growth of resident memory at most",
@@ -95,14 +82,24 @@ fn pages() -> Json {
 }
 
 /// The agent of docs/plans.md: each call to the model gets all messages so far.
-fn conversation() -> Json {
+fn conversation(turns: usize) -> Json {
     json!({
-        "steps": [{ "id": "chat", "until": format!("turn == {TURNS}"), "max_turns": TURNS, "steps": [
+        "steps": [{ "id": "chat", "until": format!("turn == {turns}"), "max_turns": turns, "steps": [
             { "id": "think", "tool": "text",
               "input": { "bytes": MESSAGE_BYTES, "messages": "${last.messages | default([])}" } },
             { "id": "memory", "tool": "echo",
-              "input": { "messages": "${steps.think.input.messages | chain([steps.think.output.text]) | list}" } },
+              "input": { "messages": "${steps.think.input.messages + [steps.think.output.text]}" } },
         ] }],
         "output": "done",
     })
+}
+
+/// Twice the turns make twice the journal; four times would be the square.
+pub(crate) fn ratios(rows: &[Row]) -> Vec<Row> {
+    let find = |task: &str| rows.iter().find_map(|row| row.is(task, JOURNAL));
+    let ratio = find("50").zip(find("100")).map(|(short, long)| {
+        let ratio = Value::new("journal of 100 turns against 50", long / short, "times");
+        ratio.at_most(2.1).of("payloads", "100")
+    });
+    ratio.into_iter().collect()
 }

@@ -22,13 +22,13 @@ use crate::rows::Value;
 use crate::unfinished::{self, Kind, Leave};
 
 /// Runs that get their signal.
-const ANSWERED: usize = 10_000;
+const ANSWERED: usize = 100_000;
 /// Signals on their way at a time.
 const CONCURRENCY: usize = 256;
 /// Time in which nothing may be spawned for runs that wait.
 const QUIET: Duration = Duration::from_secs(2);
-/// Seconds that a start may take for each run.
-const TARGET: f64 = 2e-5;
+/// Seconds that a start may take.
+const TARGET: f64 = 3.0;
 
 /// `task` is the number of runs; with `prepare`, they are made.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
@@ -51,14 +51,14 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let (spawned, _) = actors(&node, ActorKind::Run);
         let each = after.saturating_sub(before) as f64 / count as f64;
         let mut values = vec![
-            Value::new("opening and starting", started, "s").at_most(TARGET * count as f64),
-            Value::megabytes("after the start", after),
+            Value::new("opening and starting", started, "s").at_most(TARGET),
+            Value::megabytes("after the start", after).at_most(800.0),
             Value::new("memory of a run that waits", each, "B"),
             Value::new("run actors spawned", spawned, "").at_most(0.0),
         ];
         values.extend(answer(&node.runtime).await?);
         let (_, peak) = resident()?;
-        values.push(Value::megabytes("at most until then", peak));
+        values.push(Value::megabytes("at most until then", peak).at_most(800.0));
         node.close().await?;
         Ok(values)
     })

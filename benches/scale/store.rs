@@ -126,6 +126,7 @@ fn append(fence: Fence, run: RunId, seq: u64, input: &Json) -> Append {
             waits: Box::default(),
         },
         labels: None,
+        payloads: Vec::new(),
         events: codec::encode(&[record]),
     }
 }

@@ -1,8 +1,9 @@
 //! A run of a server, folded here from its events: the same run as on the node, and so the same live
 //! view, tables and reports.
 
+use crane_core::payload::is_left_out;
 use crane_core::run::read::{Unreadable, record_of};
-use crane_core::{Record, Run, RunId};
+use crane_core::{Event, Record, Run, RunId, StepIndex};
 
 use super::events::Events;
 use super::{Client, Error};
@@ -31,14 +32,14 @@ impl Client {
         let mut run = Run::empty(id);
         for event in self.events_so_far(id).await? {
             let json = serde_json::to_string(&event).map_err(|error| self.invalid(&error))?;
-            self.fold(&mut run, &json)?;
+            self.fold(&mut run, &json).await?;
         }
         Ok(run)
     }
 
     /// Applies an event; `None` if it is of a type that a newer server has added.
-    fn fold(&self, run: &mut Run, event: &str) -> Result<Option<Record>, Error> {
-        let record = match record_of(run, event) {
+    async fn fold(&self, run: &mut Run, event: &str) -> Result<Option<Record>, Error> {
+        let mut record = match record_of(run, event) {
             Ok(record) => record,
             Err(Unreadable::Type { seq, .. }) => {
                 run.skip(seq);
@@ -46,8 +47,25 @@ impl Client {
             }
             Err(error) => return Err(self.invalid(&error)),
         };
+        if record.event.value().is_some_and(is_left_out) {
+            Box::pin(self.download_needed(run, &mut record)).await?;
+        }
         run.apply(&record).map_err(|error| self.invalid(&error))?;
         Ok(Some(record))
+    }
+
+    /// Of the values that are too large for an event, a run needs its result and the lists of its loops.
+    async fn download_needed(&self, run: &Run, record: &mut Record) -> Result<(), Error> {
+        let is_group = |step: &StepIndex| run.definition(*step).is_some_and(|step| !step.is_call());
+        let group = record.step.map(|(step, _)| step).filter(is_group);
+        match (&mut record.event, group.and_then(|step| run.address(step))) {
+            (Event::RunCompleted { result }, _) => *result = self.result(run.id).await?,
+            (Event::StepStarted { input }, Some(group)) => {
+                *input = self.step_input(run.id, group.as_str()).await?
+            }
+            _ => {}
+        }
+        Ok(())
     }
 }
 
@@ -64,7 +82,7 @@ impl Follower {
     /// As [`Events::next`], or when the events do not make a run.
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
         while let Some(json) = self.events.next_json().await? {
-            let record = self.events.client().fold(&mut self.run, &json)?;
+            let record = self.events.client().fold(&mut self.run, &json).await?;
             if record.is_some() {
                 return Ok(record);
             }

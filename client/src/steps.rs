@@ -54,6 +54,15 @@ impl Client {
         })
     }
 
+    /// The whole result of a run, also where the run shows `{"$payload": ..}`.
+    ///
+    /// # Errors
+    /// As [`Client::run`]; `not_found` when the run is not completed.
+    pub async fn result(&self, run: RunId) -> Result<Json, Error> {
+        self.get(self.route(&["runs", &run.to_string(), "result"]))
+            .await
+    }
+
     /// The whole output of the step with this address.
     ///
     /// # Errors

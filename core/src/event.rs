@@ -17,6 +17,7 @@
 //! * A step is named by its index in the plan, so that an event stays small; users see its id.
 
 mod form;
+mod value;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -377,39 +378,6 @@ impl Event {
             Self::RunAccepted(accepted) => accepted.plan.as_ref(),
             Self::RunPlanned { plan } => Some(plan),
             _ => None,
-        }
-    }
-
-    /// Bytes of what the event carries: texts, inputs, outputs.
-    pub fn payload_bytes(&self) -> usize {
-        let json = |json: &Option<Json>| json.as_ref().map_or(0, Json::size);
-        match self {
-            Self::RunAccepted(accepted) => {
-                let prompt = accepted.prompt.as_ref().map_or(0, |prompt| prompt.len());
-                let label = |(key, value): (&String, &String)| key.len() + value.len();
-                let labels: usize = accepted.labels.iter().map(label).sum();
-                prompt + json(&accepted.plan) + accepted.input.size() + labels
-            }
-            Self::RunPlanned { plan } => plan.size(),
-            Self::StepStarted { input } => input.size(),
-            Self::StepCompleted { output, .. } => output.size(),
-            Self::StepAttemptFailed { error, .. } | Self::StepFailed { error, .. } => {
-                error.message.len()
-            }
-            Self::StepCancelled { late } => json(late),
-            Self::RunCompleted { result } => result.size(),
-            Self::RunFailed { error, .. } => error.len(),
-            Self::StepWaiting { text, .. } => text.as_ref().map_or(0, |text| text.len()),
-            Self::SignalReceived { name, data, .. } => name.len() + data.size(),
-            Self::RunStarted
-            | Self::StepTaken { .. }
-            | Self::StepsAdded { .. }
-            | Self::StepRepeats { .. }
-            | Self::StepAttemptLost { .. }
-            | Self::StepSkipped
-            | Self::RunCancelRequested
-            | Self::RunReopened { .. }
-            | Self::RunCancelled => 0,
         }
     }
 }

@@ -8,64 +8,95 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::payload::PayloadRef;
+
 /// A JSON document as its text. Cloning is a reference count.
 ///
-/// Payloads stay text between the tool that made them and the expression or reader that needs a
+/// Values stay text between the tool that made them and the expression or reader that needs a
 /// value: the journal stores bytes, and most outputs are never looked into.
+///
+/// An input, output or result in an event or a run may be a [reference](Json::reference) to a payload that is
+/// stored apart. Tools and expressions never get one.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Json(Arc<str>);
+pub struct Json(Content);
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Content {
+    Text(Arc<str>),
+    Reference(Arc<PayloadRef>),
+}
 
 impl Json {
     /// The text of `value`.
     pub fn from_value(value: &Value) -> Self {
         // Not by `Display`, which is slower. A value has no way to fail to be written.
         match serde_json::to_string(value) {
-            Ok(text) => Self(text.into()),
+            Ok(text) => Self::from_trusted(text),
             Err(_) => Self::null(),
         }
     }
 
     /// Wraps text that is known to be JSON, such as text read back from the store.
     pub fn from_trusted(text: impl Into<Arc<str>>) -> Self {
-        Self(text.into())
+        Self(Content::Text(text.into()))
     }
 
     /// `null`.
     pub fn null() -> Self {
-        Self(Arc::from("null"))
+        Self::from_trusted("null")
     }
 
-    /// The text.
+    /// The text; of a reference `{"$payload": ..}`.
     pub fn as_str(&self) -> &str {
-        &self.0
+        match &self.0 {
+            Content::Text(text) => text,
+            Content::Reference(payload) => payload.shown(),
+        }
     }
 
-    /// Length of the text in bytes.
+    /// Length of the text in bytes; of a reference that of its payload.
     pub fn size(&self) -> usize {
-        self.0.len()
+        match &self.0 {
+            Content::Text(text) => text.len(),
+            Content::Reference(payload) => payload.bytes,
+        }
+    }
+
+    /// The payload that has the value, if it is stored apart.
+    pub fn reference(&self) -> Option<&PayloadRef> {
+        match &self.0 {
+            Content::Text(_) => None,
+            Content::Reference(payload) => Some(payload),
+        }
     }
 
     /// A hash of the text (XXH3, 128 bits) that distinguishes requests; not safe against adversaries.
     pub fn fingerprint(&self) -> u128 {
-        xxhash_rust::xxh3::xxh3_128(self.0.as_bytes())
+        xxhash_rust::xxh3::xxh3_128(self.as_str().as_bytes())
     }
 
     /// The value; text that does not parse (only possible through [`Json::from_trusted`]) is a
     /// string holding that text.
     pub fn to_value(&self) -> Value {
-        serde_json::from_str(&self.0).unwrap_or_else(|_| Value::String(self.0.to_string()))
+        serde_json::from_str(self.as_str()).unwrap_or_else(|_| Value::String(self.to_string()))
     }
 }
 
 impl fmt::Debug for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(self.as_str())
     }
 }
 
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(self.as_str())
+    }
+}
+
+impl From<PayloadRef> for Json {
+    fn from(payload: PayloadRef) -> Self {
+        Self(Content::Reference(Arc::new(payload)))
     }
 }
 
@@ -79,11 +110,14 @@ impl Serialize for Json {
     /// Outside the text as it is, after a check that it is JSON: no value is built. On disk a string.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if !serializer.is_human_readable() {
-            return serializer.serialize_str(&self.0);
+            return match &self.0 {
+                Content::Text(text) => serializer.serialize_str(text),
+                Content::Reference(payload) => serializer.serialize_str(&payload.encode()),
+            };
         }
-        match serde_json::from_str::<&RawValue>(&self.0) {
+        match serde_json::from_str::<&RawValue>(self.as_str()) {
             Ok(raw) => raw.serialize(serializer),
-            Err(_) => serializer.serialize_str(&self.0),
+            Err(_) => serializer.serialize_str(self.as_str()),
         }
     }
 }
@@ -110,7 +144,7 @@ impl Visitor<'_> for Stored {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Json, E> {
-        Ok(Json::from_trusted(text))
+        Ok(PayloadRef::decode(text).map_or_else(|| Json::from_trusted(text), Json::from))
     }
 }
 

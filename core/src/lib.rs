@@ -5,7 +5,7 @@
 //! reads a clock, draws a random number or touches a file: times and seeds are arguments.
 //!
 //! ```text
-//!   Input ──> decide(&Run, Input, now) ──> events + effects      what should happen
+//!   Input ──> turn(&mut Run, now) ───────> events + effects      what should happen
 //!   Event ──> apply(&mut Run, &Event)                            the fold, the same live and on replay
 //!   Run   ──> resume(&Run) ──> effects                           what is owed after a restart
 //! ```
@@ -21,6 +21,7 @@ pub mod json;
 pub mod limits;
 mod names;
 pub mod number;
+pub mod payload;
 pub mod placement;
 pub mod plan;
 pub mod restart;

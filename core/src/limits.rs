@@ -7,11 +7,27 @@ use std::time::Duration;
 pub const EXPRESSION_BYTES: usize = 512;
 /// Cost limit of one expression, in instructions of its virtual machine.
 pub const EXPRESSION_FUEL: u64 = 250_000;
+/// The same of an expression that reads large values: one instruction for every two bytes, up to this.
+pub const LARGE_EXPRESSION_FUEL: u64 = 8_000_000;
 /// Expressions (`${...}` and `when`) of one plan; each keeps a compiled program in memory.
 pub const PLAN_EXPRESSIONS: usize = 50_000;
 /// Largest JSON text that one template may resolve to, in bytes. Not settable: it bounds the memory
 /// of an evaluation; the settable bound of a step's input is applied to what comes out.
-pub const RESOLVED_BYTES: usize = 8 << 20;
+pub const RESOLVED_BYTES: usize = 64 << 20;
+/// Bytes of payloads that the expressions of one input or condition may read; they are in memory together.
+pub const READ_PAYLOAD_BYTES: usize = 256 << 20;
+/// Bytes of saved payloads that an active run keeps in memory, beside twice the largest of them.
+pub const CACHED_PAYLOAD_BYTES: usize = 1 << 20;
+/// Largest value that a response of the API contains as a whole, in bytes.
+pub const SHOWN_VALUE_BYTES: usize = 1 << 20;
+/// Bytes of values in one response, after which it contains only small ones.
+pub const RESPONSE_VALUE_BYTES: usize = 32 << 20;
+/// Largest value that is never left out of a response, in bytes.
+pub const SMALL_VALUE_BYTES: usize = 1 << 10;
+/// Bytes of a payload that are read at a time for a client that downloads it.
+pub const DOWNLOAD_PIECE_BYTES: usize = 4 << 20;
+/// Longest question to a person, in bytes.
+pub const QUESTION_BYTES: usize = 1 << 20;
 /// Longest `range(...)` of an expression, in items.
 pub const RANGE_ITEMS: usize = 10_000;
 /// Things found wrong that one check, of a plan or of a store, reports; the rest is counted.
@@ -186,6 +202,10 @@ pub const MOVED_RUN_TRIES: usize = 100;
 pub const SPACE_PAUSE: Duration = Duration::from_millis(200);
 /// Files of history that a reader keeps open.
 pub const HISTORY_FILES: usize = 32;
+/// Threads of the embedded store that write payloads, each for one run at a time.
+pub const PAYLOAD_WRITERS: usize = 4;
+/// Files of payloads that one of them has open at a time.
+pub const PAYLOAD_FILES: usize = 16;
 
 /// Connections of a node to PostgreSQL that write; each has a part of the shards.
 pub const STORE_WRITERS: usize = 2;
@@ -196,6 +216,8 @@ pub const STORE_READERS: usize = 4;
 pub const STATEMENT_ROWS: usize = 512;
 /// Most bytes of events of one statement; a larger batch goes alone.
 pub const STATEMENT_BYTES: usize = 1 << 20;
+/// Most bytes of payloads of one statement; a batch with more sends them ahead of its events.
+pub const STATEMENT_PAYLOAD_BYTES: usize = 4 << 20;
 /// Most rows of tables that one statement names.
 pub const STATEMENT_TABLE_ROWS: usize = 5_000;
 /// First pause before a statement that was not answered is sent again; it doubles each time up to
@@ -215,6 +237,8 @@ pub const HISTORY_WAITING: usize = 50_000;
 pub const HISTORY_BATCH: usize = 64;
 /// Old runs that one statement removes.
 pub const RETIRE_BATCH: i64 = 500;
+/// Bytes of payloads after which a statement removes no further ones.
+pub const RETIRE_PAYLOAD_BYTES: i64 = 64 << 20;
 
 /// How long a node that starts waits for what is not there yet: its database, its own name.
 pub const START_WAIT: Duration = Duration::from_secs(30);
@@ -284,7 +308,11 @@ pub struct Limits {
     pub steps: usize,
     /// Bytes of one step's input or output.
     pub payload_bytes: usize,
-    /// Bytes of a run: its encoded state and events.
+    /// Bytes of an input or output that is kept in its event; a larger one is stored apart.
+    pub inline_bytes: usize,
+    /// Bytes of the payloads of a run that are stored apart; equal ones count once.
+    pub run_payload_bytes: usize,
+    /// Bytes of a run: its encoded state and events, without payloads that are stored apart.
     pub run_bytes: usize,
     /// Bytes of a request, and so of a plan file.
     pub request_bytes: usize,
@@ -305,7 +333,9 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             steps: 10_000,
-            payload_bytes: 1 << 20,
+            payload_bytes: 64 << 20,
+            inline_bytes: 16 << 10,
+            run_payload_bytes: 1 << 30,
             run_bytes: 8 << 20,
             request_bytes: 4 << 20,
             attempts: 100,

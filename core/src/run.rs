@@ -34,6 +34,7 @@ mod messages;
 mod open_waits;
 pub mod order;
 mod part;
+mod payloads;
 pub mod read;
 mod recover;
 mod reopen;
@@ -43,6 +44,7 @@ mod schedule;
 mod scope;
 mod signal;
 mod signals;
+mod status;
 mod step;
 #[cfg(test)]
 mod tests;
@@ -53,7 +55,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 pub use check::FoldError;
-pub use decide::decide;
 pub use link::{LINK, LinkPlace, LinkRef, LinkTarget};
 pub use messages::{
     Decision, Effect, Input, Outcome, Rejected, RetryOptions, Signal, SignalKind, SignalTo,
@@ -62,108 +63,18 @@ pub use messages::{
 pub use open_waits::OpenWaits;
 pub use recover::resume;
 pub use rest::Rest;
+pub use status::{Phase, RunStatus};
 pub use step::{StepState, StepStatus};
 
 use crate::event::{Accepted, FailureReason, WaitKind};
 use crate::ids::{Address, PartIndex, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::names::named;
 use crate::plan::{Plan, Step};
 use crate::time::Timestamp;
 use graph::Graph;
 use part::{Group, Progress};
+use payloads::Payloads;
 use signals::Signals;
-
-/// What users see of a run's progress.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum RunStatus {
-    /// Accepted, waiting for a slot or a plan.
-    Pending,
-    /// At least one step is running, or could.
-    Running,
-    /// Nothing runs or could start now: see [`Rest`].
-    Waiting,
-    /// Ended well.
-    Completed,
-    /// Ended badly.
-    Failed,
-    /// Ended by request.
-    Cancelled,
-}
-
-impl RunStatus {
-    /// All statuses.
-    pub const ALL: [Self; 6] = [
-        Self::Pending,
-        Self::Running,
-        Self::Waiting,
-        Self::Completed,
-        Self::Failed,
-        Self::Cancelled,
-    ];
-
-    /// The status as users read it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Pending => "pending",
-            Self::Running => "running",
-            Self::Waiting => "waiting",
-            Self::Completed => "completed",
-            Self::Failed => "failed",
-            Self::Cancelled => "cancelled",
-        }
-    }
-
-    /// Whether a run with this status has ended.
-    pub fn is_ended(self) -> bool {
-        matches!(self, Self::Completed | Self::Failed | Self::Cancelled)
-    }
-
-    /// Whether a run with this status can be opened again.
-    pub fn is_reopenable(self) -> bool {
-        matches!(self, Self::Failed | Self::Cancelled)
-    }
-}
-
-named!(RunStatus);
-
-/// Where a run stands; [`RunStatus`] is derived from it and the steps.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Phase {
-    /// No event yet.
-    #[default]
-    Empty,
-    /// Accepted; waits for a plan or a slot.
-    Pending,
-    /// Steps may start.
-    Running,
-    /// A step failed; nothing new starts, running steps end.
-    Failing,
-    /// Cancellation is durable; running steps are being aborted.
-    Cancelling,
-    /// Ended well.
-    Completed,
-    /// Ended badly.
-    Failed,
-    /// Ended by request.
-    Cancelled,
-}
-
-impl Phase {
-    /// The phase in words, for messages.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Empty => "empty",
-            Self::Pending => "pending",
-            Self::Running => "running",
-            Self::Failing => "failing",
-            Self::Cancelling => "cancelling",
-            Self::Completed => "completed",
-            Self::Failed => "failed",
-            Self::Cancelled => "cancelled",
-        }
-    }
-}
 
 /// A run: the fold of its events.
 #[derive(Clone, Debug)]
@@ -214,6 +125,8 @@ pub struct Run {
     asking: BTreeMap<StepIndex, WaitKind>,
     /// What was sent to it.
     signals: Signals,
+    /// Its values that are stored apart.
+    payloads: Payloads,
     /// Steps that its loops will add for items that have not begun, at least. They were counted when the loops
     /// began, and nobody else may take their place.
     promised: usize,
@@ -261,6 +174,7 @@ impl Run {
             unsettled: BTreeSet::new(),
             asking: BTreeMap::new(),
             signals: Signals::default(),
+            payloads: Payloads::default(),
             promised: 0,
             running: 0,
             outside: 0,
@@ -284,13 +198,14 @@ impl Run {
         }
     }
 
-    /// Bytes that the run's payloads and events take, as the run's limit counts them.
+    /// Bytes that the run's events take, as the run's limit counts them.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// The events up to this one are durable: steps with effects need not wait for them.
     pub fn saved(&mut self, upto: Seq) {
+        self.payloads.trim(upto);
         if self.unsaved <= upto {
             self.unsaved = Seq(0);
         }
@@ -398,6 +313,7 @@ impl PartialEq for Run {
             && self.unsettled == other.unsettled
             && self.asking == other.asking
             && self.signals == other.signals
+            && self.payloads == other.payloads
             && self.graph == other.graph
             && self.parts == other.parts
             && self.groups == other.groups

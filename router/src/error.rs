@@ -139,7 +139,7 @@ impl RouteError {
             Request::Cancel(_) | Request::Retry(..) | Request::Signal(_) => {
                 ChangeError::Lost(run).into()
             }
-            Request::Load
+            Request::Load(_)
             | Request::Summarize
             | Request::Waits(_)
             | Request::Steps(_)

@@ -44,6 +44,6 @@ mod wire;
 pub use cluster_view::{ClusterView, Peer, Place};
 pub use dispatch::Dispatcher;
 pub use error::{ErrorKind, RouteError};
-pub use protocol::{ListedRun, Outline, RunPage, StepQuery, Stop, Wait};
+pub use protocol::{ListedRun, Outline, RunPage, RunValue, StepQuery, Stop, Wait};
 pub use router::{Accepted, Router, WaitPage, WaitPosition, WaitQuery};
 pub use tail::{StreamItem, Tail};

@@ -1,7 +1,9 @@
 //! This node's own answers: from its runtime, rendered for users at once.
 
 mod link;
+mod values;
 
+use std::future::ready;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +13,7 @@ use crane_actors::Runtime;
 use crane_actors::follow::{Piece, Tail, TailItem};
 use crane_actors::runtime::{ChangeError, ReadError};
 use crane_actors::submit::{SubmitError, Submitted};
+use crane_core::run::view::ValueBudget;
 use crane_core::{NodeName, Run, RunId, limits};
 use crane_store::{Filter, Page};
 use futures_util::FutureExt as _;
@@ -49,7 +52,7 @@ impl Local {
             Err(error) => return of_submit(error, open),
         };
         let Some(wait) = new.wait.clone().filter(|_| !run.status().is_ended()) else {
-            return rendered(&run, node, created);
+            return self.changed(run, node, created).await;
         };
         let ended = async {
             if let Some(end) = end
@@ -67,7 +70,7 @@ impl Local {
             () = tokio::time::sleep(wait.at_most) => None,
             () = wait.stop => None,
         };
-        rendered(ended.as_ref().unwrap_or(&run), node, created)
+        self.changed(ended.unwrap_or(run), node, created).await
     }
 
     /// Whether the run's shard accepts new runs on this node.
@@ -75,44 +78,27 @@ impl Local {
         self.runtime.epoch_of(run.shard()).is_some()
     }
 
-    async fn load(&self, run: RunId, node: &NodeName) -> Answered {
+    /// The response that `show` makes of the stored run.
+    async fn read<F>(&self, run: RunId, show: impl FnOnce(Run) -> F) -> Answered
+    where
+        F: Future<Output = Result<Response, ReadError>>,
+    {
         match self.runtime.load(run).await {
-            Ok(Some(run)) => rendered(&run, node, false),
-            Ok(None) => Ok(Response::NotFound),
-            Err(error) => self.of_read(error),
-        }
-    }
-
-    async fn summarize(&self, run: RunId, node: &NodeName) -> Answered {
-        match self.runtime.load(run).await {
-            Ok(Some(run)) => Ok(summarized(&run, node)),
-            Ok(None) => Ok(Response::NotFound),
-            Err(error) => self.of_read(error),
-        }
-    }
-
-    /// A part of the run.
-    async fn read(
-        &self,
-        run: RunId,
-        part: impl FnOnce(&Run) -> Result<Vec<u8>, RouteError>,
-    ) -> Answered {
-        match self.runtime.load(run).await {
-            Ok(Some(run)) => Ok(match part(&run) {
-                Ok(text) => response(&run, false, Ok(text)),
-                Err(error) => Response::Refused(error),
-            }),
+            Ok(Some(run)) => Box::pin(show(run))
+                .await
+                .or_else(|error| self.of_read(error)),
             Ok(None) => Ok(Response::NotFound),
             Err(error) => self.of_read(error),
         }
     }
 
     async fn end(&self, run: RunId, wait: Duration, node: &NodeName) -> Answered {
+        let show = |run| self.rendered(run, ValueBudget::default(), node, false);
         match tokio::time::timeout(wait, self.runtime.ended(run)).await {
-            Ok(Ok(Some(run))) => rendered(&run, node, false),
+            Ok(Ok(Some(run))) => show(run).await.or_else(|error| self.of_read(error)),
             Ok(Ok(None)) => Ok(Response::NotFound),
             Ok(Err(error)) => self.of_read(error),
-            Err(_) => self.load(run, node).await,
+            Err(_) => self.read(run, show).await,
         }
     }
 
@@ -128,6 +114,7 @@ impl Local {
             Ok(None) => return Ok(Response::NotFound),
             Err(error) => return self.of_read(error),
         };
+        tail.show_values(after.budget);
         let mut written = Written::new(run, after.form);
         // The events before one that does not exist yet were not asked for.
         let is_there = tail.seen() >= after.seq;
@@ -152,22 +139,26 @@ impl Local {
         Ok(Response::Events(events))
     }
 
-    /// The response to a change.
-    fn changed(&self, changed: Result<Run, ChangeError>, node: &NodeName) -> Answered {
-        match changed {
-            Ok(run) => rendered(&run, node, false),
-            Err(ChangeError::NotFound(_)) => Ok(Response::NotFound),
-            Err(ChangeError::Elsewhere(_)) => Err(Unanswered::NotOwner),
+    /// The response with a run that was accepted or changed.
+    async fn changed(&self, run: Run, node: &NodeName, created: bool) -> Answered {
+        let rendered = self.rendered(run, ValueBudget::default(), node, created);
+        // No error may state that nothing was done.
+        rendered.await.map_err(|_| Unanswered::Unknown)
+    }
+
+    /// Why a run was not changed.
+    fn of_change(&self, error: ChangeError) -> Answered {
+        match error {
+            ChangeError::NotFound(_) => Ok(Response::NotFound),
+            ChangeError::Elsewhere(_) => Err(Unanswered::NotOwner),
             // It was gone before the answer.
-            Err(ChangeError::NotOwner(_) | ChangeError::Lost(_)) => Err(Unanswered::Unknown),
+            ChangeError::NotOwner(_) | ChangeError::Lost(_) => Err(Unanswered::Unknown),
             // An earlier try may have done it.
-            Err(ChangeError::Read(error)) if self.was_closed(&error) => Err(Unanswered::Unknown),
-            Err(ChangeError::Read(error)) => self.of_read(error),
-            Err(
-                error @ (ChangeError::Rejected(_)
-                | ChangeError::TooMany { .. }
-                | ChangeError::Invalid(_)),
-            ) => Ok(Response::Refused(error.into())),
+            ChangeError::Read(error) if self.was_closed(&error) => Err(Unanswered::Unknown),
+            ChangeError::Read(error) => self.of_read(error),
+            ChangeError::Rejected(_) | ChangeError::TooMany { .. } | ChangeError::Invalid(_) => {
+                Ok(Response::Refused(error.into()))
+            }
         }
     }
 
@@ -209,27 +200,41 @@ impl Responder for Local {
         Box::pin(async move {
             match request {
                 Request::Submit(new) => self.submit(run, new, node).await,
-                Request::Load => self.load(run, node).await,
-                Request::Summarize => self.summarize(run, node).await,
-                Request::Cancel(by) => {
-                    self.changed(self.runtime.cancel_by(run, by.clone()).await, node)
+                Request::Load(budget) => {
+                    self.read(run, |run| self.rendered(run, *budget, node, false))
+                        .await
                 }
-                Request::Retry(options, by) => {
-                    let retried = self.runtime.retry_by(run, options.clone(), by.clone());
-                    self.changed(retried.await, node)
+                Request::Summarize => {
+                    self.read(run, |run| ready(Ok(summarized(&run, node))))
+                        .await
                 }
+                Request::Cancel(by) => match self.runtime.cancel_by(run, by.clone()).await {
+                    Ok(run) => self.changed(run, node, false).await,
+                    Err(error) => self.of_change(error),
+                },
+                Request::Retry(options, by) => match self
+                    .runtime
+                    .retry_by(run, options.clone(), by.clone())
+                    .await
+                {
+                    Ok(run) => self.changed(run, node, false).await,
+                    Err(error) => self.of_change(error),
+                },
                 Request::Signal(signal) => {
                     match self.runtime.signal(run, (**signal).clone()).await {
                         Ok(run) => Ok(summarized(&run, node)),
-                        Err(error) => self.changed(Err(error), node),
+                        Err(error) => self.of_change(error),
                     }
                 }
-                Request::Steps(query) => self.read(run, |run| render::steps(run, query)).await,
-                Request::Payload(query) => self.read(run, |run| render::payload(run, query)).await,
-                Request::Waits(query) => self.read(run, |run| render::waits(run, query)).await,
+                Request::Steps(query) => self.read(run, |run| self.steps(run, query)).await,
+                Request::Payload(query) => self.read(run, |run| self.piece(run, query)).await,
+                Request::Waits(query) => {
+                    let waits = |run| ready(Ok(response(&run, false, render::waits(&run, query))));
+                    self.read(run, waits).await
+                }
                 Request::End { wait } => self.end(run, *wait, node).await,
                 Request::Events(after) => self.events(run, *after).await,
-                Request::Link(link) => self.link(link, node).await,
+                Request::Link(link) => self.link(link).await,
             }
         })
     }
@@ -343,11 +348,6 @@ impl Written {
         }
         all.freeze()
     }
-}
-
-/// The answer with a run.
-fn rendered(run: &Run, node: &NodeName, created: bool) -> Answered {
-    Ok(response(run, created, render::run(run, node.as_str())))
 }
 
 /// The answer with a run without payloads.

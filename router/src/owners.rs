@@ -142,7 +142,7 @@ impl Owners {
     /// Answers about a run: what is stored is read here, its owner answers the rest.
     pub(crate) async fn send(&self, run: RunId, request: &Request) -> Result<Response, RouteError> {
         let budget = match request {
-            Request::Load
+            Request::Load(_)
             | Request::Summarize
             | Request::Waits(_)
             | Request::Steps(_)
@@ -182,7 +182,7 @@ impl Owners {
     ) -> Result<Response, RouteError> {
         match request {
             Request::End { .. } => {
-                if let Response::Run(rendered) = self.stored(run, &Request::Load).await?
+                if let Response::Run(rendered) = self.stored(run, &Request::load()).await?
                     && rendered.status.is_ended()
                 {
                     return Ok(Response::Run(rendered));
@@ -198,7 +198,7 @@ impl Owners {
                 }
             }
             Request::Submit(_)
-            | Request::Load
+            | Request::Load(_)
             | Request::Summarize
             | Request::Waits(_)
             | Request::Cancel(_)
@@ -214,7 +214,7 @@ impl Owners {
 
     /// The run if it is cancelled, otherwise `response`.
     async fn cancelled(&self, run: RunId, response: Response) -> Result<Response, RouteError> {
-        match self.stored(run, &Request::Load).await? {
+        match self.stored(run, &Request::load()).await? {
             Response::Run(rendered) if rendered.status == RunStatus::Cancelled => {
                 Ok(Response::Run(rendered))
             }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
 use crane_core::event::WaitKind;
+use crane_core::run::view::ValueBudget;
 use crane_core::run::{RetryOptions, Signal, SignalTo};
 use crane_core::{Address, NodeName, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use crane_store::{Filter, Position, Summary};
@@ -24,8 +25,8 @@ pub(crate) type By = Option<Arc<str>>;
 pub(crate) enum Request {
     /// Accept the run; it is durable when this is answered.
     Submit(Box<NewRun>),
-    /// Return the run as it is stored.
-    Load,
+    /// Return the run as it is stored, with the values that this budget admits.
+    Load(ValueBudget),
     /// Return it without payloads.
     Summarize,
     /// Cancel it.
@@ -36,7 +37,7 @@ pub(crate) enum Request {
     Signal(Box<Signal>),
     /// Return steps of it.
     Steps(Box<StepQuery>),
-    /// Return the output of a step, or its input.
+    /// Return a piece of an input, an output or the result.
     Payload(PayloadQuery),
     /// Return its open waits that somebody can end.
     Waits(Box<RunWaits>),
@@ -74,13 +75,26 @@ pub struct StepQuery {
     pub before: Option<String>,
 }
 
-/// Which payload of which step.
+/// A value of a run that can be downloaded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RunValue {
+    /// The input of the run.
+    Input,
+    /// Its result.
+    Result,
+    /// The resolved input of the step with this address.
+    StepInput(String),
+    /// The output of the step with this address.
+    StepOutput(String),
+}
+
+/// Which piece of which value. Each piece but the last has [`crane_core::limits::DOWNLOAD_PIECE_BYTES`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PayloadQuery {
-    /// The address of the step.
-    pub(crate) step: String,
-    /// The input instead of the output.
-    pub(crate) is_input: bool,
+    pub(crate) value: RunValue,
+    /// Where the piece begins in its JSON text, in bytes.
+    pub(crate) offset: usize,
 }
 
 /// Which open waits of a run.
@@ -132,6 +146,8 @@ pub(crate) struct After {
     pub(crate) wait: Duration,
     /// As what.
     pub(crate) form: Form,
+    /// For the values in them.
+    pub(crate) budget: ValueBudget,
 }
 
 /// How events are written.
@@ -277,6 +293,11 @@ pub(crate) enum Unanswered {
 }
 
 impl Request {
+    /// The request for a run that is a whole response.
+    pub(crate) fn load() -> Self {
+        Self::Load(ValueBudget::default())
+    }
+
     /// The submission of a run with this id.
     pub(crate) fn submit(run: RunId, submission: submit::Request, wait: Option<Wait>) -> Self {
         let mut request = Self::Submit(Box::new(NewRun { submission, wait }));
@@ -296,7 +317,7 @@ impl Request {
         match self {
             // A run that exists already is found by its id.
             Self::Submit(_)
-            | Self::Load
+            | Self::Load(_)
             | Self::Summarize
             | Self::Cancel(_)
             | Self::End { .. }
@@ -323,7 +344,7 @@ impl Request {
             }
             Self::End { wait } => *wait,
             Self::Events(after) => after.wait,
-            Self::Load
+            Self::Load(_)
             | Self::Summarize
             | Self::Cancel(_)
             | Self::Retry(..)
@@ -341,7 +362,7 @@ impl Request {
             Self::End { .. } => true,
             Self::Events(after) => !after.wait.is_zero(),
             Self::Submit(_)
-            | Self::Load
+            | Self::Load(_)
             | Self::Summarize
             | Self::Cancel(_)
             | Self::Retry(..)

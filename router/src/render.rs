@@ -1,21 +1,18 @@
 //! Runs and events as the bytes that users get: made once, straight from the domain. The API answers
 //! with them, and nodes answer each other with them, so that every node gives the same.
 
-use std::borrow::Cow;
-
 use bytes::Bytes;
 use crane_actors::follow::Piece;
 use crane_core::ids::PartIndex;
 use crane_core::run::view::{
-    any_step_view, event_view_with, run_view, run_view_as, step_input, step_view, summary_view,
-    wait_view,
+    any_step_view, event_view_with, run_view, run_view_as, summary_view, wait_view,
 };
 use crane_core::{Record, Run, RunId, StepIndex};
 use serde_json::json;
 
 use crate::Outline;
 use crate::error::{ErrorKind, RouteError};
-use crate::protocol::{PayloadQuery, RunWaits, StepQuery};
+use crate::protocol::{RunWaits, StepQuery};
 
 /// Bytes that an event takes beside its payload, about.
 const EVENT: usize = 256;
@@ -57,8 +54,8 @@ pub fn summary(run: &Run, node: &str) -> Result<Vec<u8>, serde_json::Error> {
     serde_json::to_vec(&summary_view(run, run.status(), node))
 }
 
-/// Steps inside of groups and loops as elements of an array, the newest first.
-pub(crate) fn steps(run: &Run, query: &StepQuery) -> Result<Vec<u8>, RouteError> {
+/// The steps inside of groups and loops that a query asks for, the newest first.
+pub(crate) fn find_steps(run: &Run, query: &StepQuery) -> Result<Vec<StepIndex>, RouteError> {
     let missing = |address: &str| {
         let message = format!("run {} has no step {address}", run.id);
         RouteError::new(ErrorKind::NotInRun, message).with(json!({ "step": address }))
@@ -77,9 +74,12 @@ pub(crate) fn steps(run: &Run, query: &StepQuery) -> Result<Vec<u8>, RouteError>
     };
     let graph = run.graph();
     let is_wanted = |one: &StepIndex| {
-        let status = run.step(*one).map(|state| state.status);
-        let statuses = &query.statuses;
-        let fits = statuses.is_empty() || status.is_some_and(|status| statuses.contains(&status));
+        let fits = run
+            .step(*one)
+            .is_some_and(|state| match query.statuses.is_empty() {
+                true => state.started_at.is_some(),
+                false => query.statuses.contains(&state.status),
+            });
         fits && match (step, part) {
             (Some(step), _) => graph.is_inside(*one, step),
             (None, Some(part)) => graph.is_in_part(*one, part),
@@ -87,42 +87,17 @@ pub(crate) fn steps(run: &Run, query: &StepQuery) -> Result<Vec<u8>, RouteError>
         }
     };
     let steps = (0..end).rev().map(StepIndex::from_position);
-    let views = steps
-        .filter(is_wanted)
-        .filter_map(|step| match query.statuses.is_empty() {
-            true => step_view(run, step),
-            false => any_step_view(run, step),
-        });
-    let views: Vec<_> = views.take(query.limit).collect();
-    serde_json::to_vec(&views).map_err(RouteError::internal)
+    Ok(steps.filter(is_wanted).take(query.limit).collect())
 }
 
-/// The output of a step, or its input.
-pub(crate) fn payload(run: &Run, query: &PayloadQuery) -> Result<Vec<u8>, RouteError> {
-    let step = run.find(&query.step);
-    let payload = step.and_then(|step| match query.is_input {
-        true => step_input(run, step),
-        false => run.output(step).map(Cow::Borrowed),
-    });
-    let Some(payload) = payload else {
-        let status = step.and_then(|step| run.step(step));
-        let what = if query.is_input { "input" } else { "output" };
-        let message = match status {
-            Some(state) => format!(
-                "step {} has no {what}: it is {}",
-                query.step,
-                state.status.as_str()
-            ),
-            None => format!("run {} has no step {}", run.id, query.step),
-        };
-        let details = json!({ "step": query.step });
-        return Err(RouteError::new(ErrorKind::NotInRun, message).with(details));
-    };
-    Ok(payload.as_str().as_bytes().to_vec())
+/// These steps as an array.
+pub(crate) fn steps(run: &Run, steps: &[StepIndex]) -> Result<Vec<u8>, serde_json::Error> {
+    let views = steps.iter().filter_map(|step| any_step_view(run, *step));
+    serde_json::to_vec(&views.collect::<Vec<_>>())
 }
 
 /// Open waits of a run that somebody can end, as elements of an array, in the order of their steps.
-pub(crate) fn waits(run: &Run, query: &RunWaits) -> Result<Vec<u8>, RouteError> {
+pub(crate) fn waits(run: &Run, query: &RunWaits) -> Result<Vec<u8>, serde_json::Error> {
     let after = query.after.as_ref().map(|step| run.find(step.as_str()));
     let is_behind = |step: StepIndex| match after {
         None => true,
@@ -133,7 +108,7 @@ pub(crate) fn waits(run: &Run, query: &RunWaits) -> Result<Vec<u8>, RouteError> 
     let waits = waits.filter(|(step, kind)| is_behind(*step) && query.kinds.contains(kind));
     let views = waits.filter_map(|(step, kind)| wait_view(run, step, kind));
     let views: Vec<_> = views.take(query.limit).collect();
-    serde_json::to_vec(&views).map_err(RouteError::internal)
+    serde_json::to_vec(&views)
 }
 
 /// What a list shows of a run whose events are not read, in the form of the other runs.

@@ -1,5 +1,6 @@
 //! The handle for everything that concerns a run, on whichever node the run is.
 
+mod download;
 mod links;
 mod waits;
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crane_actors::runs::Runs;
 use crane_actors::{Runtime, submit};
+use crane_core::run::view::ValueBudget;
 use crane_core::run::{RetryOptions, Signal};
 use crane_core::{NodeName, RunId, Seq, Timestamp, limits};
 use crane_store::{Filter, Page, Position};
@@ -24,9 +26,7 @@ use crate::error::{ErrorKind, RouteError};
 use crate::home_node::HomeNode;
 use crate::local::Local;
 use crate::owners::Owners;
-use crate::protocol::{
-    After, Form, PayloadQuery, RenderedRun, Request, Response, RunPage, StepQuery, Wait,
-};
+use crate::protocol::{After, Form, RenderedRun, Request, Response, RunPage, StepQuery, Wait};
 use crate::routing::Routing;
 use crate::tail::Tail;
 
@@ -166,7 +166,7 @@ impl Router {
         match ended {
             Some(run) => Some(run),
             None => {
-                let response = self.routing.send(id, &Request::Load).await.ok()?;
+                let response = self.routing.send(id, &Request::load()).await.ok()?;
                 run_of(id, response).ok().flatten()
             }
         }
@@ -191,12 +191,13 @@ impl Router {
         Err(self.runtime.refuse(error.into()).into())
     }
 
-    /// A run as JSON text, by its durable events; `None` when there is no such run.
+    /// A run as JSON text, by its durable events, with the values that the budget admits; `None` when there is
+    /// no such run.
     ///
     /// # Errors
     /// When the store fails, or the node that has the run is away.
-    pub async fn load(&self, id: RunId) -> Result<Option<Bytes>, RouteError> {
-        let response = Box::pin(self.routing.send(id, &Request::Load)).await?;
+    pub async fn load(&self, id: RunId, budget: ValueBudget) -> Result<Option<Bytes>, RouteError> {
+        let response = Box::pin(self.routing.send(id, &Request::Load(budget))).await?;
         Ok(run_of(id, response)?.map(|run| run.text))
     }
 
@@ -248,20 +249,6 @@ impl Router {
     /// As [`Router::load`]; there is no such run or step.
     pub async fn steps(&self, id: RunId, query: StepQuery) -> Result<Bytes, RouteError> {
         self.change(id, Request::Steps(Box::new(query))).await
-    }
-
-    /// The output of a step as JSON text, or its input.
-    ///
-    /// # Errors
-    /// As [`Router::load`]; there is no such run or step, or the step has none.
-    pub async fn payload(
-        &self,
-        id: RunId,
-        step: String,
-        is_input: bool,
-    ) -> Result<Bytes, RouteError> {
-        let query = PayloadQuery { step, is_input };
-        self.change(id, Request::Payload(query)).await
     }
 
     async fn change(&self, id: RunId, request: Request) -> Result<Bytes, RouteError> {
@@ -320,6 +307,7 @@ impl Router {
             seq: after,
             wait: Duration::ZERO,
             form,
+            budget: ValueBudget::default(),
         });
         match Box::pin(self.routing.send(id, &request)).await? {
             Response::Events(events) => {

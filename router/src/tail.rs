@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crane_actors::follow;
+use crane_core::run::view::ValueBudget;
 use crane_core::{RunId, Seq, limits};
 use futures_util::future::BoxFuture;
 
@@ -37,7 +38,11 @@ pub enum StreamItem {
 
 /// A reader of a run's events, on this node or another one.
 #[derive(Debug)]
-pub struct Tail(Source);
+pub struct Tail {
+    source: Source,
+    /// What a list of events still has room for.
+    budget: ValueBudget,
+}
 
 #[derive(Debug)]
 enum Source {
@@ -46,12 +51,15 @@ enum Source {
 }
 
 impl Tail {
-    pub(crate) fn local(run: RunId, tail: follow::Tail) -> Self {
-        Self(Source::Local(run, Box::new(tail)))
+    pub(crate) fn local(run: RunId, mut tail: follow::Tail) -> Self {
+        let budget = ValueBudget::default();
+        tail.show_values(budget);
+        let source = Source::Local(run, Box::new(tail));
+        Self { source, budget }
     }
 
     pub(crate) fn remote(routing: Routing, run: RunId, form: Form, events: Events) -> Self {
-        Self(Source::Remote(Box::new(RemoteTail {
+        let source = Source::Remote(Box::new(RemoteTail {
             routing,
             run,
             form,
@@ -60,12 +68,14 @@ impl Tail {
             more: events.more,
             ready: events.bytes,
             flight: None,
-        })))
+        }));
+        let budget = ValueBudget::default();
+        Self { source, budget }
     }
 
     /// The last event that was handed on or skipped.
     pub fn seen(&self) -> Seq {
-        match &self.0 {
+        match &self.source {
             Source::Local(_, tail) => tail.seen(),
             Source::Remote(tail) => tail.seen,
         }
@@ -73,7 +83,7 @@ impl Tail {
 
     /// Whether everything that was stored so far is handed on, and the run has ended.
     pub fn is_at_end(&self) -> bool {
-        match &self.0 {
+        match &self.source {
             Source::Local(_, tail) => tail.is_at_end(),
             Source::Remote(tail) => tail.is_at_end(),
         }
@@ -84,7 +94,7 @@ impl Tail {
     /// # Errors
     /// When the store fails.
     pub async fn next(&mut self) -> Result<StreamItem, RouteError> {
-        match &mut self.0 {
+        match &mut self.source {
             Source::Local(run, tail) => match tail.next().await? {
                 follow::TailItem::Events(piece) => {
                     let frames = render::frames(*run, &piece);
@@ -103,16 +113,17 @@ impl Tail {
     /// # Errors
     /// When the store fails.
     pub async fn next_stored(&mut self) -> Result<Option<Bytes>, RouteError> {
-        match &mut self.0 {
-            Source::Local(run, tail) => match tail.next_stored().await? {
-                Some(piece) => {
-                    let elements = render::elements(*run, &piece);
-                    elements.map(Some).map_err(RouteError::internal)
-                }
-                None => Ok(None),
-            },
-            Source::Remote(tail) => tail.next_stored().await,
-        }
+        let elements = match &mut self.source {
+            Source::Local(run, tail) => {
+                tail.show_values(self.budget);
+                let piece = tail.next_stored().await?;
+                let elements = piece.map(|piece| render::elements(*run, &piece));
+                elements.transpose().map_err(RouteError::internal)?
+            }
+            Source::Remote(tail) => tail.next_stored(self.budget).await?,
+        };
+        self.budget.spend(elements.as_ref().map_or(0, Bytes::len));
+        Ok(elements)
     }
 }
 
@@ -157,7 +168,7 @@ impl RemoteTail {
                 true => Duration::ZERO,
                 false => limits::POLL_WAIT,
             };
-            match self.send(wait).await {
+            match self.send(wait, ValueBudget::default()).await {
                 Ok(()) => {}
                 // Its shard moves, or its owner is gone; somebody will have it.
                 Err(error) if error.kind == ErrorKind::Unavailable => {
@@ -169,23 +180,24 @@ impl RemoteTail {
         }
     }
 
-    async fn next_stored(&mut self) -> Result<Option<Bytes>, RouteError> {
+    async fn next_stored(&mut self, budget: ValueBudget) -> Result<Option<Bytes>, RouteError> {
         while self.ready.is_empty() {
             if !self.more {
                 return Ok(None);
             }
-            self.send(Duration::ZERO).await?;
+            self.send(Duration::ZERO, budget).await?;
         }
         Ok(Some(std::mem::take(&mut self.ready)))
     }
 
     /// Asks for what is behind the last event.
-    async fn send(&mut self, wait: Duration) -> Result<(), RouteError> {
+    async fn send(&mut self, wait: Duration, budget: ValueBudget) -> Result<(), RouteError> {
         let flight = self.flight.get_or_insert_with(|| {
             let after = After {
                 seq: self.seen,
                 wait,
                 form: self.form,
+                budget,
             };
             let (routing, run) = (self.routing.clone(), self.run);
             Box::pin(async move { routing.send(run, &Request::Events(after)).await })

@@ -9,6 +9,7 @@
 //! The run, the trace and the deadline travel in the envelope. What is not understood is an error
 //! with a text, never a guess.
 
+mod bodies;
 mod request;
 mod response;
 #[cfg(test)]

@@ -54,10 +54,16 @@ pub(super) fn respond(status: StatusCode, bytes: impl Into<Body>) -> Response {
 pub(super) async fn array(
     items: impl Stream<Item = Result<Bytes, ApiError>> + Send + 'static,
 ) -> Result<Response, ApiError> {
-    let mut parts = Box::pin(parts(items));
-    let Some(first) = parts.next().await.transpose()? else {
-        return Ok(respond(StatusCode::OK, "[]"));
-    };
+    in_parts(parts(items)).await
+}
+
+/// JSON text that comes in parts. A single part is answered with its length, and an error in place of the first as
+/// that error.
+pub(super) async fn in_parts(
+    parts: impl Stream<Item = Result<Bytes, ApiError>> + Send + 'static,
+) -> Result<Response, ApiError> {
+    let mut parts = Box::pin(parts);
+    let first = parts.next().await.transpose()?.unwrap_or_default();
     let Some(second) = parts.next().await else {
         return Ok(respond(StatusCode::OK, first));
     };

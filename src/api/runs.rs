@@ -7,6 +7,7 @@ mod read;
 mod signals;
 mod steps;
 mod submit;
+mod values;
 
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -20,8 +21,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(under_base(routes!(read::get_run, change::delete_run)))
         .routes(under_base(routes!(change::post_retry)))
         .routes(under_base(routes!(steps::get_steps)))
-        .routes(under_base(routes!(steps::get_output)))
-        .routes(under_base(routes!(steps::get_input)))
+        .routes(under_base(routes!(values::get_output)))
+        .routes(under_base(routes!(values::get_input)))
+        .routes(under_base(routes!(values::get_run_input)))
+        .routes(under_base(routes!(values::get_run_result)))
         .routes(under_base(routes!(signals::post_signal)))
         .routes(under_base(routes!(signals::post_approve)))
         .routes(under_base(routes!(signals::post_reject)))

@@ -9,6 +9,7 @@ mod following;
 mod homes;
 mod life;
 mod links;
+mod payloads;
 mod plans;
 mod reading;
 mod signals;

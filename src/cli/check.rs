@@ -152,6 +152,8 @@ impl Checked {
             records,
             runs,
             events,
+            payloads,
+            payload_bytes,
             findings,
         } = &self.report;
         let more = match self.medium {
@@ -160,13 +162,20 @@ impl Checked {
             Medium::Tables => format!(" in {frames} rows"),
             Medium::Api => String::new(),
         };
+        let apart = match payloads {
+            0 => String::new(),
+            _ => format!(
+                ", {} of {payload_bytes} bytes",
+                counted(*payloads, "payload")
+            ),
+        };
         let wrong = match findings.len() {
             0 => "nothing is wrong".to_owned(),
             count => counted(count, "finding"),
         };
         let (place, runs) = (&self.place, counted(*runs, "run"));
         let events = counted(*events, "event");
-        format!("{place}: {runs}, {events}{more}; {wrong}")
+        format!("{place}: {runs}, {events}{more}{apart}; {wrong}")
     }
 
     fn view(&self) -> Value {
@@ -188,6 +197,8 @@ impl Checked {
         if !matches!(self.medium, Medium::Api) {
             view["frames"] = report.frames.into();
             view["records"] = report.records.into();
+            view["payloads"] = report.payloads.into();
+            view["payload_bytes"] = report.payload_bytes.into();
         }
         view
     }

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use crane_api_types::ErrorType;
 use crane_client::{Client, Error};
 use crane_core::event::FailureReason;
-use crane_core::run::view::run_view;
+use crane_core::run::view::{ValueBudget, run_view};
 use crane_core::{Address, Run, RunId, RunStatus, Seq};
 
 use super::failure::{FAILED, Failure};
@@ -32,7 +32,7 @@ pub(super) async fn to_the_end(
     }
     let run = follower.run().clone();
     if run.status().is_ended() {
-        Ok(run)
+        with_values(node, run).await
     } else {
         Err(Failure::failed(format!(
             "the node has stopped before run {id} ended"
@@ -40,7 +40,20 @@ pub(super) async fn to_the_end(
     }
 }
 
-/// The same for a run of a server; also over restarts of the node.
+/// A run of this process as it is printed: with its whole result, and other values as the API shows them.
+pub(super) async fn with_values(node: &Node, mut run: Run) -> Result<Run, Failure> {
+    let payloads = node.runtime().payloads();
+    let result = run.result.take();
+    payloads
+        .show(run.shown_values(), &mut ValueBudget::default())
+        .await?;
+    if let Some(result) = result {
+        run.result = Some(payloads.whole(&result).await?);
+    }
+    Ok(run)
+}
+
+/// As [`to_the_end`], for a run of a server; also over restarts of the node.
 pub(super) async fn remote_to_the_end(
     client: &Client,
     id: RunId,

@@ -49,21 +49,13 @@ pub(super) fn check(reader: &mut Reader, config: &Config) {
 fn check_limits(reader: &mut Reader, config: &Config) {
     let limits = &config.limits;
     let bytes = |bytes: usize| size_text(bytes as u64);
-    let (payload, run) = (limits.payload_bytes, limits.run_bytes);
-    if payload > run {
+    let (payload, run) = (limits.payload_bytes, limits.run_payload_bytes);
+    if payload > run && reader.is_set("limits.payload_bytes") {
         let (payload, run) = (bytes(payload), bytes(run));
-        // The error names the setting that was set.
-        if reader.is_set("limits.payload_bytes") {
-            reader.complain(
-                "limits.payload_bytes",
-                format!("must be at most limits.run_bytes, which is {run}, got {payload}"),
-            );
-        } else {
-            reader.complain(
-                "limits.run_bytes",
-                format!("must be at least limits.payload_bytes, which is {payload}, got {run}"),
-            );
-        }
+        reader.complain(
+            "limits.payload_bytes",
+            format!("must be at most limits.run_payload_bytes, which is {run}, got {payload}"),
+        );
     }
     let (parallel, steps) = (limits.parallel_steps, limits.steps);
     if parallel > steps && reader.is_set("limits.parallel_steps") {

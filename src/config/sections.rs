@@ -8,8 +8,8 @@ use std::time::Duration;
 use axum::http::Uri;
 use crane_core::breaker::BreakerPolicy;
 use crane_core::{Limits, Timestamp, limits};
+use crane_store::Retention;
 use crane_store::embedded;
-use crane_store::{Retention, codec};
 use crane_tools::ToolsConfig;
 use crane_tools::http::{Allowed, AllowedError, HttpConfig, Proxy, ProxyError, Recipients};
 
@@ -118,12 +118,15 @@ fn api(reader: &mut Reader, warnings: &mut Vec<String>) -> ApiConfig {
 
 fn limits(mut section: Section<'_>) -> Limits {
     let default = Limits::default();
-    let value = codec::VALUE_BYTES as u64;
+    let run = crane_store::RUN_BYTES as u64;
+    let shown = limits::SHOWN_VALUE_BYTES as u64;
     let resolved = limits::RESOLVED_BYTES as u64;
     Limits {
-        steps: section.count("steps", default.steps, 1..=100_000),
+        steps: section.count("steps", default.steps, 1..=1_000_000),
         payload_bytes: section.size("payload_bytes", default.payload_bytes, KIB..=resolved),
-        run_bytes: section.size("run_bytes", default.run_bytes, KIB..=value),
+        inline_bytes: section.size("inline_bytes", default.inline_bytes, KIB..=shown),
+        run_payload_bytes: section.size("run_payload_bytes", default.run_payload_bytes, KIB..=TIB),
+        run_bytes: section.size("run_bytes", default.run_bytes, KIB..=run),
         request_bytes: section.size("request_bytes", default.request_bytes, KIB..=64 * MIB),
         attempts: section.count("attempts", default.attempts, 1..=1_000_000),
         lost_attempts: section.count("lost_attempts", default.lost_attempts, 1..=1_000),

@@ -59,7 +59,10 @@ fn lines(mut live: Live, plan: &Value, mut tool: impl FnMut(&StartStep) -> Outco
             match effect {
                 Effect::StartStep(start) => started.push_back(start),
                 Effect::SetTimer { at } => alarm = Some(at),
-                Effect::MakePlan { .. } | Effect::AbortStep { .. } | Effect::Close => {}
+                Effect::MakePlan { .. }
+                | Effect::AbortStep { .. }
+                | Effect::Load(_)
+                | Effect::Close => {}
             }
         }
         inputs = if let Some(start) = started.pop_front() {

@@ -35,7 +35,7 @@ use growing::Growing;
 /// then reads both. (1 was the form before the first release.)
 const VERSION: u16 = 2;
 
-/// Largest stored value in bytes; settable limits (a run's bytes above all) must stay below it.
+/// Largest stored value in bytes; settable limits of what one event contains must stay below it.
 pub const VALUE_BYTES: usize = DECODE_LIMIT - (64 << 10);
 
 /// What the decoder may read for one value. It counts integers in full, so it is a little more
@@ -423,7 +423,7 @@ pub(crate) fn u32_of(number: usize) -> u32 {
 
 /// About how many bytes a record takes; a hint for the allocation alone.
 fn size_hint(record: &Record) -> usize {
-    record.event.payload_bytes() + PREFIX + 64
+    record.event.content_bytes() + PREFIX + 64
 }
 
 #[cfg(test)]

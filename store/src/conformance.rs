@@ -10,6 +10,7 @@
 mod appends;
 mod clock;
 mod lists;
+mod payloads;
 mod restarts;
 mod rows;
 mod sample;
@@ -24,6 +25,7 @@ use futures_core::future::BoxFuture;
 pub use appends::*;
 pub use clock::TestClock;
 pub use lists::*;
+pub use payloads::*;
 pub use restarts::*;
 pub use rows::*;
 
@@ -49,6 +51,9 @@ macro_rules! conformance_suite {
         $crate::conformance_suite!(@retire $pair;
             receipts_are_forgotten_with_their_run,
             a_retired_run_is_gone,
+            a_payload_goes_with_its_last_run,
+            a_reopened_run_keeps_its_payloads,
+            a_payload_stays_when_it_comes_during_its_removal,
             a_reopened_run_outlives_its_record_in_history,
         );
     };
@@ -83,6 +88,11 @@ macro_rules! conformance_suite {
             rows_of_a_shard_are_handed_over_with_it,
             rows_are_changed_only_when_they_are_as_expected,
             rows_of_shards_come_in_pages,
+            payloads_are_read_as_they_were_appended,
+            any_range_of_a_payload_is_read,
+            appends_with_payloads_keep_their_order,
+            a_refused_append_leaves_no_payload,
+            a_huge_run_is_loaded_wherever_it_is,
         );
     };
     (@retire $pair:expr; $($name:ident),+ $(,)?) => {

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
 use crane_core::{Json, RunId, RunStatus, ShardId};
 use futures_core::future::BoxFuture;
@@ -27,6 +29,14 @@ pub trait Double: fmt::Debug + Send + Sync + 'static {
 
     fn load(&self, run: RunId) -> BoxFuture<'_, Result<Option<RunImage>, Error>> {
         self.inner().load(run)
+    }
+
+    fn payload(
+        &self,
+        hash: PayloadHash,
+        range: Range<usize>,
+    ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
+        self.inner().payload(hash, range)
     }
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
@@ -57,6 +67,14 @@ impl<D: Double> RunStore for D {
 
     fn load(&self, run: RunId) -> BoxFuture<'_, Result<Option<RunImage>, Error>> {
         Double::load(self, run)
+    }
+
+    fn payload(
+        &self,
+        hash: PayloadHash,
+        range: Range<usize>,
+    ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
+        Double::payload(self, hash, range)
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {

@@ -7,11 +7,12 @@
 //!                        checkpointer thread ── sled, history ─┘   reader threads ──> load
 //! ```
 //!
-//! One thread appends, one moves runs out of the journal, two read from disk; nobody else touches
-//! a file. A node has one of these; its directory is locked.
+//! One thread appends, one moves runs out of the journal, two read from disk, a few write payloads
+//! before their appends are queued; nobody else touches a file.
+//! A node has one of these; its directory is locked.
 //!
-//! Architecture Invariant: an acknowledgement waits for the journal's fdatasync, and for that
-//! alone. What the live table and the catalog show is durable.
+//! Architecture Invariant: an acknowledgement waits for the journal's fdatasync, and for the
+//! payloads of its own run. What the live table and the catalog show is durable.
 
 mod checkpointer;
 mod disk;
@@ -21,6 +22,7 @@ mod journal;
 mod layout;
 mod live;
 mod open;
+mod payloads;
 mod queue;
 mod readers;
 mod rebuild;

@@ -39,6 +39,12 @@ pub const POINTS: &[&str] = &[
     "segment.rename",
     "segment.renamed",
     "segment.roll",
+    "payload.write",
+    "payload.sync",
+    "payload.synced",
+    "payload.reference",
+    "payload.directory_sync",
+    "payload.directory_synced",
     "journal.write",
     "journal.sync",
     "journal.synced",
@@ -61,11 +67,17 @@ pub const POINTS: &[&str] = &[
     "recycle.rename",
     "recycle.renamed",
     "history.retire",
+    "payload.retire",
 ];
 
-/// The points at which [`Order::Skip`] leaves the step out: `journal.sync` (no fdatasync) and
+/// The points at which [`Order::Skip`] leaves the step out: the syncs, and
 /// `journal.write` (neither write nor fdatasync).
-pub const SKIPPABLE: &[&str] = &["journal.write", "journal.sync"];
+pub const SKIPPABLE: &[&str] = &[
+    "journal.write",
+    "journal.sync",
+    "payload.sync",
+    "payload.directory_sync",
+];
 
 type Hook = dyn Fn(&'static str) -> Order + Send + Sync;
 

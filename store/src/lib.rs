@@ -15,6 +15,7 @@
 //!
 //! Architecture Invariant: only this crate names sled, bincode and tokio-postgres.
 
+mod blocks;
 pub mod catalog;
 pub mod codec;
 #[cfg(any(test, feature = "testing"))]
@@ -32,6 +33,7 @@ pub mod history;
 pub mod leases;
 pub mod memory;
 pub mod metrics;
+mod named;
 pub mod postgres;
 pub mod rows;
 mod waiter;
@@ -39,10 +41,12 @@ mod waits;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::event::{Labels, WaitKind};
+use crane_core::payload::{Payload, PayloadHash};
 use crane_core::run::{OpenWaits, Rest};
 use crane_core::{Epoch, Json, Record, Round, Run, RunId, RunStatus, Seq, ShardId, Timestamp};
 use futures_core::future::BoxFuture;
@@ -51,6 +55,10 @@ use serde::{Deserialize, Serialize};
 
 pub use error::Error;
 pub use rows::{Receipt, Row, RowQuery, RowWrite, Table};
+
+/// Bytes of events that every store can hold of one run, without its payloads. A single event must stay below
+/// [`codec::VALUE_BYTES`].
+pub const RUN_BYTES: usize = 1 << 30;
 
 /// The right to write to a shard: the shard and the epoch in which it was acquired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -124,6 +132,9 @@ pub struct Append {
     pub labels: Option<Arc<Labels>>,
     /// The events.
     pub events: Encoded,
+    /// The payloads that these events name and no earlier event of the run does. They are durable no later than the
+    /// events, and are kept as long as any run that names them.
+    pub payloads: Vec<Payload>,
 }
 
 impl Append {
@@ -157,7 +168,16 @@ impl Append {
             },
             labels,
             events: codec::encode(records),
+            payloads: run.new_payloads(records),
         }
+    }
+
+    /// Bytes of its payloads.
+    pub(crate) fn payload_bytes(&self) -> usize {
+        self.payloads
+            .iter()
+            .map(|payload| payload.value.size())
+            .sum()
     }
 }
 
@@ -253,6 +273,14 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
     /// more).
     fn load(&self, run: RunId) -> BoxFuture<'_, Result<Option<RunImage>, Error>>;
 
+    /// These bytes of a payload, checked against damage, and fewer where it ends before; `None` if there is no such
+    /// payload (any more).
+    fn payload(
+        &self,
+        hash: PayloadHash,
+        range: Range<usize>,
+    ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>>;
+
     /// The run's summary alone.
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>>;
 
@@ -337,7 +365,7 @@ pub async fn commit(store: &dyn RunStore, write: Write) -> Result<(), Error> {
 pub struct Retention {
     /// Runs that ended longer ago than this may be removed.
     pub age: Duration,
-    /// Oldest runs are removed when history takes more bytes than this.
+    /// Oldest runs are removed when history and the payloads of its runs take more bytes than this.
     pub bytes: u64,
 }
 

@@ -13,11 +13,13 @@ mod worker;
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
+use std::ops::Range;
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 
 use crane_core::ids::SHARD_COUNT;
+use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
 use crane_core::{Epoch, Json, RunId, RunStatus, ShardId};
 use futures_core::future::BoxFuture;
@@ -32,7 +34,7 @@ use crate::catalog::Catalog;
 use crate::rows::RowData;
 use crate::{
     Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
-    Unfinished, Write,
+    Unfinished, Write, blocks,
 };
 
 /// A store whose data are gone with its last handle.
@@ -61,6 +63,7 @@ impl MemoryStore {
     pub fn new() -> Self {
         Self::on(Arc::new(Mutex::new(Data {
             runs: HashMap::new(),
+            payloads: HashMap::new(),
             catalog: Catalog::default(),
             rows: RowData::default(),
             epochs: vec![Epoch(0); SHARD_COUNT.into()],
@@ -99,6 +102,7 @@ impl MemoryStore {
             runs,
             catalog,
             rows,
+            payloads,
             ..
         } = &mut *self.lock();
         runs.retain(|run, _| {
@@ -109,6 +113,10 @@ impl MemoryStore {
                 rows.forget_run(*run);
             }
             keep
+        });
+        payloads.retain(|_, (_, named_by)| {
+            named_by.retain(|run| runs.contains_key(run));
+            !named_by.is_empty()
         });
     }
 
@@ -157,6 +165,21 @@ impl RunStore for MemoryStore {
             events: data.runs.get(&run).cloned().unwrap_or_default(),
         });
         future::ready(Ok(image)).boxed()
+    }
+
+    fn payload(
+        &self,
+        hash: PayloadHash,
+        range: Range<usize>,
+    ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
+        let value = self
+            .lock()
+            .payloads
+            .get(&hash)
+            .map(|(value, _)| value.clone());
+        let bytes = value
+            .map(|value| value.as_str().as_bytes()[blocks::clamp(&range, value.size())].to_vec());
+        future::ready(Ok(bytes)).boxed()
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {

@@ -8,6 +8,7 @@ use metrics::{
 const APPEND_SECONDS: &str = "crane_journal_append_seconds";
 const BATCH_RECORDS: &str = "crane_journal_batch_records";
 const JOURNAL_BYTES: &str = "crane_journal_bytes_total";
+const PAYLOAD_BYTES: &str = "crane_payload_bytes_total";
 const CHECKPOINT_SECONDS: &str = "crane_checkpoint_seconds";
 const SNAPSHOT_BYTES: &str = "crane_snapshot_bytes_total";
 const RECOVERY_SECONDS: &str = "crane_recovery_seconds";
@@ -20,7 +21,7 @@ const HISTORY_OLDEST: &str = "crane_history_oldest_timestamp_seconds";
 /// What went wrong, as a label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trouble {
-    /// The journal waits for space on the disk.
+    /// The journal or a payload waits for space on the disk.
     JournalSpace,
     /// Checkpoints wait for space on the disk.
     CheckpointSpace,
@@ -85,6 +86,11 @@ pub fn describe() {
         "Records that shared one fdatasync or one commit"
     );
     describe_counter!(JOURNAL_BYTES, Unit::Bytes, "Bytes written to the journal");
+    describe_counter!(
+        PAYLOAD_BYTES,
+        Unit::Bytes,
+        "Bytes of payloads that runs have stored apart from their events"
+    );
     describe_histogram!(
         CHECKPOINT_SECONDS,
         Unit::Seconds,
@@ -110,7 +116,7 @@ pub fn describe() {
     describe_gauge!(
         STORAGE_BYTES,
         Unit::Bytes,
-        "Bytes on disk by class: journal, snapshots, export, history"
+        "Bytes on disk by class: journal, snapshots, export, history, payloads"
     );
     describe_gauge!(
         HISTORY_OLDEST,
@@ -124,6 +130,7 @@ pub(crate) struct Metrics {
     pub(crate) append_seconds: Histogram,
     pub(crate) batch_records: Histogram,
     pub(crate) journal_bytes: Counter,
+    pub(crate) payload_bytes: Counter,
     pub(crate) checkpoint_seconds: Histogram,
     pub(crate) snapshot_bytes: Counter,
     pub(crate) recovery_seconds: Histogram,
@@ -133,6 +140,7 @@ pub(crate) struct Metrics {
     pub(crate) storage_snapshots: Gauge,
     pub(crate) storage_export: Gauge,
     pub(crate) storage_history: Gauge,
+    pub(crate) storage_payloads: Gauge,
     pub(crate) history_oldest: Gauge,
 }
 
@@ -146,6 +154,7 @@ impl Default for Metrics {
             append_seconds: histogram!(APPEND_SECONDS),
             batch_records: histogram!(BATCH_RECORDS),
             journal_bytes: counter!(JOURNAL_BYTES),
+            payload_bytes: counter!(PAYLOAD_BYTES),
             checkpoint_seconds: histogram!(CHECKPOINT_SECONDS),
             snapshot_bytes: counter!(SNAPSHOT_BYTES),
             recovery_seconds: histogram!(RECOVERY_SECONDS),
@@ -155,6 +164,7 @@ impl Default for Metrics {
             storage_snapshots: storage("snapshots"),
             storage_export: storage("export"),
             storage_history: storage("history"),
+            storage_payloads: storage("payloads"),
             history_oldest: gauge!(HISTORY_OLDEST),
         }
     }

@@ -37,6 +37,7 @@ mod historian;
 mod lease;
 mod merge;
 mod migrate;
+mod payloads;
 mod pool;
 mod problem;
 mod queue;

@@ -76,6 +76,7 @@ pub(crate) fn check(
         let sent = seen.signals.iter().filter(|(run, _)| run == id);
         let sent: Vec<&str> = sent.map(|(_, mark)| &**mark).collect();
         signals(id, events, &sent, &mut wrong);
+        payloads(id, events, &mut wrong);
     }
     let journaled = journaled(&seen.events, &mut wrong);
     let tally = effects(&seen.effects, &journaled, disturbances, &mut wrong);
@@ -162,6 +163,17 @@ fn signals(id: &str, events: &[Value], sent: &[&str], wrong: &mut Vec<String>) {
         wrong.push(format!(
             "{id} has acknowledged the signal {mark}, and it is gone"
         ));
+    }
+}
+
+/// Values that were stored apart are read back as they were, by whichever node has the run by then.
+fn payloads(id: &str, events: &[Value], wrong: &mut Vec<String>) {
+    let is_last = |event: &&Value| event["step"] == "texts" && event["type"] == "step_completed";
+    if let Some(event) = events.iter().find(is_last) {
+        let texts: String = ["1", "2", "3"].map(|item| id.repeat(500) + item).concat();
+        if event["data"]["output"]["texts"] != texts {
+            wrong.push(format!("{id} has read other payloads than it has stored"));
+        }
     }
 }
 

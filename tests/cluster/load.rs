@@ -205,7 +205,8 @@ fn mixed(number: usize, name: &str, urls: &[String; 3]) -> Value {
     message(name, &steps)
 }
 
-/// Effects for each item of a list, a poll, and turns that each wait for a signal.
+/// Effects for each item of a list, a poll, and turns that each wait for a signal. The result is made of
+/// values that were stored apart before all that.
 fn growing(name: &str, url: &str) -> Value {
     let after = |id: &str| vec![id.to_owned()];
     let mut poll = effect("poll", url, &after("page"));
@@ -216,12 +217,15 @@ fn growing(name: &str, url: &str) -> Value {
         json!({ "id": "page", "for_each": [1, 2, 3], "max_parallel": 2, "steps": [
             effect("fetch", url, &[]),
             effect("summary", url, &after("fetch")),
+            { "id": "text", "tool": "echo", "input": { "text": "${run.id * 500}${item}" } },
         ] }),
         poll,
         json!({ "id": "chat", "depends_on": ["poll"], "until": "turn == 2", "steps": [
             { "id": "word", "wait": { "signal": SIGNAL } },
             effect("made", url, &after("word")),
         ] }),
+        json!({ "id": "texts", "depends_on": ["chat"], "tool": "echo",
+                "input": { "texts": "${steps.page.output | map(attribute='text') | join('')}" } }),
     ];
     message(name, &steps)
 }

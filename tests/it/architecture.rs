@@ -54,6 +54,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
 /// All that the pure domain may depend on: libraries without a runtime, clock, random source, file
 /// system or environment.
 const PURE: &[&str] = &[
+    "blake3",
     "jiff",
     "minijinja",
     "petgraph",

@@ -8,6 +8,7 @@
 
 mod check;
 mod outages;
+mod payloads;
 mod plans;
 mod refusals;
 mod security;

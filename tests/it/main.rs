@@ -9,6 +9,7 @@ mod documents;
 mod examples;
 mod http;
 pub(crate) mod operate;
+mod plans;
 mod program;
 mod server;
 mod service;

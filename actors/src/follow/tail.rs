@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use crane_core::run::graph::Graph;
-use crane_core::run::view::Rounds;
-use crane_core::{Event, Plan, Record, RunId, Seq, limits};
+use crane_core::run::view::{Rounds, ValueBudget};
+use crane_core::{Event, Json, Plan, Record, RunId, Seq, limits};
 use crane_store::{RunImage, codec};
 use tokio::sync::broadcast::error::RecvError;
 
@@ -59,6 +59,8 @@ pub struct Tail {
     ready: Vec<Record>,
     /// Whether the store holds more behind that.
     behind: bool,
+    /// For the values of each piece; `None` leaves them as they are stored.
+    budget: Option<ValueBudget>,
 }
 
 impl Tail {
@@ -101,12 +103,18 @@ impl Tail {
             rounds: Rounds::default(),
             ready: Vec::new(),
             behind: false,
+            budget: None,
         };
         let Some(image) = tail.services.store.load(run).await? else {
             return Ok(None);
         };
         tail.take(&image, after)?;
         Ok(Some(tail))
+    }
+
+    /// From now on values have the form that users see; each piece has this budget for them.
+    pub fn show_values(&mut self, budget: ValueBudget) {
+        self.budget = Some(budget);
     }
 
     /// The last event that was handed out or skipped.
@@ -131,8 +139,30 @@ impl Tail {
         if self.ready.is_empty() {
             return Ok(None);
         }
-        let records = std::mem::take(&mut self.ready);
+        let records = match self.budget {
+            Some(budget) => self.shown(budget).await?,
+            None => std::mem::take(&mut self.ready),
+        };
         Ok(Some(self.hand_out(Arc::new(EventBatch::new(records)))))
+    }
+
+    /// Takes as many of the events that are ready as make a piece, with their values.
+    async fn shown(&mut self, mut budget: ValueBudget) -> Result<Vec<Record>, ReadError> {
+        let mut bytes = 0;
+        let piece = self.ready.iter().take_while(|record| {
+            let has_room = bytes < limits::STREAM_PIECE_BYTES;
+            bytes += stored_apart(record);
+            has_room
+        });
+        // A copy, since this future may be dropped.
+        let mut records: Vec<Record> = piece.cloned().collect();
+        let values = records
+            .iter_mut()
+            .filter_map(|record| record.event.value_mut())
+            .collect();
+        self.services.payloads.show(values, &mut budget).await?;
+        self.ready.drain(..records.len());
+        Ok(records)
     }
 
     /// What comes next. Dropping the future loses nothing.
@@ -149,9 +179,14 @@ impl Tail {
             }
             match self.receive().await? {
                 Ok(batch) => {
-                    if let Some(batch) = self.fresh(batch) {
+                    let Some(batch) = self.fresh(batch) else {
+                        continue;
+                    };
+                    let is_whole = |record| stored_apart(record) == 0;
+                    if self.budget.is_none() || batch.records().iter().all(is_whole) {
                         return Ok(TailItem::Events(self.hand_out(batch)));
                     }
+                    self.ready = batch.records().to_vec();
                 }
                 Err(RecvError::Lagged(_)) => return Ok(TailItem::Lagged),
                 Err(RecvError::Closed) => return Ok(TailItem::Ended),
@@ -260,4 +295,10 @@ impl Tail {
             Arc::make_mut(&mut self.graph).add(plan, step, *numbers);
         }
     }
+}
+
+/// Bytes of the payload that an event names.
+fn stored_apart(record: &Record) -> usize {
+    let payload = record.event.value().and_then(Json::reference);
+    payload.map_or(0, |payload| payload.bytes)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crane_core::run::{Input, Outcome, Rest};
+use crane_core::run::{Effect, Input, Outcome, Rejected, Rest};
 use crane_core::{Address, Limits, Run, RunStatus, limits};
 use crane_store::Error;
 use ractor::{ActorId, ActorProcessingErr};
@@ -20,7 +20,7 @@ use crate::submit::SubmitError;
 /// The failure of a run actor whose events the store does not take.
 #[derive(Debug, thiserror::Error)]
 #[error("the store refused the run's events: {0}")]
-pub(crate) struct Refused(Error);
+pub(crate) struct Refused(pub(super) Error);
 
 impl Refused {
     /// The failure in words that name no file of the node, for operators who see it from afar.
@@ -65,7 +65,11 @@ impl RunState {
         let count = self.queue.len().min(limits::TURN_INPUTS);
         let mut replies = Vec::with_capacity(count);
         let mut inputs = Vec::with_capacity(count);
+        let mut copies = Vec::new();
         for Queued { input, by, reply } in self.queue.drain(..count) {
+            if self.run.may_need_payload(&input) {
+                copies.push((inputs.len(), by.clone(), input.clone()));
+            }
             inputs.push((by, input));
             replies.push(reply);
         }
@@ -86,9 +90,19 @@ impl RunState {
             self.queue.push_back(Queued::silent(Input::TimerFired));
         }
         let mut replies: Replies = replies.into_iter().zip(verdicts).collect();
+        for (position, by, input) in copies.into_iter().rev() {
+            if let Some((reply, Err(Rejected::NotLoaded))) = replies.get_mut(position) {
+                let reply = std::mem::replace(reply, Reply::None);
+                self.queue.push_front(Queued { input, by, reply });
+            }
+        }
         replies.retain(|(reply, _)| !matches!(reply, Reply::None));
         self.hold(turn.records);
-        if turn.eager || !(self.is_saved() || self.are_patient(&replies)) {
+        let loads = turn
+            .effects
+            .iter()
+            .any(|effect| matches!(effect, Effect::Load(_)));
+        if turn.eager || !self.is_saved() && (loads || !self.are_patient(&replies)) {
             let effects = turn.effects;
             self.wait_for_disk(Waiting { effects, replies });
             return Ok(());

@@ -38,6 +38,7 @@ impl RunState {
                     self.shard.send(ShardMsg::SetTimer(self.run.id, epoch, at));
                 }
                 Effect::MakePlan { prompt } => self.make_plan(&prompt),
+                Effect::Load(references) => Box::pin(self.load(&references)).await?,
                 Effect::Close => self.close(),
             }
         }

@@ -3,6 +3,7 @@
 //! An expression cannot reach a file, a clock, a random number, another template or the memory of
 //! the process; its source is at most [`limits::EXPRESSION_BYTES`] long before the parser sees it.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
@@ -53,13 +54,18 @@ impl Program {
         Self(generator.finish().0)
     }
 
-    /// Runs it with these variables.
-    pub(super) fn eval(&self, variables: Value) -> Result<Value, Error> {
+    /// Runs it with these variables, which were parsed from so many bytes.
+    pub(super) fn eval(&self, variables: Value, bytes: usize) -> Result<Value, Error> {
         static BLOCKS: BTreeMap<&str, Instructions<'static>> = BTreeMap::new();
         let mut nothing = String::new();
         let mut output = machinery::make_string_output(&mut nothing);
         let escape = AutoEscape::None;
-        let ended = machinery::eval(&ENGINE, &self.0, variables, &BLOCKS, &mut output, escape);
+        let fuel = (bytes as u64 / 2).min(limits::LARGE_EXPRESSION_FUEL);
+        let mut engine = Cow::Borrowed(&*ENGINE);
+        if fuel > limits::EXPRESSION_FUEL {
+            engine.to_mut().set_fuel(Some(fuel));
+        }
+        let ended = machinery::eval(&engine, &self.0, variables, &BLOCKS, &mut output, escape);
         ended.map(|(value, _)| value.unwrap_or(Value::UNDEFINED))
     }
 }
@@ -158,7 +164,7 @@ pub(super) fn eval(source: &str) -> Result<Value, Error> {
     match read(source, &super::tests::Ids) {
         Ok(syntax) => syntax
             .program
-            .map_or(Ok(Value::UNDEFINED), |program| program.eval(().into())),
+            .map_or(Ok(Value::UNDEFINED), |program| program.eval(().into(), 0)),
         Err(Refused::Syntax(error)) => Err(error),
         Err(Refused::Problems(problems)) => Err(invalid(problems.join("; "))),
     }

@@ -182,21 +182,23 @@ impl Expression {
         let Some(program) = &self.program else {
             return Err(self.undefined(None));
         };
-        let variables = scope.variables(&self.references, self.dynamic, visible);
-        program.eval(variables).map_err(|error| match error.kind() {
-            ErrorKind::UndefinedError => self.undefined(self.missing(scope)),
-            // Operators name the types of their operands: "undefined and number".
-            ErrorKind::InvalidOperation
-                if plain_words(&error).contains("types undefined")
-                    || plain_words(&error).ends_with("and undefined") =>
-            {
-                self.undefined(self.missing(scope))
-            }
-            ErrorKind::OutOfFuel => ExprError::TooCostly {
-                expression: self.source.clone(),
-            },
-            _ => self.failed(plain_words(&error)),
-        })
+        let (variables, bytes) = scope.variables(&self.references, self.dynamic, visible);
+        program
+            .eval(variables, bytes)
+            .map_err(|error| match error.kind() {
+                ErrorKind::UndefinedError => self.undefined(self.missing(scope)),
+                // Operators name the types of their operands: "undefined and number".
+                ErrorKind::InvalidOperation
+                    if plain_words(&error).contains("types undefined")
+                        || plain_words(&error).ends_with("and undefined") =>
+                {
+                    self.undefined(self.missing(scope))
+                }
+                ErrorKind::OutOfFuel => ExprError::TooCostly {
+                    expression: self.source.clone(),
+                },
+                _ => self.failed(plain_words(&error)),
+            })
     }
 
     fn undefined(&self, missing: Option<Missing>) -> ExprError {

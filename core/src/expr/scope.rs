@@ -1,7 +1,7 @@
 //! What an expression sees of a run, built only as far as it looks.
 
 use std::borrow::Cow;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use minijinja::value::Value;
 
@@ -54,6 +54,8 @@ pub struct Scope<'a> {
     source: &'a dyn ScopeSource,
     /// Whole documents that were parsed: the input (`None`) and outputs of steps.
     documents: RefCell<Vec<(Option<StepRef>, Value)>>,
+    /// Bytes of JSON text in the variables that are being built.
+    bytes: Cell<usize>,
 }
 
 impl std::fmt::Debug for Scope<'_> {
@@ -84,6 +86,7 @@ impl<'a> Scope<'a> {
         Self {
             source,
             documents: RefCell::default(),
+            bytes: Cell::new(0),
         }
     }
 
@@ -159,13 +162,13 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The variables of a program with these references.
+    /// The variables of a program with these references, and the bytes of their JSON text.
     pub(super) fn variables(
         &self,
         references: &[Reference],
         dynamic: bool,
         visible: &[StepName],
-    ) -> Value {
+    ) -> (Value, usize) {
         let steps = dynamic.then(|| {
             let steps = visible
                 .iter()
@@ -178,7 +181,8 @@ impl<'a> Scope<'a> {
             .filter_map(|(position, reference)| {
                 Some((slot(position)?, self.value(&reference.path)?))
             });
-        Value::from_pairs(steps.into_iter().chain(named))
+        let variables = Value::from_pairs(steps.into_iter().chain(named));
+        (variables, self.bytes.take())
     }
 
     /// What a path leads to; `None` when that is undefined.
@@ -198,7 +202,10 @@ impl<'a> Scope<'a> {
             }
         }
         match self.find(path).ok()? {
-            Piece::Json(text) => Some(parse(&text)),
+            Piece::Json(text) => {
+                self.bytes.update(|bytes| bytes + text.len());
+                Some(parse(&text))
+            }
             Piece::Plain(text) => Some(Value::from(text)),
             Piece::Character(character) => Some(Value::from(character.to_string())),
             Piece::Id(id) => Some(Value::from(id.to_string())),
@@ -208,6 +215,7 @@ impl<'a> Scope<'a> {
 
     /// A whole document; inputs of the run and outputs are parsed once in the life of the scope.
     fn whole(&self, root: &Root, document: &Json) -> Value {
+        self.bytes.update(|bytes| bytes + document.size());
         let place = match root {
             Root::Input => None,
             Root::Output(step) => Some(step.at),

@@ -121,6 +121,20 @@ impl Template {
         Ok(Json::from_trusted(writer.into_text()))
     }
 
+    /// Asks the scope for every document that the template names, without evaluating anything.
+    pub(crate) fn read_documents(&self, scope: &Scope<'_>) {
+        let Body::Parts(parts) = &self.body else {
+            return;
+        };
+        for part in &**parts {
+            if let Part::Value(expression, _) | Part::Text(expression) = part {
+                for reference in expression.references() {
+                    scope.document(&reference.path.root);
+                }
+            }
+        }
+    }
+
     /// The value for a run.
     ///
     /// # Errors

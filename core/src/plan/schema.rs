@@ -37,7 +37,7 @@ pub fn schema(limits: &Limits) -> Value {
                 "propertyNames": { "$ref": "#/$defs/id" },
                 "additionalProperties": { "$ref": "#/$defs/plan" }
             },
-            "steps": { "$ref": "#/$defs/steps" },
+            "steps": steps(limits),
             "output": {
                 "description": "The result of the run, with ${...}; by default the output of the last step."
             }
@@ -52,13 +52,7 @@ pub fn schema(limits: &Limits) -> Value {
                 "type": ["string", "null"],
                 "pattern": "^\\s*([0-9]+(\\.[0-9]+)?(ms|s|m|h|d))+\\s*$"
             },
-            "steps": {
-                "description": "The steps, in any order.",
-                "type": "array",
-                "minItems": 1,
-                "maxItems": limits.steps,
-                "items": { "$ref": "#/$defs/step" }
-            },
+            "steps": steps(limits),
             "step": step(),
             "wait": wait(),
             "retry": retry(limits),
@@ -76,6 +70,16 @@ pub fn schema(limits: &Limits) -> Value {
                 }
             }
         }
+    })
+}
+
+fn steps(limits: &Limits) -> Value {
+    json!({
+        "description": "The steps, in any order.",
+        "type": "array",
+        "minItems": 1,
+        "maxItems": limits.steps,
+        "items": { "$ref": "#/$defs/step" }
     })
 }
 

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::messages::{Decision, Rejected, Signal, SignalKind};
-use super::report::over_payload;
+use super::payloads::over_payload;
 use super::{Phase, Run};
 use crate::expr::depth;
 use crate::ids::StepIndex;
@@ -102,9 +102,11 @@ impl Run {
         if is_kept && self.signals.count() >= limits::KEPT_SIGNALS {
             return Err(Rejected::TooManySignals);
         }
-        let over_run = || self.over_run(signal.data.size(), limits);
+        let over_run = || self.over_run(&signal.data, limits);
+        // A short answer always ends its wait, also in a run that is full.
+        let counts = is_kept || signal.data.size() > limits.inline_bytes;
         let over = over_payload("the data", &signal.data, limits)
-            .or_else(|| over_run().filter(|_| is_kept));
+            .or_else(|| over_run().filter(|_| counts));
         if let Some(error) = over {
             return Err(Rejected::TooLarge(error.message));
         }

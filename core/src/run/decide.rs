@@ -15,24 +15,9 @@ use crate::limits::Limits;
 use crate::plan::Plan;
 use crate::time::Timestamp;
 
-/// What `input` leads to; the run is not changed.
-///
-/// # Errors
-/// When the run is not in a state in which the input is possible, or the input is stale.
-pub fn decide(
-    run: &Run,
-    input: Input,
-    now: Timestamp,
-    limits: &Limits,
-) -> Result<Decision, Rejected> {
-    let mut decision = Decision::default();
-    run.decide_into(input, now, limits, &mut decision)?;
-    Ok(decision)
-}
-
 impl Run {
-    /// As [`decide`], into a buffer that a turn uses again for each input. On refusal the buffer is
-    /// as it was.
+    /// What `input` leads to, into a buffer that a turn uses again for each input; the run is not changed. On
+    /// refusal the buffer is as it was.
     pub(super) fn decide_into(
         &self,
         input: Input,
@@ -91,9 +76,9 @@ impl Run {
             // A timer may fire after what it was set for is gone; that is nobody's mistake.
             (
                 Pending | Running | Failing | Cancelling | Completed | Failed | Cancelled,
-                Input::TimerFired,
+                Input::TimerFired | Input::Loaded(_),
             ) => decision.effects.extend(self.timer_owed()),
-            (Empty, Input::TimerFired) => return self.refuse("timer"),
+            (Empty, Input::TimerFired | Input::Loaded(_)) => return self.refuse("timer"),
 
             (Pending | Running | Failing, Input::Cancel) => self.cancel(decision),
             (Cancelling, Input::Cancel) => {}

@@ -87,7 +87,9 @@ impl Run {
         match to {
             SignalTo::Name(name) => LinkPlace::anywhere(name.clone()),
             SignalTo::Step(address) => {
-                let name = self.planned_step(address.as_str()).and_then(Step::answers_to);
+                let name = self
+                    .planned_step(address.as_str())
+                    .and_then(Step::answers_to);
                 LinkPlace::anywhere(name.unwrap_or(address.as_str()))
             }
             SignalTo::Link(link) => link.place.clone(),

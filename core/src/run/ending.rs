@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use super::messages::{Decision, Effect};
-use super::report::{cancelled, over_payload};
+use super::payloads::over_payload;
+use super::report::cancelled;
 use super::{Phase, Run};
 use crate::event::{Event, FailureReason};
 use crate::ids::{PartIndex, StepIndex};
@@ -82,6 +83,12 @@ impl Run {
         let result = self.output_of_plan(PartIndex(0)).and_then(|output| {
             let result = output.unwrap_or_else(|| self.default_result());
             match over_payload("output", &result, limits) {
+                // The output of a loop is not stored as a whole so far.
+                None if result.reference().is_some_and(|list| !list.is_stored()) => Ok(self
+                    .payloads
+                    .value(&result)
+                    .cloned()
+                    .unwrap_or_else(Json::null)),
                 None => Ok(result),
                 Some(error) => Err(error),
             }

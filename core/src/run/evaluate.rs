@@ -8,6 +8,7 @@ use crate::event::Accepted;
 use crate::expr::{Condition, ExprError, Scope, SecretRef, Template};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
+use crate::limits::READ_PAYLOAD_BYTES;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
@@ -16,9 +17,7 @@ impl Run {
         let Some(when) = self.definition(step).and_then(|step| step.when.as_ref()) else {
             return Ok(true);
         };
-        let inside = Inside::step(self, step);
-        when.test(&Scope::new(&inside))
-            .map_err(|error| failure("when", &error))
+        self.test(&Inside::step(self, step), "when", when)
     }
 
     /// What a template of the step comes to; `what` names it in an error.
@@ -28,10 +27,7 @@ impl Run {
         what: &str,
         template: &Template,
     ) -> Result<Json, ToolError> {
-        let inside = Inside::step(self, step);
-        template
-            .resolve_json(&Scope::new(&inside))
-            .map_err(|error| failure(what, &error))
+        self.fill(&Inside::step(self, step), what, template)
     }
 
     /// Whether a poll is done that has given this output.
@@ -42,9 +38,7 @@ impl Run {
         output: &Json,
     ) -> Result<bool, ToolError> {
         let inside = Inside::step(self, step).with_output(output);
-        condition
-            .test(&Scope::new(&inside))
-            .map_err(|error| failure("until", &error))
+        self.test(&inside, "until", condition)
     }
 
     /// Whether a loop is done after this turn.
@@ -54,9 +48,7 @@ impl Run {
         condition: &Condition,
     ) -> Result<bool, ToolError> {
         let inside = Inside::part(self, turn);
-        condition
-            .test(&Scope::new(&inside))
-            .map_err(|error| failure("until", &error))
+        self.test(&inside, "until", condition)
     }
 
     /// The `output` of the plan that is carried out in this part; `None` when it leaves the result to the
@@ -68,10 +60,48 @@ impl Run {
             return Ok(None);
         };
         let inside = Inside::part(self, part);
-        match output.resolve_json(&Scope::new(&inside)) {
-            Ok(output) => Ok(Some(output)),
-            Err(error) => Err(failure("output", &error)),
+        self.fill(&inside, "output", output).map(Some)
+    }
+
+    fn test(
+        &self,
+        inside: &Inside<'_>,
+        what: &str,
+        condition: &Condition,
+    ) -> Result<bool, ToolError> {
+        let holds = condition.test(&Scope::new(inside));
+        self.check_reads(what)?;
+        holds.map_err(|error| failure(what, &error))
+    }
+
+    fn fill(
+        &self,
+        inside: &Inside<'_>,
+        what: &str,
+        template: &Template,
+    ) -> Result<Json, ToolError> {
+        let scope = Scope::new(inside);
+        let value = template.resolve_json(&scope);
+        if value.is_err() {
+            // It may lack a payload, and has stopped at the first. They are loaded together.
+            template.read_documents(&scope);
         }
+        self.check_reads(what)?;
+        value.map_err(|error| failure(what, &error))
+    }
+
+    /// Refuses to load more payloads than fit into memory together.
+    fn check_reads(&self, what: &str) -> Result<(), ToolError> {
+        let bytes = self.payloads.bytes_read();
+        if bytes <= READ_PAYLOAD_BYTES {
+            return Ok(());
+        }
+        self.payloads.forget_reads();
+        let problem = format!(
+            "{what}: the expressions read {bytes} bytes, more than the limit of {READ_PAYLOAD_BYTES} bytes; \
+             let the steps before return less"
+        );
+        Err(ToolError::new(ErrorKind::Limit, problem))
     }
 
     /// The references to secrets in the resolved input of a step. Only text of a person refers to

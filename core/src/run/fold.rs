@@ -148,7 +148,8 @@ impl Run {
     /// Changes the run by a record that was checked, or that was decided on this very state.
     pub(super) fn absorb(&mut self, record: &Record) {
         self.seq = record.seq;
-        self.bytes += EVENT_BYTES + record.event.payload_bytes();
+        self.bytes += EVENT_BYTES + record.event.content_bytes();
+        self.payloads.absorb(record);
         let at = record.at;
         let Some((step, attempt)) = record.step else {
             return self.absorb_of_run(record);

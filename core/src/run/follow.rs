@@ -11,7 +11,7 @@
 use serde_json::{Map, Value};
 
 use super::messages::{Decision, Effect};
-use super::report::{cancelled, over_payload};
+use super::report::cancelled;
 use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Event, Numbers};
 use crate::expr::items;
@@ -76,15 +76,14 @@ impl Run {
         }
         let attempt = state.attempt.next();
         let event = match &definition.action {
-            Action::Wait(wait) => self.begin_wait(step, definition, wait, now)?,
+            Action::Wait(wait) => {
+                let event = self.begin_wait(step, definition, wait, now)?;
+                self.check_room(&event, limits)?;
+                event
+            }
             Action::Steps(body) => {
                 let input = self.input_of_group(step, definition, *body, limits)?;
-                if let Some(error) = over_payload("input", &input, limits) {
-                    return Err(error);
-                }
-                if let Some(error) = self.over_run(input.size(), limits) {
-                    return Err(error);
-                }
+                self.check_value("input", &input, limits)?;
                 Event::StepStarted { input }
             }
             Action::Call(_) => return Ok(()),
@@ -214,6 +213,9 @@ impl Run {
                 (None, Some(part)) => self.output_of_plan(*part)?,
                 _ => None,
             };
+            if let Some(output) = &output {
+                self.check_value("output", output, limits)?;
+            }
             let took = now.since(state.started_at.unwrap_or(now)).as_micros();
             Event::StepCompleted {
                 output: output.unwrap_or_else(Json::null),
@@ -256,7 +258,9 @@ impl Run {
             return;
         };
         match (&definition.action, state.status) {
-            (Action::Wait(wait), _) => self.end_wait(step, definition, wait, state, decision),
+            (Action::Wait(wait), _) => {
+                self.end_wait(step, definition, wait, state, limits, decision)
+            }
             (Action::Steps(body), StepStatus::Waiting) => {
                 let numbers = self.next_turn(step);
                 decision.note(match self.check_growth(1, *body, limits) {

@@ -202,7 +202,7 @@ impl Run {
             let parent = self.graph.part(part)?.parent?;
             let (_, body) = self.graph.steps_of(plan, part)?;
             if let BodyKind::Plan(called) = &body.kind {
-                let input = self.step(parent)?.input.as_ref()?;
+                let input = self.payloads.value(self.step(parent)?.input.as_ref()?)?;
                 let has_links = input.as_str().contains(LINK);
                 let template = &self.definition(parent).filter(|_| has_links)?.input;
                 let given = self.marked(parent, template)?;

@@ -15,6 +15,7 @@ use crate::expr::SecretRef;
 use crate::ids::{Address, Attempt, Round, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits;
+use crate::payload::Payload;
 use crate::plan::{Delivery, Finding, Plan};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
@@ -50,6 +51,8 @@ pub enum Input {
     },
     /// Somebody has sent something to the run, or to a step that asked for it.
     Signal(Box<Signal>),
+    /// The payloads that [`Effect::Load`] has asked for, each under the hash of its reference.
+    Loaded(Vec<Payload>),
     /// The earliest timer is due.
     TimerFired,
     /// Somebody wants the run cancelled.
@@ -175,6 +178,9 @@ pub enum Effect {
         /// When.
         at: Timestamp,
     },
+    /// Read the values of these references once all events so far are durable, and bring them as [`Input::Loaded`].
+    /// No step starts until then.
+    Load(Vec<Json>),
     /// The run has ended: its actor may go.
     Close,
 }
@@ -238,6 +244,9 @@ pub enum Rejected {
         steps = listed(.0)
     )]
     OutcomeUnknown(Vec<Address>),
+    /// The input needs a payload that is not in memory; it is to be repeated after [`Input::Loaded`].
+    #[error("a payload of the run is not loaded yet")]
+    NotLoaded,
     /// The options of a retry do not fit the run.
     #[error("{0}")]
     RetryOptions(String),

@@ -81,37 +81,49 @@ impl PartialEq for Group {
 }
 
 /// The items of a list, each found without a look at those before it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) struct Items {
-    list: Json,
-    /// Where each item begins and ends in the text. Shared, since readers get copies of a run.
-    places: Arc<[(u32, u32)]>,
+    count: u32,
+    /// Where each item begins and ends in the text, once one was needed. Shared, since readers get copies of a run.
+    places: OnceLock<Arc<[(u32, u32)]>>,
+}
+
+impl PartialEq for Items {
+    fn eq(&self, other: &Self) -> bool {
+        self.count == other.count
+    }
 }
 
 impl Items {
-    /// The items of a JSON array.
+    /// The items of a JSON array, which may be stored apart.
     pub(super) fn of(list: &Json) -> Self {
-        let text = list.as_str();
-        let start = text.as_ptr() as usize;
-        let place = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
-        let places = items(text.trim_ascii()).map(|item| {
-            let at = item.as_ptr() as usize - start;
-            (place(at), place(at + item.len()))
-        });
+        let count = match list.reference() {
+            Some(payload) => payload.items,
+            None => items(list.as_str().trim_ascii()).count(),
+        };
         Self {
-            places: places.collect(),
-            list: list.clone(),
+            count: u32::try_from(count).unwrap_or(u32::MAX),
+            places: OnceLock::new(),
         }
     }
 
     pub(super) fn count(&self) -> u32 {
-        u32::try_from(self.places.len()).unwrap_or(u32::MAX)
+        self.count
     }
 
-    /// The JSON text of an item.
-    pub(super) fn get(&self, number: u32) -> Option<&str> {
-        let (start, end) = self.places.get(number as usize)?;
-        self.list.as_str().get(*start as usize..*end as usize)
+    /// The JSON text of an item; `list` is the value of the list.
+    pub(super) fn get<'a>(&self, list: &'a Json, number: u32) -> Option<&'a str> {
+        let text = list.as_str();
+        let place = |item: &str| {
+            let offset = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
+            let at = item.as_ptr() as usize - text.as_ptr() as usize;
+            (offset(at), offset(at + item.len()))
+        };
+        let places = self
+            .places
+            .get_or_init(|| items(text.trim_ascii()).map(place).collect());
+        let (start, end) = places.get(number as usize)?;
+        text.get(*start as usize..*end as usize)
     }
 }
 
@@ -121,11 +133,12 @@ mod tests {
 
     #[test]
     fn items_are_found_by_their_number() {
-        let items = Items::of(&Json::from_trusted(r#" [1, {"a":[2]} ,"x,]"]"#));
+        let list = Json::from_trusted(r#" [1, {"a":[2]} ,"x,]"]"#);
+        let items = Items::of(&list);
         assert_eq!(items.count(), 3);
-        assert_eq!(items.get(1), Some(r#"{"a":[2]}"#));
-        assert_eq!(items.get(2), Some(r#""x,]""#));
-        assert_eq!(items.get(3), None);
+        assert_eq!(items.get(&list, 1), Some(r#"{"a":[2]}"#));
+        assert_eq!(items.get(&list, 2), Some(r#""x,]""#));
+        assert_eq!(items.get(&list, 3), None);
         assert_eq!(Items::of(&Json::from_trusted("[]")).count(), 0);
     }
 }

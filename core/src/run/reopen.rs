@@ -12,7 +12,6 @@ use std::collections::VecDeque;
 
 use super::messages::{Rejected, RetryOptions};
 use super::part::{Group, Progress};
-use super::report::over_payload;
 use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Event, Fact};
 use crate::ids::{Address, PartIndex, Round, StepIndex};
@@ -105,9 +104,7 @@ impl Run {
         let mut assumed = Vec::new();
         for (id, output) in &options.assume {
             let (step, state) = self.named(id, &over)?;
-            if let Some(error) = over_payload("output", output, limits)
-                .or_else(|| self.over_run(output.size(), limits))
-            {
+            if let Err(error) = self.check_value("output", output, limits) {
                 return refuse(format!("step {id:?}: {}", error.message));
             }
             let event = Event::StepCompleted {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::follow::not_done;
 use super::messages::{Decision, Outcome, Rejected, Turn};
+use super::payloads::over_payload;
 use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Event, Fact, FailureReason};
 use crate::ids::{Attempt, StepIndex};
@@ -107,7 +108,7 @@ impl Run {
     ) {
         while let Some((until, step)) = self.deadlines.first().copied()
             && until <= now
-            && !turn.is_full()
+            && !self.must_pause(turn)
         {
             if self.definition(step).is_some_and(Step::is_call) {
                 let problem = "no report within the step's timeout";
@@ -119,7 +120,7 @@ impl Run {
             } else {
                 self.time_is_over(step, limits, decision);
             }
-            self.commit(decision, now, turn);
+            self.commit(decision, now, limits, turn);
             self.settle(now, limits, decision, turn);
         }
     }
@@ -146,7 +147,7 @@ impl Run {
             });
             return Ok(());
         }
-        let too_much = self.over_run(output.size(), limits);
+        let too_much = self.over_run(&output, limits);
         let whole_run = self.phase == Phase::Running && too_long.is_none() && too_much.is_some();
         match too_long.or(too_much) {
             None => {
@@ -314,10 +315,7 @@ impl Run {
     /// any more only its size.
     fn late(&self, outcome: Outcome, limits: &Limits) -> Option<Json> {
         match outcome {
-            Outcome::Completed(output)
-                if over_payload("output", &output, limits).is_some()
-                    || self.over_run(output.size(), limits).is_some() =>
-            {
+            Outcome::Completed(output) if self.check_value("output", &output, limits).is_err() => {
                 Some(Json::from_trusted(format!(
                     r#"{{"status":"completed","output_bytes":{}}}"#,
                     output.size()
@@ -349,34 +347,6 @@ impl Run {
             None => message.into(),
         }
     }
-
-    /// The error of a step whose payload of `size` bytes would take the run over its limit.
-    pub(super) fn over_run(&self, size: usize, limits: &Limits) -> Option<ToolError> {
-        let total = self.bytes + super::fold::EVENT_BYTES + size;
-        (total > limits.run_bytes).then(|| {
-            ToolError::new(
-                ErrorKind::Limit,
-                format!(
-                    "run would take {total} bytes, more than the limit of {} bytes a run",
-                    limits.run_bytes
-                ),
-            )
-        })
-    }
-}
-
-/// The error of a step whose input or output is too long.
-pub(super) fn over_payload(what: &str, payload: &Json, limits: &Limits) -> Option<ToolError> {
-    let size = payload.size();
-    (size > limits.payload_bytes).then(|| {
-        ToolError::new(
-            ErrorKind::Limit,
-            format!(
-                "{what} has {size} bytes, more than the limit of {} bytes",
-                limits.payload_bytes
-            ),
-        )
-    })
 }
 
 pub(super) fn is_poison(state: &StepState, limits: &Limits) -> bool {

@@ -11,7 +11,7 @@
 //! path here walks over all steps of a plan unless the run is ending.
 
 use super::messages::{Decision, Effect, StartStep, Turn};
-use super::report::over_payload;
+use super::payloads::over_payload;
 use super::{Phase, Run};
 use crate::event::{Event, Fact, FailureReason, Record};
 use crate::ids::{Address, Attempt, Seq, StepIndex};
@@ -41,13 +41,13 @@ impl Run {
     ) {
         while self.phase == Phase::Running
             && self.running < limits.parallel_steps
-            && !turn.is_full()
+            && !self.must_pause(turn)
         {
             let Some(step) = self.next_to_start(now) else {
                 return;
             };
             self.decide_start(step, limits, decision);
-            self.commit(decision, now, turn);
+            self.commit(decision, now, limits, turn);
             self.settle(now, limits, decision, turn);
         }
     }
@@ -105,9 +105,13 @@ impl Run {
 
     fn consider(&self, step: StepIndex, limits: &Limits) -> Start {
         // A further attempt of a round gets what the first got: nothing it depends on has changed.
-        let known = self.step(step).and_then(|state| state.input.clone());
+        let known = self.step(step).and_then(|state| state.input.as_ref());
         let input = match known {
-            Some(input) => input,
+            Some(input) => self
+                .payloads
+                .value(input)
+                .cloned()
+                .unwrap_or_else(Json::null),
             None => {
                 let template = self.definition(step).map(|step| &step.input);
                 let resolve = |template| self.resolve(step, "input", template);
@@ -124,7 +128,7 @@ impl Run {
         if let Some(error) = over_payload("input", &input, limits) {
             return Start::Fail(error);
         }
-        match self.over_run(input.size(), limits) {
+        match self.over_run(&input, limits) {
             Some(error) => Start::RunIsFull(error),
             None => Start::With(input),
         }
@@ -147,7 +151,7 @@ impl Run {
             };
             if decision.events.is_empty()
                 && may_follow
-                && !turn.is_full()
+                && !self.must_pause(turn)
                 && let Some(step) = self.unsettled.first().copied()
             {
                 self.follow(step, now, limits, decision);
@@ -156,17 +160,33 @@ impl Run {
                     "nothing follows of step {step}"
                 );
             }
-            if decision.events.is_empty() {
+            if decision.events.is_empty() || !self.commit(decision, now, limits, turn) {
                 return;
             }
-            self.commit(decision, now, turn);
         }
     }
 
-    /// Turns what was decided into records of the turn and leaves the decision empty.
-    pub(super) fn commit(&mut self, decision: &mut Decision, now: Timestamp, turn: &mut Turn) {
+    /// Turns what was decided into records of the turn and leaves the decision empty. Returns false if it was
+    /// decided without a payload that it needs: then the turn asks for that instead.
+    pub(super) fn commit(
+        &mut self,
+        decision: &mut Decision,
+        now: Timestamp,
+        limits: &Limits,
+        turn: &mut Turn,
+    ) -> bool {
+        let was_loading = self.payloads.is_loading();
+        let missing = self.payloads.take_missing(self.seq.next());
+        if !missing.is_empty() {
+            *decision = Decision::default();
+            // One request at a time: this decision is made again, and asks again.
+            turn.effects
+                .extend((!was_loading).then_some(Effect::Load(missing)));
+            return false;
+        }
         for fact in decision.events.drain(..) {
-            let record = fact.record(self.seq.next(), now);
+            let mut record = fact.record(self.seq.next(), now);
+            self.payloads.set_apart(&mut record, limits);
             // What is decided on a state always fits it; the tests hold this for every event.
             debug_assert_eq!(self.check(&record), Ok(()));
             match self.is_eager(&record) {
@@ -178,6 +198,7 @@ impl Run {
             turn.records.push(record);
         }
         turn.effects.append(&mut decision.effects);
+        true
     }
 
     /// Whether nothing may follow from this event before it is durable.

@@ -8,6 +8,7 @@ use super::{Run, StepStatus};
 use crate::expr::{ScopeSource, StepRef, Word};
 use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::json::Json;
+use crate::payload;
 use crate::plan::{Body, BodyKind, Repeat};
 
 /// The input of a run that has none.
@@ -42,6 +43,11 @@ impl<'a> Inside<'a> {
             output: Some(output),
             ..self
         }
+    }
+
+    /// The value of an input or output, which may be stored apart.
+    fn value(&self, value: Option<&'a Json>) -> Option<&'a Json> {
+        self.run.payloads.value(value?)
     }
 
     fn find(&self, step: StepRef) -> Option<StepIndex> {
@@ -95,7 +101,7 @@ impl ScopeSource for Inside<'_> {
             }
             part = self.run.graph.part_of(parent);
         };
-        input.unwrap_or(&*NOTHING)
+        self.value(input).unwrap_or(&*NOTHING)
     }
 
     fn step_status(&self, step: StepRef) -> StepStatus {
@@ -104,11 +110,11 @@ impl ScopeSource for Inside<'_> {
     }
 
     fn step_output(&self, step: StepRef) -> Option<&Json> {
-        self.run.output(self.find(step)?)
+        self.value(self.run.output(self.find(step)?))
     }
 
     fn step_input(&self, step: StepRef) -> Option<&Json> {
-        self.run.step(self.find(step)?)?.input.as_ref()
+        self.value(self.run.step(self.find(step)?)?.input.as_ref())
     }
 
     fn step_error(&self, step: StepRef) -> Option<Json> {
@@ -120,7 +126,8 @@ impl ScopeSource for Inside<'_> {
             Word::Item => {
                 let (step, number) = self.item()?;
                 let items = self.run.groups.get(&step)?.items.as_ref()?;
-                items.get(number).map(Cow::Borrowed)
+                let list = self.value(self.run.step(step)?.input.as_ref())?;
+                items.get(list, number).map(Cow::Borrowed)
             }
             Word::Index => Some(Cow::Owned(self.item()?.1.to_string())),
             Word::Turn => Some(Cow::Owned(self.turn()?.1.to_string())),
@@ -130,11 +137,13 @@ impl ScopeSource for Inside<'_> {
                     return Some(Cow::Borrowed("{}"));
                 };
                 let part = self.run.graph.inside(step).get(before as usize)?;
-                let result = self.run.result_of(*part);
+                let result = self.value(self.run.result_of(*part));
                 Some(Cow::Borrowed(result.map_or("null", Json::as_str)))
             }
             Word::Output => {
-                let output = self.output.or_else(|| self.run.result_of(self.part));
+                let output = self
+                    .output
+                    .or_else(|| self.value(self.run.result_of(self.part)));
                 Some(Cow::Borrowed(output.map_or("null", Json::as_str)))
             }
         }
@@ -145,28 +154,13 @@ impl ScopeSource for Inside<'_> {
     }
 }
 
-/// A run as the steps of its plan see it.
-impl ScopeSource for Run {
-    fn run_id(&self) -> RunId {
-        self.id
-    }
-
-    fn input(&self) -> &Json {
-        let input = self.accepted.as_ref().map(|accepted| &accepted.input);
-        input.unwrap_or(&*NOTHING)
-    }
-
-    fn step_status(&self, step: StepRef) -> StepStatus {
-        self.step(step.index)
-            .map_or(StepStatus::Pending, |state| state.status)
-    }
-
-    fn step_output(&self, step: StepRef) -> Option<&Json> {
-        self.output(step.index)
-    }
-}
-
 impl Run {
+    /// The run as the steps of its plan see it.
+    #[cfg(test)]
+    pub(crate) fn outermost(&self) -> impl ScopeSource {
+        Inside::part(self, PartIndex(0))
+    }
+
     /// The output of a step, once it is completed. That of a group or loop follows from its steps.
     pub fn output(&self, step: StepIndex) -> Option<&Json> {
         let state = self.step(step)?;
@@ -191,10 +185,11 @@ impl Run {
             return last.cloned().unwrap_or_else(Json::null);
         }
         let results = parts.iter().map(|part| self.result_of(*part));
-        let results: Vec<&str> = results
-            .map(|json| json.map_or("null", Json::as_str))
-            .collect();
-        Json::from_trusted(format!("[{}]", results.join(",")))
+        payload::list_of(
+            results
+                .map(|json| json.cloned().unwrap_or_else(Json::null))
+                .collect(),
+        )
     }
 
     /// What a part gave: the output of its last step; `None` when it failed, or that step gave nothing.

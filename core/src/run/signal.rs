@@ -48,6 +48,12 @@ impl Run {
     ) -> Result<Event, ToolError> {
         let text = |template| {
             let json = self.resolve(step, "wait", template)?;
+            if json.size() > limits::QUESTION_BYTES {
+                let (size, limit) = (json.size(), limits::QUESTION_BYTES);
+                let problem =
+                    format!("wait: the text has {size} bytes; shorten it to {limit} bytes");
+                return Err(ToolError::new(ErrorKind::Limit, problem));
+            }
             Ok(match json.to_value() {
                 Value::String(text) => text,
                 other => other.to_string(),
@@ -171,7 +177,7 @@ impl Run {
         };
         let fact = match &wait.on {
             WaitFor::Approval(_) => {
-                let said = data.to_value();
+                let said = self.payloads.value(data).unwrap_or(data).to_value();
                 let comment = said.get("comment").and_then(Value::as_str);
                 if said.get("approved") == Some(&Value::Bool(true)) {
                     let output = json!({
@@ -216,6 +222,7 @@ impl Run {
         definition: &Step,
         wait: &Wait,
         state: &StepState,
+        limits: &Limits,
         decision: &mut Decision,
     ) {
         if self.signal_for(step).is_some() {
@@ -225,7 +232,10 @@ impl Run {
         let until = state.until.unwrap_or(state.attempted_at);
         let output = match (&wait.on, &wait.default) {
             (WaitFor::Duration(_) | WaitFor::Time(_), _) => Ok(Json::null()),
-            (_, Some(default)) => self.resolve(step, "default", default),
+            (_, Some(default)) => self.resolve(step, "default", default).and_then(|output| {
+                self.check_value("default", &output, limits)
+                    .map(|()| output)
+            }),
             (_, None) => {
                 let limit = definition.timeout.unwrap_or_default();
                 let problem = format!("nobody answered within {limit:?}");

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::ids::StepIndex;
 use crate::json::Json;
+use crate::payload::PayloadHash;
 use crate::time::Timestamp;
 
 /// Something that was sent.
@@ -29,9 +30,12 @@ pub(super) struct Answer {
 
 impl Answer {
     /// Whether this is the same answer. Neither the order of members makes a difference, nor whether the comment
-    /// of a decision is missing or `null`.
+    /// of a decision is missing or `null`; but an answer that is stored apart is compared by its hash.
     pub(super) fn is(&self, data: &Json) -> bool {
-        self.data == *data || comparable(&self.data) == comparable(data)
+        match self.data.reference() {
+            Some(payload) => payload.hash == PayloadHash::of(data.as_str().as_bytes()),
+            None => self.data == *data || comparable(&self.data) == comparable(data),
+        }
     }
 }
 

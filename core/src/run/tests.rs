@@ -11,6 +11,7 @@ mod interruption;
 mod links;
 mod loops;
 mod parts;
+mod payloads;
 mod pure;
 mod random;
 mod read;
@@ -119,6 +120,7 @@ struct Bench {
     out: BTreeSet<(StepIndex, Attempt)>,
     /// The timer that is set.
     alarm: Option<Timestamp>,
+    store: payloads::Store,
 }
 
 impl Bench {
@@ -130,6 +132,7 @@ impl Bench {
             limits: Limits::default(),
             out: BTreeSet::new(),
             alarm: None,
+            store: payloads::Store::default(),
         }
     }
 
@@ -167,7 +170,7 @@ impl Bench {
         &mut self,
         inputs: impl IntoIterator<Item = Input>,
     ) -> (Turn, Vec<Result<(), Rejected>>) {
-        let (turn, answers) = self.run.turn(inputs, self.now, &self.limits);
+        let (turn, answers) = self.turn_with_loads(inputs.into_iter().collect());
         if turn.eager {
             self.run.saved(self.run.seq);
         }
@@ -192,7 +195,13 @@ impl Bench {
         let mut run = Run::empty(self.run.id);
         for (view, record) in event_views(&self.run, &self.records).zip(&self.records) {
             let text = serde_json::to_string(&view).unwrap();
-            let read = record_of(&run, &text).unwrap();
+            let mut read = record_of(&run, &text).unwrap();
+            // What users see of a reference is never read as one.
+            if let Some((shown, value)) = read.event.value_mut().zip(record.event.value())
+                && value.reference().is_some()
+            {
+                *shown = value.clone();
+            }
             assert_eq!(read, *record);
             run.apply(&read).unwrap();
         }
@@ -210,6 +219,7 @@ impl Bench {
                 Effect::StartStep(_)
                 | Effect::AbortStep { .. }
                 | Effect::MakePlan { .. }
+                | Effect::Load(_)
                 | Effect::Close => {}
             }
         }
@@ -232,21 +242,21 @@ impl Bench {
     /// What must hold of every turn.
     #[track_caller]
     fn check_turn(&self, turn: &Turn) {
-        let started: Vec<(StepIndex, Attempt, &Json)> = turn
+        let started: Vec<(StepIndex, Attempt, Json)> = turn
             .records
             .iter()
             .filter_map(|record| match &record.event {
                 Event::StepStarted { input } if self.is_call(record.step.unwrap().0) => {
                     let (step, attempt) = record.step.unwrap();
-                    Some((step, attempt, input))
+                    Some((step, attempt, self.store.read(input)))
                 }
                 _ => None,
             })
             .collect();
-        let asked: Vec<(StepIndex, Attempt, &Json)> = starts(turn)
+        let asked: Vec<(StepIndex, Attempt, Json)> = starts(turn)
             .map(|start| {
                 assert!(start.round <= self.run.round);
-                (start.step, start.attempt, &start.input)
+                (start.step, start.attempt, start.input.clone())
             })
             .collect();
         assert_eq!(

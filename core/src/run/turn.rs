@@ -66,7 +66,7 @@ impl Run {
             self.start_ready(now, limits, &mut decision, &mut turn);
             // A wait may have begun just now whose time is over already.
             let next = self.deadlines.first();
-            if turn.is_full() || next.is_none_or(|(until, _)| *until > now) {
+            if self.must_pause(&turn) || next.is_none_or(|(until, _)| *until > now) {
                 break;
             }
         }
@@ -77,15 +77,24 @@ impl Run {
         (turn, answers)
     }
 
+    /// Whether what follows from the run's state must wait for the next turn.
+    pub(super) fn must_pause(&self, turn: &Turn) -> bool {
+        turn.is_full() || self.payloads.is_loading()
+    }
+
     /// Decides and applies one input.
     fn take(
         &mut self,
-        (by, input): (Option<Arc<str>>, Input),
+        (by, mut input): (Option<Arc<str>>, Input),
         now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
         turn: &mut Turn,
     ) -> Result<(), Rejected> {
+        if let Input::Loaded(payloads) = &mut input {
+            self.payloads
+                .loaded(std::mem::take(payloads), self.seq.next());
+        }
         let aside = self.prepare(&input)?;
         self.decide_into(input, now, limits, decision)?;
         if let Some(by) = by {
@@ -97,7 +106,9 @@ impl Run {
             self.attached = aside.plan;
         }
         self.slot |= aside.slot;
-        self.commit(decision, now, turn);
+        if !self.commit(decision, now, limits, turn) {
+            return Err(Rejected::NotLoaded);
+        }
         self.settle(now, limits, decision, turn);
         Ok(())
     }
@@ -117,6 +128,7 @@ impl Run {
             | Input::StepReported { .. }
             | Input::StepTaken { .. }
             | Input::Signal(_)
+            | Input::Loaded(_)
             | Input::TimerFired
             | Input::Cancel
             | Input::Recovered { .. }
@@ -137,7 +149,9 @@ impl Run {
                 gone = true;
                 false
             }
-            Effect::StartStep(_) | Effect::AbortStep { .. } | Effect::Close => true,
+            Effect::Load(_) | Effect::StartStep(_) | Effect::AbortStep { .. } | Effect::Close => {
+                true
+            }
         });
         if let Some(at) = self.next_timer(now)
             && at > now

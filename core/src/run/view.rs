@@ -6,6 +6,7 @@
 mod link;
 mod step;
 mod summary;
+mod values;
 mod wait;
 
 use std::borrow::Cow;
@@ -24,9 +25,10 @@ use crate::time::{Timestamp, as_milliseconds};
 
 pub use link::{LinkView, OpenWait, PastWait, link_view};
 pub use step::{
-    LoopProgress, StepView, Waiting, any_step_view, step_input, step_view, waiting_for,
+    LoopProgress, StepView, Waiting, any_step_view, step_view, waiting_for, without_credentials,
 };
 pub use summary::{SummaryView, goal, summary_view};
+pub use values::ValueBudget;
 pub use wait::{WaitView, wait_view};
 
 /// The labels of a run whose first event is unknown.

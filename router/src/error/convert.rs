@@ -158,7 +158,7 @@ impl From<Rejected> for RouteError {
                 Self::new(ErrorKind::Forbidden, message).with(json!({ "step": step }))
             }
             Rejected::TooManySignals => Self::new(ErrorKind::Conflict, message),
-            Rejected::Stale { .. } | Rejected::Plan { .. } => {
+            Rejected::Stale { .. } | Rejected::NotLoaded | Rejected::Plan { .. } => {
                 Self::new(ErrorKind::Conflict, message)
             }
         }

@@ -120,7 +120,7 @@ impl HomeNode {
                 }
                 Err(Failure::NotUnderstood(cause)) => {
                     let error = Undelivered::OtherVersion(cause);
-                    return Err(RouteError::undelivered(run, &Request::Load, error));
+                    return Err(RouteError::undelivered(run, &Request::load(), error));
                 }
                 Err(_) => missing.push(node.clone()),
             }
@@ -175,13 +175,13 @@ impl HomeNode {
     }
 
     async fn holds(&self, run: RunId) -> Result<bool, RouteError> {
-        match self.local.respond(run, &Request::Load, self.me()).await {
+        match self.local.respond(run, &Request::load(), self.me()).await {
             Ok(Response::NotFound) => Ok(false),
             Ok(Response::Refused(error)) => Err(error),
             Ok(Response::Run(_) | Response::Events(_)) => Ok(true),
             Err(Unanswered::NotOwner | Unanswered::Unknown) => Err(RouteError::undelivered(
                 run,
-                &Request::Load,
+                &Request::load(),
                 Undelivered::Unowned,
             )),
         }

@@ -66,7 +66,7 @@ async fn new_runs_spread_and_can_be_read_and_changed_anywhere() {
         let (run, rendered) = submit(&nodes[number % 3], None).await.unwrap();
         assert!(rendered.created);
         for node in &nodes {
-            let response = node.send(run, &Request::Load).await.unwrap();
+            let response = node.send(run, &Request::load()).await.unwrap();
             assert!(
                 matches!(&response, Response::Run(same) if same.text == rendered.text),
                 "{response:?}"
@@ -193,13 +193,13 @@ async fn remembers_members_and_the_members_they_remember() {
     // Nobody had asked for anything.
     let a = world.home("a", Some(data.path()));
     let nowhere = RunId::from_key("", "nowhere");
-    let error = unavailable(a.send(nowhere, &Request::Load).await);
+    let error = unavailable(a.send(nowhere, &Request::load()).await);
     assert_eq!(error.details["unreachable"], serde_json::json!(["b", "c"]));
     // A node that comes when another one is gone learns of it.
     world.up("b");
     let d = world.home("d", None);
     keeps_its_roster(&d).await;
-    let error = unavailable(d.send(nowhere, &Request::Load).await);
+    let error = unavailable(d.send(nowhere, &Request::load()).await);
     assert_eq!(error.details["unreachable"], serde_json::json!(["c"]));
 }
 
@@ -261,7 +261,7 @@ async fn a_node_that_has_met_nobody_yet_creates_no_twin() {
     let begun = tokio::time::Instant::now();
     let error = unavailable(submit(&b, Some("k")).await);
     assert!(error.message.contains("cluster.seeds"), "{}", error.message);
-    let error = unavailable(b.send(run, &Request::Load).await);
+    let error = unavailable(b.send(run, &Request::load()).await);
     assert!(error.message.contains("cluster.seeds"), "{}", error.message);
     // The error comes at once: another node may know more.
     assert_eq!(begun.elapsed(), Duration::ZERO);
@@ -278,19 +278,19 @@ async fn a_node_that_has_met_nobody_yet_creates_no_twin() {
 async fn a_run_is_unavailable_while_a_member_that_may_have_it_is_away() {
     let (world, nodes) = world();
     let nowhere = RunId::from_key("", "nowhere");
-    let response = nodes[0].send(nowhere, &Request::Load).await;
+    let response = nodes[0].send(nowhere, &Request::load()).await;
     assert_eq!(response, Ok(Response::NotFound));
     let key = key_of("c", &["a", "b", "c"]);
     let (run, _) = submit(&nodes[0], Some(&key)).await.unwrap();
     world.down("c");
     // This one remembers where it is, that one must ask around.
     for node in &nodes[..2] {
-        let error = unavailable(node.send(run, &Request::Load).await);
+        let error = unavailable(node.send(run, &Request::load()).await);
         assert_eq!(error.details["unreachable"], serde_json::json!(["c"]));
     }
     world.up("c");
     assert!(matches!(
-        nodes[1].send(run, &Request::Load).await,
+        nodes[1].send(run, &Request::load()).await,
         Ok(Response::Run(_))
     ));
 }

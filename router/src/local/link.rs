@@ -1,14 +1,12 @@
 //! Links: the runtime makes sure that the token is its own, for each request anew.
 
-use crane_core::NodeName;
-
 use super::{Answered, Local};
 use crate::error::RouteError;
 use crate::protocol::{LinkRequest, RenderedRun, Response};
 
 impl Local {
     /// What a link leads to, after what was sent through it.
-    pub(super) async fn link(&self, link: &LinkRequest, node: &NodeName) -> Answered {
+    pub(super) async fn link(&self, link: &LinkRequest) -> Answered {
         let view = match &link.answer {
             None => match self.runtime.linked(&link.token).await {
                 Ok(view) => view,
@@ -16,7 +14,7 @@ impl Local {
             },
             Some(answer) => match self.runtime.answer_link(&link.token, answer.clone()).await {
                 Ok(view) => view,
-                Err(error) => return self.changed(Err(error), node),
+                Err(error) => return self.of_change(error),
             },
         };
         let Some(view) = view else {

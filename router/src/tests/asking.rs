@@ -26,7 +26,7 @@ fn world() -> (World, [Routing; 3]) {
 async fn every_node_tells_the_same_of_a_run() {
     let (world, nodes) = world();
     for node in &nodes {
-        let text = text(node.send(run(), &Request::Load).await);
+        let text = text(node.send(run(), &Request::load()).await);
         assert_eq!(text, format!("{} 1 running at b", run()));
     }
     // Nobody was asked: it is in the common store.
@@ -37,7 +37,9 @@ async fn every_node_tells_the_same_of_a_run() {
 async fn a_node_that_is_wrong_about_the_owner_learns_who_it_is() {
     let (world, [a, _, _]) = world();
     assert_eq!(
-        text(a.send(run(), &Request::Load).await).split(' ').nth(4),
+        text(a.send(run(), &Request::load()).await)
+            .split(' ')
+            .nth(4),
         Some("b")
     );
     world.give(run(), Some("c"));
@@ -55,7 +57,7 @@ async fn a_node_that_is_wrong_about_the_owner_learns_who_it_is() {
 async fn the_owner_itself_may_be_wrong_about_being_it() {
     let (world, [_, b, _]) = world();
     assert!(matches!(
-        b.send(run(), &Request::Load).await,
+        b.send(run(), &Request::load()).await,
         Ok(Response::Run(_))
     ));
     world.give(run(), Some("c"));
@@ -111,7 +113,7 @@ async fn what_is_nowhere_is_not_found() {
     let other = RunId::from_key("", "other");
     for node in &nodes {
         for request in [
-            Request::Load,
+            Request::load(),
             Request::Cancel(None),
             Request::Retry(Box::default(), None),
         ] {

@@ -171,7 +171,7 @@ impl Responder for FakeNode {
     ) -> BoxFuture<'a, Result<Response, Unanswered>> {
         Box::pin(async move {
             let needs_owner = match request {
-                Request::Load
+                Request::Load(_)
                 | Request::Summarize
                 | Request::Waits(_)
                 | Request::Steps(_)
@@ -196,7 +196,7 @@ impl Responder for FakeNode {
                     let _ = self.until(run, wait, |run| run.status.is_ended()).await;
                     Ok(self.rendered(run, node, created))
                 }
-                Request::Load
+                Request::Load(_)
                 | Request::Summarize
                 | Request::Waits(_)
                 | Request::Steps(_)

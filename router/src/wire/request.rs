@@ -1,19 +1,20 @@
-//! Questions.
+//! Requests to other nodes as bytes, and back.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crane_actors::submit;
 use crane_cluster::gateway::envelope::{self, Trace};
-use crane_core::event::WaitKind;
 use crane_core::run::RetryOptions;
-use crane_core::{Json, NodeName, RunId, RunStatus, Seq, Timestamp};
-use crane_store::{Filter, Position};
+use crane_core::run::view::ValueBudget;
+use crane_core::{NodeName, RunId, RunStatus, Seq};
+use crane_store::Filter;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
+use super::bodies::{
+    CancelBody, EndBody, EventsBody, FindBody, ForgetBody, ListBody, RetryBody, SubmitBody,
+};
 use super::{NotUnderstood, VERSION, versioned};
 use crate::protocol::{After, By, FindRequest, Form, ListRequest, NewRun, Request, Wait};
 
@@ -56,76 +57,6 @@ pub(crate) enum PeerRequest {
     Forget(NodeName),
 }
 
-#[derive(Serialize, Deserialize)]
-struct SubmitBody<'a> {
-    prompt: Option<Cow<'a, str>>,
-    plan: Option<Cow<'a, Value>>,
-    input: Option<Cow<'a, Value>>,
-    labels: Cow<'a, BTreeMap<String, String>>,
-    key: Option<Cow<'a, str>>,
-    tenant: Cow<'a, str>,
-    wait_ms: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    stored_plan: Option<Cow<'a, submit::NamedPlan>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    used_plans: Option<Cow<'a, submit::UsedPlans>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    by: By,
-}
-
-#[derive(Serialize, Deserialize)]
-struct CancelBody {
-    by: By,
-}
-
-#[derive(Serialize, Deserialize)]
-struct RetryBody<'a> {
-    #[serde(default)]
-    assume: Cow<'a, BTreeMap<String, Json>>,
-    #[serde(default)]
-    repeat: Cow<'a, BTreeSet<String>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    by: By,
-}
-
-#[derive(Serialize, Deserialize)]
-struct EventsBody {
-    after: u64,
-    wait_ms: u64,
-    elements: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-struct EndBody {
-    wait_ms: u64,
-}
-
-#[derive(Serialize, Deserialize)]
-struct ListBody {
-    statuses: Vec<String>,
-    labels: Vec<(String, String)>,
-    limit: usize,
-    #[serde(default)]
-    since: Option<Timestamp>,
-    #[serde(default)]
-    until: Option<Timestamp>,
-    #[serde(default)]
-    before: Option<Position>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    waits: Vec<WaitKind>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct FindBody {
-    by: NodeName,
-    home: NodeName,
-}
-
-#[derive(Serialize, Deserialize)]
-struct ForgetBody {
-    node: NodeName,
-}
-
 /// A question about `run`; deadline, epoch and hops are the caller's to add.
 pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
     let (kind, body) = match request {
@@ -136,7 +67,8 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
             };
             (kind, submit(new))
         }
-        Request::Load => (kind::LOAD, vec![VERSION]),
+        Request::Load(budget) if *budget == ValueBudget::default() => (kind::LOAD, vec![VERSION]),
+        Request::Load(budget) => (kind::LOAD, json(budget)),
         Request::Summarize => (kind::SUMMARIZE, vec![VERSION]),
         Request::Cancel(by) => (kind::CANCEL, cancel(by)),
         Request::Retry(options, by) => (kind::RETRY, retry(options, by)),
@@ -158,6 +90,7 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
                 after: after.seq.0,
                 wait_ms: millis(after.wait),
                 elements: after.form == Form::Elements,
+                budget: Some(after.budget).filter(|budget| *budget != ValueBudget::default()),
             };
             (kind, json(&body))
         }
@@ -168,7 +101,7 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
             .trace_id
             .as_deref()
             .and_then(|id| trace(id, run)),
-        Request::Load
+        Request::Load(_)
         | Request::Summarize
         | Request::Cancel(_)
         | Request::Retry(..)
@@ -272,7 +205,8 @@ fn submit(new: &NewRun) -> Vec<u8> {
 pub(crate) fn decode(message: &envelope::Request) -> Result<PeerRequest, NotUnderstood> {
     match message.kind {
         kind::SUBMIT | kind::SUBMIT_AND_WAIT => about_run(message, Request::submitted(message)),
-        kind::LOAD => about_run(message, empty(message, Request::Load)),
+        kind::LOAD if message.body == [VERSION] => about_run(message, Ok(Request::load())),
+        kind::LOAD => about_run(message, parse(&message.body).map(Request::Load)),
         kind::SUMMARIZE => about_run(message, empty(message, Request::Summarize)),
         kind::CANCEL => about_run(message, Request::cancelled(message)),
         kind::RETRY => about_run(message, Request::retried(message)),
@@ -292,6 +226,7 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<PeerRequest, NotUnde
             parse(&message.body).map(|body: EventsBody| {
                 Request::Events(After {
                     seq: Seq(body.after),
+                    budget: body.budget.unwrap_or_default(),
                     wait: Duration::from_millis(body.wait_ms),
                     form: match body.elements {
                         true => Form::Elements,

@@ -84,7 +84,7 @@ fn a_stored_plan_arrives_with_its_name_and_text() {
 fn questions_arrive_as_they_were_sent() {
     let wait = Duration::from_millis(250);
     for request in [
-        Request::Load,
+        Request::load(),
         Request::Summarize,
         Request::Cancel(None),
         Request::Cancel(Some("anna".into())),
@@ -136,16 +136,18 @@ fn questions_arrive_as_they_were_sent() {
             before: None,
         })),
         Request::Payload(PayloadQuery {
-            step: "page.3.ask".to_owned(),
-            is_input: true,
+            value: crate::RunValue::StepInput("page.3.fetch".into()),
+            offset: 4,
         }),
         Request::End { wait },
         Request::Events(After {
+            budget: Default::default(),
             seq: Seq(u64::MAX),
             wait,
             form: Form::Frames,
         }),
         Request::Events(After {
+            budget: Default::default(),
             seq: Seq(0),
             wait: Duration::ZERO,
             form: Form::Elements,
@@ -187,6 +189,7 @@ fn only_what_may_be_held_back_counts_as_such() {
     let waits = |request: &Request| encode(run(), request).kind >> 15 == 1;
     let events = |wait| {
         Request::Events(After {
+            budget: Default::default(),
             seq: Seq(0),
             wait,
             form: Form::Frames,
@@ -203,6 +206,7 @@ fn only_what_may_be_held_back_counts_as_such() {
 #[test]
 fn the_bytes_of_this_version_never_change() {
     let request = Request::Events(After {
+        budget: Default::default(),
         seq: Seq(7),
         wait: Duration::from_millis(10),
         form: Form::Elements,
@@ -253,14 +257,14 @@ fn a_refusal_of_a_newer_kind_is_a_failure() {
 
 #[test]
 fn what_is_not_understood_says_why() {
-    let mut message = encode(run(), &Request::Load);
+    let mut message = encode(run(), &Request::load());
     message.body = vec![2];
     let error = decode(&message).unwrap_err().to_string();
     assert!(error.contains("version 2"), "{error}");
     message.kind = 999;
     let error = decode(&message).unwrap_err().to_string();
     assert_eq!(error, "unknown request: kind 999");
-    message = encode(run(), &Request::Load);
+    message = encode(run(), &Request::load());
     message.run = None;
     assert!(decode(&message).is_err());
     assert!(decode_response(vec![]).is_err());
@@ -310,7 +314,7 @@ proptest! {
 
     #[test]
     fn no_bytes_do_harm(bytes in any::<Vec<u8>>(), kind in 16..32_u16) {
-        let mut message = encode(run(), &Request::Load);
+        let mut message = encode(run(), &Request::load());
         message.body.clone_from(&bytes);
         for kind in [kind, kind | 1 << 15] {
             message.kind = kind;

@@ -6,6 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::HeaderValue;
 use axum::response::Response;
 use bytes::Bytes;
+use crane_core::run::view::ValueBudget;
 use crane_core::{NodeName, RunId, RunStatus, Timestamp};
 use crane_router::render::{self, Unread};
 use crane_router::{ErrorKind, ListedRun};
@@ -60,6 +61,7 @@ pub(super) async fn get_runs(
     let mut page = Shown {
         api,
         summary: asked.summary,
+        budget: ValueBudget::default(),
         runs: VecDeque::from(listing.runs),
         away: BTreeSet::from_iter(listing.missing),
     };
@@ -85,6 +87,8 @@ struct Shown {
     api: Api,
     /// Whether payloads are left out.
     summary: bool,
+    /// What the response still has room for.
+    budget: ValueBudget,
     /// Those that are not written yet.
     runs: VecDeque<ListedRun>,
     /// Members that do not answer.
@@ -114,6 +118,7 @@ impl Shown {
         while let Some(run) = self.runs.pop_front() {
             // Of some the retention has ended in between.
             if let Some(text) = self.text(&run).await? {
+                self.budget.spend(text.len());
                 return Ok(Some(text));
             }
         }
@@ -130,7 +135,7 @@ impl Shown {
         let router = self.api.node.router();
         let loaded = match self.summary {
             true => router.summary(run.id).await,
-            false => router.load(run.id).await,
+            false => router.load(run.id, self.budget).await,
         };
         match (loaded, &run.home) {
             (Ok(loaded), _) => Ok(loaded),

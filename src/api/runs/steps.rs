@@ -1,5 +1,4 @@
-//! `GET /runs/{id}/steps`: the steps inside of the groups and loops of a run, and what each step was given and
-//! gave.
+//! `GET /runs/{id}/steps`: the steps inside of the groups and loops of a run.
 
 use std::borrow::Cow;
 
@@ -12,7 +11,7 @@ use crane_router::StepQuery;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::api::answer::{self, Named, NamedInRun};
+use crate::api::answer::{self, Named};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{models, query};
@@ -96,38 +95,4 @@ fn known_status(text: &str) -> Result<StepStatus, ApiError> {
         let names = StepStatus::ALL.map(StepStatus::as_str).join(", ");
         ApiError::parameter("status", format!("must be one of {names}"))
     })
-}
-
-/// Returns the whole output of a step.
-#[utoipa::path(
-    get, path = "/runs/{id}/steps/{address}/output", tag = "runs", operation_id = "get_step_output",
-    params(
-        ("id" = String, Path, format = "uuid", description = "The run"),
-        ("address" = String, Path, description = "The step, such as `fetch` or `page.3.fetch`"),
-    ),
-    responses((status = OK, body = Value, description = "The output, any JSON")),
-)]
-pub(super) async fn get_output(
-    State(api): State<Api>,
-    NamedInRun(run, step): NamedInRun,
-) -> Result<Response, ApiError> {
-    let output = api.node.router().payload(run, step, false).await?;
-    Ok(answer::respond(StatusCode::OK, output))
-}
-
-/// Returns the whole input of a step, with all expressions resolved.
-#[utoipa::path(
-    get, path = "/runs/{id}/steps/{address}/input", tag = "runs", operation_id = "get_step_input",
-    params(
-        ("id" = String, Path, format = "uuid", description = "The run"),
-        ("address" = String, Path, description = "The step, such as `fetch` or `page.3.fetch`"),
-    ),
-    responses((status = OK, body = Value, description = "The input, any JSON")),
-)]
-pub(super) async fn get_input(
-    State(api): State<Api>,
-    NamedInRun(run, step): NamedInRun,
-) -> Result<Response, ApiError> {
-    let input = api.node.router().payload(run, step, true).await?;
-    Ok(answer::respond(StatusCode::OK, input))
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use crane_actors::runtime::ChangeError;
 use crane_core::plan::Finding;
-use crane_core::run::view::{event_views, run_view, run_view_as};
+use crane_core::run::view::{ValueBudget, event_views, run_view, run_view_as};
 use crane_core::{Record, Run, RunId, RunStatus};
 use crane_router::RouteError;
 use crane_router::render::{self, Unread};
@@ -55,6 +55,16 @@ pub(super) async fn list(arguments: &List, data: &Data) -> Result<Listing, Failu
                 }
                 Err(error) => return Err(error.into()),
             }
+        }
+        if matches!(arguments.output, Format::Json) {
+            let values = runs
+                .iter_mut()
+                .flat_map(|(_, run)| run.shown_values())
+                .collect();
+            node.runtime()
+                .payloads()
+                .show(values, &mut ValueBudget::default())
+                .await?;
         }
         Ok((listing.total, node.runtime().unfinished_at_start(), runs))
     })
@@ -118,7 +128,8 @@ pub(in super::super) async fn find(node: &Node, reference: &Reference) -> Result
 
 async fn load(data: &Data, run: &Reference) -> Result<Run, Failure> {
     session::with_existing(data, async |node: &Node| {
-        loaded(node, find(node, run).await?).await
+        let run = loaded(node, find(node, run).await?).await?;
+        watch::with_values(node, run).await
     })
     .await
 }
@@ -129,11 +140,19 @@ async fn loaded(node: &Node, id: RunId) -> Result<Run, Failure> {
 }
 
 pub(super) async fn show(arguments: &Show, data: &Data) -> Result<u8, Failure> {
-    let run = load(data, &arguments.one.id).await?;
-    match &arguments.step {
-        Some(step) => show::print_step(&run, step, arguments.one.output),
-        None => print_run(&run, arguments.one.output),
-    }
+    let Some(address) = &arguments.step else {
+        return print_run(&load(data, &arguments.one.id).await?, arguments.one.output);
+    };
+    let run = session::with_existing(data, async |node: &Node| {
+        let mut run = loaded(node, find(node, &arguments.one.id).await?).await?;
+        let step = run.find(address);
+        for value in run.shown_values_of(step.as_slice()) {
+            *value = node.runtime().payloads().whole(value).await?;
+        }
+        Ok(run)
+    })
+    .await?;
+    show::print_step(&run, address, arguments.one.output)
 }
 
 fn print_run(run: &Run, format: Format) -> Result<u8, Failure> {
@@ -166,10 +185,17 @@ pub(super) async fn events(arguments: &Events, data: &Data) -> Result<u8, Failur
 async fn stored_events(node: &Node, id: RunId) -> Result<(Run, Vec<Record>), Failure> {
     let image = node.store().load(id).await?;
     let run = node.runtime().load(id).await?;
-    match (image, run) {
-        (Some(image), Some(run)) => Ok((run, codec::decode(&image.events)?)),
-        _ => Err(watch::not_found(id)),
-    }
+    let (image, run) = image.zip(run).ok_or_else(|| watch::not_found(id))?;
+    let mut records = codec::decode(&image.events)?;
+    let values = records
+        .iter_mut()
+        .filter_map(|record| record.event.value_mut())
+        .collect();
+    node.runtime()
+        .payloads()
+        .show(values, &mut ValueBudget::default())
+        .await?;
+    Ok((run, records))
 }
 
 fn refused(error: ChangeError) -> Failure {
@@ -197,7 +223,7 @@ pub(super) async fn cancel(run: &Reference, format: Format, data: &Data) -> Resu
             .await
             .map_err(refused)?;
         let ended = node.runtime().ended(id).await?;
-        ended.ok_or_else(|| watch::not_found(id))
+        watch::with_values(node, ended.ok_or_else(|| watch::not_found(id))?).await
     })
     .await?;
     match format {
@@ -223,7 +249,7 @@ pub(super) async fn send(sending: &Sending, data: &Data) -> Result<u8, Failure> 
             ChangeError::Rejected(rejected) => Failure::failed(RouteError::from(rejected).message),
             error => refused(error),
         })?;
-        Ok((run, to))
+        Ok((watch::with_values(node, run).await?, to))
     })
     .await?;
     match sending.output {

@@ -3,9 +3,10 @@
 use std::cell::Cell;
 
 use crane_api_types::{ErrorType, Run};
-use crane_client::{Client, RunQuery};
+use crane_client::{Client, Error, RunQuery};
 use crane_core::limits::PAGE_RUNS;
-use crane_core::{RunId, RunStatus};
+use crane_core::payload::is_left_out;
+use crane_core::{RunId, RunStatus, StepStatus};
 use serde_json::Value;
 
 use super::super::failure::Failure;
@@ -99,7 +100,9 @@ pub(super) async fn show(arguments: &Show, client: &Client) -> Result<u8, Failur
     attend(async {
         let id = find(client, &arguments.one.id).await?;
         if let Some(step) = &arguments.step {
-            let run = client.folded(id).await.map_err(watch::about(id))?;
+            let run = with_step(client, id, step)
+                .await
+                .map_err(watch::about(id))?;
             return show::print_step(&run, step, arguments.one.output);
         }
         match arguments.one.output {
@@ -115,8 +118,33 @@ pub(super) async fn show(arguments: &Show, client: &Client) -> Result<u8, Failur
     .await
 }
 
+/// The run, with the whole input and output of one step.
+async fn with_step(client: &Client, id: RunId, address: &str) -> Result<crane_core::Run, Error> {
+    let mut run = client.folded(id).await?;
+    if let Some(state) = run
+        .find(address)
+        .and_then(|step| run.steps.get_mut(step.position()))
+    {
+        if state.input.as_ref().is_some_and(is_left_out) {
+            state.input = Some(client.step_input(id, address).await?);
+        }
+        // That of a loop may have items that were left out.
+        if state.status == StepStatus::Completed {
+            state.output = Some(client.step_output(id, address).await?);
+        }
+    }
+    Ok(run)
+}
+
 pub(super) async fn result(run: &Reference, client: &Client) -> Result<u8, Failure> {
-    let run = attend(async { get(client, find(client, run).await?).await }).await?;
+    let run = attend(async {
+        let mut run = get(client, find(client, run).await?).await?;
+        if run.result.as_ref().is_some_and(is_left_out) {
+            run.result = Some(client.result(run.run_id).await?);
+        }
+        Ok(run)
+    })
+    .await?;
     let result = match (run.result, run.status) {
         (None, RunStatus::Completed) => Some(Value::Null),
         (result, _) => result.map(|result| result.to_value()),

@@ -1,9 +1,9 @@
 //! `crane runs approve`, `reject`, `answer` and `signal`: what people send to runs that wait.
 
 use clap::Args;
-use crane_core::plan::{Action, WaitFor};
+use crane_core::event::WaitKind;
 use crane_core::run::{Signal, SignalKind, SignalTo};
-use crane_core::{Address, Json, Run, RunId, StepIndex, StepStatus, number};
+use crane_core::{Address, Json, Run, RunId, number};
 use serde_json::{Value, json};
 
 use super::reference::Reference;
@@ -182,21 +182,12 @@ impl Message {
     }
 
     fn open_steps(&self, run: &Run) -> Vec<Address> {
-        let is_open = |step: &StepIndex| {
-            let state = run.step(*step);
-            let is_waiting = state.is_some_and(|state| state.status == StepStatus::Waiting);
-            let definition = run.definition(*step).filter(|_| is_waiting);
-            match definition.map(|step| &step.action) {
-                Some(Action::Wait(wait)) => match self {
-                    Self::Decision { .. } => matches!(wait.on, WaitFor::Approval(_)),
-                    Self::Answer(_) | Self::Signal(_) => matches!(wait.on, WaitFor::Answer(_)),
-                },
-                Some(Action::Call(_) | Action::Steps(_)) | None => false,
-            }
+        let wanted = match self {
+            Self::Decision { .. } => WaitKind::Approval,
+            Self::Answer(_) | Self::Signal(_) => WaitKind::Ask,
         };
-        let steps = (0..run.steps.len()).map(StepIndex::from_position);
-        let open = steps.filter(is_open);
-        open.filter_map(|step| run.address(step)).collect()
+        let open = run.open_waits().filter(|(_, kind)| *kind == wanted);
+        open.filter_map(|(step, _)| run.address(step)).collect()
     }
 
     /// What a run of this process receives.

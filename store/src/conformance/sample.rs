@@ -1,8 +1,10 @@
 //! Runs made up for the suite: their events, and what a store should return for them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crane_core::event::{Accepted, Fact, FailureReason, Labels, WaitKind};
+use crane_core::payload::Payload;
 use crane_core::run::OpenWaits;
 use crane_core::{
     Attempt, Epoch, Event, Json, Record, Round, RunId, RunStatus, Seq, StepIndex, Timestamp,
@@ -40,6 +42,8 @@ pub(super) struct SampleRun {
     wake_at: Option<Timestamp>,
     waits: Box<[OpenWaits]>,
     records: Vec<Record>,
+    /// By the place of the record that names them.
+    payloads: BTreeMap<usize, Payload>,
     /// How many records were put into batches.
     told: usize,
 }
@@ -59,6 +63,7 @@ impl SampleRun {
             wake_at: None,
             waits: Box::default(),
             records: Vec::new(),
+            payloads: BTreeMap::new(),
             told: 0,
         };
         sample.add(Event::RunAccepted(Box::new(Accepted {
@@ -94,13 +99,24 @@ impl SampleRun {
 
     /// A step starts and completes with this output.
     pub(super) fn step(&mut self, output: &str) -> &mut Self {
+        self.complete(Json::from_trusted(output))
+    }
+
+    /// A step starts and completes with an output that is stored apart.
+    pub(super) fn step_with(&mut self, payload: &Payload) -> &mut Self {
+        self.payloads
+            .insert(self.records.len() + 1, payload.clone());
+        self.complete(payload.reference())
+    }
+
+    fn complete(&mut self, output: Json) -> &mut Self {
         let (step, attempt) = (StepIndex(0), Attempt(1));
         let started = Event::StepStarted {
             input: Json::from_trusted("{\"expression\":\"1 + 1\"}"),
         };
         self.add(started.of(step, attempt));
         let completed = Event::StepCompleted {
-            output: Json::from_trusted(output),
+            output,
             duration_us: 12,
         };
         self.add(completed.of(step, attempt))
@@ -188,6 +204,11 @@ impl SampleRun {
                 ..self.summary()
             },
             labels: (from == 0 && !self.labels.is_empty()).then(|| Arc::new(self.labels.clone())),
+            payloads: self
+                .payloads
+                .range(from..upto)
+                .map(|(_, payload)| payload.clone())
+                .collect(),
             events: codec::encode(&self.records[from..upto]),
         }
     }

@@ -40,6 +40,8 @@ enum Broken {
     Close,
     /// A probe succeeds without a look at the store.
     Probe,
+    /// Events are stored without their payloads.
+    Payloads,
 }
 
 #[derive(Debug)]
@@ -67,6 +69,7 @@ impl Double for BrokenStore {
             }
             Write::Rows(write) if broken == Broken::Receipts => write.receipt = None,
             Write::Rows(write) if broken == Broken::Expected => write.expected.clear(),
+            Write::Append(append) if broken == Broken::Payloads => append.payloads.clear(),
             Write::Append(_) | Write::Rows(_) => {}
         }
         let fault = move |result: Result<(), Error>| match result {
@@ -208,4 +211,9 @@ control!(
     a_store_that_answers_probes_by_itself_turns_the_suite_red,
     Probe,
     a_probe_goes_the_way_of_a_write_and_leaves_no_trace
+);
+control!(
+    a_store_that_drops_payloads_turns_the_suite_red,
+    Payloads,
+    payloads_are_read_as_they_were_appended
 );

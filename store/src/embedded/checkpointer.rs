@@ -69,7 +69,7 @@ pub(crate) struct Checkpointer {
     segments: BTreeMap<u32, Vec<RunId>>,
     /// Runs with a snapshot that is not needed any more.
     outdated: HashSet<RunId>,
-    /// Bytes of history when retention last looked.
+    /// Bytes of history and its payloads when retention last looked.
     retired_at: Option<u64>,
     /// Whether the size of sled has changed since it was measured: that reads a directory.
     is_resized: bool,
@@ -150,6 +150,7 @@ impl Checkpointer {
         for (segment, run) in self.backlog.dirtied.drain(..) {
             self.segments.entry(segment).or_default().push(run);
         }
+        self.release_payloads()?;
         let is_short = self.shared.disk.refusing();
         if let Some(error) = is_short {
             // The journal keeps growing.
@@ -191,6 +192,10 @@ impl Checkpointer {
         let set = |gauge: &metrics::Gauge, bytes: u64| gauge.set(bytes as f64);
         set(&metrics.storage_journal, self.shared.segments.bytes(0).0);
         set(&metrics.storage_history, self.history.bytes());
+        set(
+            &metrics.storage_payloads,
+            lock(&self.shared.payloads.references).bytes,
+        );
         let oldest = self.history.oldest().map_or(0, |at| at.0);
         metrics.history_oldest.set(oldest as f64 / 1e6);
         if let Some(snapshots) = &self.snapshots

@@ -21,6 +21,18 @@ pub(crate) struct Disk {
     free: AtomicU64,
     /// The journal waits for space: a segment could not be made.
     full: AtomicBool,
+    /// Payload threads that wait for space.
+    waiting: AtomicU64,
+}
+
+/// While it lives, the disk counts as full.
+pub(crate) struct SpaceWait<'a>(&'a Disk);
+
+impl Drop for SpaceWait<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.fetch_sub(1, Ordering::Relaxed);
+        self.0.look_again();
+    }
 }
 
 impl Disk {
@@ -34,6 +46,7 @@ impl Disk {
             looked_at: AtomicI64::new(i64::MIN),
             free: AtomicU64::new(u64::MAX),
             full: AtomicBool::new(false),
+            waiting: AtomicU64::new(0),
         }
     }
 
@@ -41,7 +54,7 @@ impl Disk {
     pub(crate) fn refusing(&self) -> Option<Error> {
         self.look();
         let free = self.free.load(Ordering::Relaxed);
-        let full = self.full.load(Ordering::Relaxed);
+        let full = self.full.load(Ordering::Relaxed) || self.waiting.load(Ordering::Relaxed) > 0;
         (full || free < self.reserve).then_some(Error::DiskReserve {
             free: if full { 0 } else { free },
             reserve: self.reserve,
@@ -58,6 +71,14 @@ impl Disk {
             }
             self.look_again();
         }
+    }
+
+    /// Notes that a payload waits for space.
+    pub(crate) fn wait_for_space(&self) -> SpaceWait<'_> {
+        if self.waiting.fetch_add(1, Ordering::Relaxed) == 0 {
+            tracing::error!(path = %self.path.display(), "the disk is full; payloads wait for space");
+        }
+        SpaceWait(self)
     }
 
     /// Looks at the file system the next time somebody asks, however soon that is.

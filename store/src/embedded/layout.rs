@@ -7,6 +7,7 @@
 //!   snapshots/   sled
 //!   export/      <cursor>.export
 //!   history/     segments of ended runs
+//!   payloads/    large inputs and outputs
 //! ```
 //!
 //! After a file is created, renamed or removed, its directory is synced: without that a power loss may
@@ -121,7 +122,7 @@ impl Layout {
         private.create(root).at("cannot create", root)?;
         let lock = lock(root)?;
         check_format(root, faults)?;
-        for part in ["journal", "snapshots", "export", "history"] {
+        for part in ["journal", "snapshots", "export", "history", "payloads"] {
             let path = root.join(part);
             if !path.is_dir() {
                 fs::create_dir(&path).at("cannot create", &path)?;
@@ -161,6 +162,11 @@ impl Layout {
     /// Directory of sled.
     pub(crate) fn snapshots(&self) -> PathBuf {
         self.root.join("snapshots")
+    }
+
+    /// Directory of payloads.
+    pub(crate) fn payloads(&self) -> PathBuf {
+        self.root.join("payloads")
     }
 
     /// Directory of exports.

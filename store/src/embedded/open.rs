@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::thread;
 
+use crane_core::{Epoch, RunId, limits};
 use tokio::sync::watch;
 
 use super::checkpointer::{Parts, Settings};
@@ -11,6 +12,7 @@ use super::frame::Builder;
 use super::journal::Journal;
 use super::layout::{At, Layout};
 use super::live::LiveTable;
+use super::payloads::PayloadFiles;
 use super::recovery::{self, Recovered};
 use super::segments::Segments;
 use super::shared::{ClockHolder, Phase, Rows, Shared};
@@ -54,6 +56,11 @@ impl EmbeddedStore {
                 threads::reader(&shared)
             })?;
         }
+        for number in 0..limits::PAYLOAD_WRITERS {
+            store.start(&format!("crane-payload-{number}"), |shared| {
+                threads::payload_writer(&shared)
+            })?;
+        }
         Ok(store)
     }
 
@@ -79,7 +86,7 @@ impl EmbeddedStore {
 fn assemble(
     layout: Layout,
     options: &Options,
-    recovered: Recovered,
+    mut recovered: Recovered,
     metrics: Metrics,
 ) -> Result<(Arc<Shared>, Journal, Parts), Error> {
     let faults = options.faults.clone();
@@ -95,18 +102,14 @@ fn assemble(
         Some(end) => end,
         None => (segments.take(0, recovered.lsn)?, 0),
     };
-    let mut journal = Journal::new(
-        Arc::clone(&segments),
-        active,
-        offset,
-        recovered.lsn,
-        faults.clone(),
-    );
+    let lsn = recovered.lsn;
+    let mut journal = Journal::new(Arc::clone(&segments), active, offset, lsn, faults.clone());
     faults.pass("open.boot").at("cannot write", layout.root())?;
-    let mut frame = Builder::default();
-    frame.record(|out| record::put_boot(out, epoch));
-    journal.commit(&mut frame)?;
+    let payloads = PayloadFiles::open(layout.payloads())?;
+    let unknown = payloads.reconcile(&recovered.catalog, &mut recovered.history);
+    journal.commit(&mut boot_frame(epoch, &unknown))?;
     let reserve = options.disk_reserve.max(2 * options.segment_bytes);
+    let root = layout.root().to_owned();
     let shared = Shared {
         clock: ClockHolder(Arc::clone(&options.now)),
         faults: faults.clone(),
@@ -114,6 +117,7 @@ fn assemble(
         queue: Default::default(),
         work: Default::default(),
         readers: Default::default(),
+        payloads,
         live: LiveTable::new(recovered.live),
         catalog: RwLock::new(recovered.catalog),
         rows: Mutex::new(Rows {
@@ -125,12 +129,7 @@ fn assemble(
         retiring: Mutex::new(()),
         segments,
         spare_segments: options.spare_segments,
-        disk: Disk::new(
-            layout.root().to_owned(),
-            reserve,
-            Arc::clone(&options.now),
-            faults,
-        ),
+        disk: Disk::new(root, reserve, Arc::clone(&options.now), faults),
         metrics,
         snapshots_dir: layout.snapshots(),
         history_dir: layout.history(),
@@ -139,6 +138,7 @@ fn assemble(
         phase: watch::Sender::new(Phase::Open),
     };
     shared.work.add(|backlog| {
+        backlog.released = unknown;
         backlog.ended = recovered.ended;
         backlog.dirtied = recovered.dirtied;
         // Retention, and what the journal holds too much of.
@@ -153,6 +153,17 @@ fn assemble(
         outdated: recovered.outdated,
     };
     Ok((Arc::new(shared), journal, parts))
+}
+
+/// The first frame of an epoch. It retires the runs that are about to lose their payloads: a crash may have kept
+/// retention from that, and older records must never bring such a run back.
+fn boot_frame(epoch: Epoch, unknown: &[RunId]) -> Builder {
+    let mut frame = Builder::default();
+    frame.record(|out| record::put_boot(out, epoch));
+    if !unknown.is_empty() {
+        frame.record(|out| record::put_retired(out, unknown));
+    }
+    frame
 }
 
 impl Settings {
@@ -172,7 +183,7 @@ impl Settings {
 
 impl Recovered {
     /// One more than every epoch before.
-    fn epoch_to_open(&self) -> crane_core::Epoch {
-        crane_core::Epoch(self.epoch.0 + 1)
+    fn epoch_to_open(&self) -> Epoch {
+        Epoch(self.epoch.0 + 1)
     }
 }

@@ -4,12 +4,15 @@
 //! stored, and bring a run back from history when it is reopened.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::{Arc, Condvar, PoisonError};
 
+use crane_core::payload::PayloadHash;
 use crane_core::{RunId, Seq, limits};
 use tokio::sync::oneshot;
 
 use super::live::{Chunk, FROM_HISTORY, Live};
+use super::payloads::file;
 use super::queue::{Job, Task, Waiter};
 use super::snapshots::Snapshot;
 use super::{Mutex, Shared, lock, read};
@@ -23,6 +26,12 @@ pub(crate) const THREADS: usize = 2;
 pub(crate) enum Request {
     /// A run with all its events.
     Load(RunId, oneshot::Sender<Result<Option<RunImage>, Error>>),
+    /// A range of a payload.
+    Payload(
+        PayloadHash,
+        Range<usize>,
+        oneshot::Sender<Result<Option<Vec<u8>>, Error>>,
+    ),
     /// Whether an append whose events are stored already has the same bytes.
     Compare(Append, Waiter),
     /// An append to a run that is in history: queued again when the run is in the live table.
@@ -87,6 +96,10 @@ pub(crate) fn run(shared: &Shared) {
             Request::Load(run, answer) => {
                 // The caller may have gone away.
                 let _ = answer.send(load(shared, run));
+            }
+            Request::Payload(hash, range, answer) => {
+                let path = shared.payloads.dir.content(hash);
+                let _ = answer.send(file::read(&path, hash, &range));
             }
             Request::Compare(append, waiter) => waiter.tell(compare(shared, &append)),
             Request::Thaw(job) => thaw(shared, job),

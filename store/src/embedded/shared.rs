@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use super::disk::Disk;
 use super::layout::Layout;
 use super::live::LiveTable;
+use super::payloads::PayloadFiles;
 use super::queue::Queue;
 use super::readers::Readers;
 use super::segments::Segments;
@@ -42,8 +43,8 @@ pub(crate) struct Rows {
     pub(crate) lsn: u64,
 }
 
-/// The shared state. Locks are taken in this order: retiring, catalog, live table (inside it),
-/// rows; the piles and queues are leaves.
+/// The shared state. Locks are taken in this order: retiring, references of payloads, catalog,
+/// live table (inside it), rows; the piles and queues are leaves.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) clock: ClockHolder,
@@ -52,6 +53,7 @@ pub(crate) struct Shared {
     pub(crate) queue: Queue,
     pub(crate) work: Work,
     pub(crate) readers: Readers,
+    pub(crate) payloads: PayloadFiles,
     pub(crate) live: LiveTable,
     pub(crate) catalog: RwLock<Catalog>,
     pub(crate) rows: Mutex<Rows>,

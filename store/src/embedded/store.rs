@@ -1,9 +1,11 @@
 //! `EmbeddedStore`: what it answers, and how it ends.
 
 use std::collections::{BTreeMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
+use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
 use crane_core::{Json, RunId, RunStatus, ShardId};
 use futures_core::future::BoxFuture;
@@ -42,6 +44,7 @@ impl EmbeddedStore {
 impl Drop for EmbeddedStore {
     fn drop(&mut self) {
         self.shared.work.add(|backlog| backlog.abandon = true);
+        self.shared.payloads.intake.end();
         self.shared.queue.end();
         self.shared.readers.end();
         let current = thread::current().id();
@@ -61,10 +64,14 @@ impl Drop for EmbeddedStore {
 
 impl RunStore for EmbeddedStore {
     fn submit(&self, write: Write, ack: Ack) {
-        self.shared.queue.push(Job {
-            task: Task::Write(write),
-            waiter: Waiter::new(ack),
-        });
+        let (intake, waiter) = (&self.shared.payloads.intake, Waiter::new(ack));
+        match write {
+            Write::Append(append) if intake.is_for(&append) => intake.push(append, waiter),
+            Write::Append(_) | Write::Rows(_) => self.shared.queue.push(Job {
+                task: Task::Write(write),
+                waiter,
+            }),
+        }
     }
 
     fn load(&self, run: RunId) -> BoxFuture<'_, Result<Option<RunImage>, Error>> {
@@ -77,6 +84,18 @@ impl RunStore for EmbeddedStore {
         let (answer, image) = oneshot::channel();
         self.shared.readers.push(Request::Load(run, answer));
         Box::pin(async move { image.await.unwrap_or_else(|_| Err(self.shared.stopped())) })
+    }
+
+    fn payload(
+        &self,
+        hash: PayloadHash,
+        range: Range<usize>,
+    ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
+        let (answer, bytes) = oneshot::channel();
+        self.shared
+            .readers
+            .push(Request::Payload(hash, range, answer));
+        Box::pin(async move { bytes.await.unwrap_or_else(|_| Err(self.shared.stopped())) })
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {
@@ -190,7 +209,7 @@ impl RunStore for EmbeddedStore {
     }
 
     fn close(&self) -> BoxFuture<'_, Result<(), Error>> {
-        self.shared.queue.close();
+        self.shared.payloads.intake.close(&self.shared.queue);
         Box::pin(async move {
             match self.phase(|phase| *phase != Phase::Open).await {
                 Phase::Failed(reason) => Err(Error::Fatal(reason)),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::checkpointer::{Checkpointer, Parts};
 use super::journal::Journal;
+use super::payloads::saver;
 use super::shared::{Phase, Shared};
 use super::writer::Writer;
 use super::{lock, readers};
@@ -55,5 +56,12 @@ pub(super) fn checkpointer(shared: &Arc<Shared>, parts: Parts) {
 pub(super) fn reader(shared: &Shared) {
     if catch_unwind(AssertUnwindSafe(|| readers::run(shared))).is_err() {
         shared.fail("a reader thread panicked");
+    }
+}
+
+/// A thread that writes payloads.
+pub(super) fn payload_writer(shared: &Arc<Shared>) {
+    if catch_unwind(AssertUnwindSafe(|| saver::run(shared))).is_err() {
+        shared.fail("a payload thread panicked");
     }
 }

@@ -2,21 +2,26 @@
 //!
 //! Checked: the checksums of journal, snapshots, export and history; that every run's events are
 //! numbered without gaps and are all there; that epochs never fall; that a round has one terminal
-//! event; that a run is in one place as one run. The store must not be open.
+//! event; that a run is in one place as one run; that every payload which an event names is there, with
+//! its hash and a reference of that run. The store must not be open.
+
+mod copy;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use crane_core::{Epoch, Event, RunId, Seq};
 
 use super::frame::Frame;
 use super::layout::{At, Layout};
 use super::live::RunMap;
+use super::payloads::{PayloadDir, file};
 use super::record::{self, Image, Record};
 use super::snapshots::Snapshots;
 use super::{export, scan, segments};
+use crate::named::NamedPayloads;
 use crate::{Error, codec, history};
+use copy::{copy_dir, copy_place};
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +47,10 @@ pub struct Report {
     pub runs: usize,
     /// Events, wherever they are; one that is in several places counts for each.
     pub events: u64,
+    /// Payloads that these events name; equal ones count once.
+    pub payloads: u64,
+    /// Their bytes.
+    pub payload_bytes: u64,
     /// What is wrong; empty when the store is sound.
     pub findings: Vec<Finding>,
 }
@@ -57,7 +66,21 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     check.history(&layout.history())?;
     check.snapshots(&layout.snapshots())?;
     check.exports(&layout.export())?;
+    // Apart from those of the journal, where a removed run may have the id of one of these.
+    let elsewhere = std::mem::take(&mut check.named);
     check.journal(&layout.journal())?;
+    let dir = PayloadDir(layout.payloads());
+    for payload in NamedPayloads::distinct([elsewhere, check.named]) {
+        let (hash, path) = (payload.hash, dir.content(payload.hash));
+        let read = file::read(&path, hash, &(0..usize::MAX));
+        let has_reference = |run| dir.reference(hash, run, payload.bytes as u64).exists();
+        payload.check(
+            &path.to_string_lossy(),
+            read,
+            has_reference,
+            &mut check.report,
+        )?;
+    }
     check.report.runs = check.known.len();
     Ok(check.report)
 }
@@ -92,6 +115,7 @@ struct Check {
     report: Report,
     known: RunMap<Known>,
     in_journal: RunMap<InJournal>,
+    named: NamedPayloads,
     epoch: Epoch,
 }
 
@@ -264,6 +288,7 @@ impl Check {
                 Ok(Record::Retired(retired)) => {
                     for run in retired.runs() {
                         self.in_journal.remove(&run);
+                        self.named.0.remove(&run);
                     }
                     None
                 }
@@ -337,6 +362,7 @@ impl Check {
                 Err(error) => return self.find(file, offset, Some(run), error.to_string()),
             };
             self.report.events += 1;
+            self.named.note(run, &record.event);
             if record.seq != track.last.next() {
                 let detail = format!("event {} follows event {}", record.seq, track.last);
                 self.find(file, offset, Some(run), detail);
@@ -358,29 +384,4 @@ impl Check {
             }
         }
     }
-}
-
-/// A place for a copy that no other check uses, in this process or another.
-fn copy_place() -> PathBuf {
-    static CHECKS: AtomicU64 = AtomicU64::new(0);
-    let number = CHECKS.fetch_add(1, Ordering::Relaxed);
-    let pid = std::process::id();
-    std::env::temp_dir().join(format!("crane-check-{pid}-{number}"))
-}
-
-fn copy_dir(from: &Path, to: &Path) -> Result<(), Error> {
-    fs::create_dir_all(to).at("cannot create", to)?;
-    for entry in fs::read_dir(from).at("cannot list", from)? {
-        let path = entry.at("cannot list", from)?.path();
-        let Some(name) = path.file_name() else {
-            continue;
-        };
-        let target = to.join(name);
-        if path.is_dir() {
-            copy_dir(&path, &target)?;
-        } else {
-            fs::copy(&path, &target).at("cannot copy", &path)?;
-        }
-    }
-    Ok(())
 }

@@ -14,6 +14,8 @@ use crate::Error;
 const ENDED_RUNS: usize = 64;
 /// Passivated runs that make up one batch of snapshots.
 pub(crate) const PASSIVE_RUNS: usize = 512;
+/// Bytes of new payloads that are worth waking up for: a few runs can fill the disk with them.
+const PAYLOAD_BYTES: usize = 8 << 20;
 /// How long the checkpointer waits before it tries again while the disk is too full.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -26,6 +28,10 @@ pub(crate) struct Backlog {
     pub(crate) dirtied: Vec<(u32, RunId)>,
     /// Runs without an actor.
     pub(crate) passive: Vec<RunId>,
+    /// Runs whose references to payloads go, unless the run exists.
+    pub(crate) released: Vec<RunId>,
+    /// Bytes of payloads since the backlog was taken.
+    pub(crate) payload_bytes: usize,
     /// Who waits for a checkpoint of everything.
     pub(crate) requests: Vec<oneshot::Sender<Result<(), Error>>>,
     /// The next journal segment should be prepared.
@@ -40,7 +46,11 @@ pub(crate) struct Backlog {
 
 impl Backlog {
     fn is_due(&self) -> bool {
-        self.ended.len() >= ENDED_RUNS || self.passive.len() >= PASSIVE_RUNS || self.is_urgent()
+        self.ended.len() >= ENDED_RUNS
+            || self.passive.len() >= PASSIVE_RUNS
+            || self.payload_bytes >= PAYLOAD_BYTES
+            || !self.released.is_empty()
+            || self.is_urgent()
     }
 
     fn is_urgent(&self) -> bool {
@@ -52,6 +62,8 @@ impl Backlog {
         other.ended.append(&mut self.ended);
         other.dirtied.append(&mut self.dirtied);
         other.passive.append(&mut self.passive);
+        other.released.append(&mut self.released);
+        self.payload_bytes = 0;
         other.requests.append(&mut self.requests);
         other.prepare |= std::mem::take(&mut self.prepare);
         other.opened |= std::mem::take(&mut self.opened);

@@ -31,6 +31,8 @@ pub(super) struct Active {
     pub(super) dirty: bool,
     /// Body of the index so far.
     pub(super) index: Vec<u8>,
+    /// Bytes of the payloads that came into history with its runs.
+    pub(super) payload_bytes: u64,
 }
 
 impl Active {
@@ -60,6 +62,7 @@ impl Active {
             durable: 0,
             dirty: false,
             index: Vec::new(),
+            payload_bytes: 0,
         })
     }
 
@@ -72,6 +75,7 @@ impl Active {
             durable: scan.end,
             dirty: false,
             index: scan.index,
+            payload_bytes: 0,
         }
     }
 

@@ -24,17 +24,38 @@ impl History {
         now: Timestamp,
         mut standing: impl FnMut(RunId, Place) -> Standing,
     ) -> Result<Vec<RunId>, Error> {
-        self.seal_if_old(now)?;
         let mut removed = Vec::new();
-        while let Some(first) = self.sealed.front().copied()
-            && self.is_due(&first, now)
-        {
-            match self.retire_first(&first, &mut standing)? {
-                Some(current) => removed.extend(current),
-                None => break,
-            }
+        while let Some(runs) = self.retire_oldest(now, 0, &mut standing)? {
+            removed.extend(runs);
         }
         Ok(removed)
+    }
+
+    /// As [`History::retire`] for one segment, where the payloads of all its runs take `payload_bytes` beside the
+    /// history; `None` when the oldest segment stays.
+    pub(crate) fn retire_oldest(
+        &mut self,
+        now: Timestamp,
+        payload_bytes: u64,
+        mut standing: impl FnMut(RunId, Place) -> Standing,
+    ) -> Result<Option<Vec<RunId>>, Error> {
+        self.seal_if_old(now)?;
+        match self.sealed.front().copied() {
+            Some(first) if self.is_due(&first, now, payload_bytes) => {
+                self.retire_first(&first, &mut standing)
+            }
+            Some(_) | None => Ok(None),
+        }
+    }
+
+    /// Notes that the record at `place` keeps so many bytes of payloads. They fill its segment as its own bytes do,
+    /// so that retention can remove them in steps of about one segment.
+    pub(crate) fn add_payload_bytes(&mut self, place: Place, bytes: u64) {
+        if let Some(active) = &mut self.active
+            && active.info.id == place.segment
+        {
+            active.payload_bytes += bytes;
+        }
     }
 
     /// A node with little traffic would fill a segment in months; it is sealed when it spans a
@@ -49,9 +70,9 @@ impl History {
         Ok(())
     }
 
-    fn is_due(&self, first: &Info, now: Timestamp) -> bool {
+    fn is_due(&self, first: &Info, now: Timestamp, payload_bytes: u64) -> bool {
         let retention = &self.options.retention;
-        now.since(first.newest) > retention.age || self.bytes() > retention.bytes
+        now.since(first.newest) > retention.age || self.bytes() + payload_bytes > retention.bytes
     }
 
     /// Removes the oldest segment; the runs that are gone with it, or `None` if it must stay.

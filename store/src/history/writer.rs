@@ -17,8 +17,12 @@ use super::{Finished, HistoryEntry, HistoryOptions, HistoryReader, Place, hit, i
 use crate::Error;
 use crate::codec::{self, u32_of};
 
-/// Largest size a segment may be given, and largest record; keeps offsets below 4 GiB.
+/// Largest size a segment may be given.
 const LARGEST: u32 = 1 << 30;
+
+/// Largest record: a run at its limit still writes the events that end it. A record that is larger than a segment
+/// has one of its own, so offsets stay below 4 GiB.
+const LARGEST_RECORD: usize = 2 * crate::RUN_BYTES;
 
 /// Records of one call are written together up to about this size.
 const WRITE_BYTES: usize = 1 << 20;
@@ -104,7 +108,7 @@ impl History {
     ///
     /// # Errors
     /// [`Error::Io`] when writing fails; some of the records may have been written then, and
-    /// writing them again is harmless. [`Error::Limit`] when a record is larger than 1 GiB.
+    /// writing them again is harmless. [`Error::Limit`] when a record is larger than 2 GiB.
     pub fn append_all(&mut self, runs: &[Finished<'_>]) -> Result<Vec<Place>, Error> {
         let mut places = Vec::with_capacity(runs.len());
         self.append_each(runs, |place| places.push(place))?;
@@ -178,19 +182,21 @@ impl History {
             &mut self.head,
         );
         let size = HEADER + 4 + self.head.len() + run.events.bytes.len();
-        if size > LARGEST as usize {
+        if size > LARGEST_RECORD {
             return Err(Error::Limit {
                 what: format!("the history record of run {}", run.run),
                 size,
-                limit: LARGEST as usize,
+                limit: LARGEST_RECORD,
             });
         }
-        let limit = self.options.segment_bytes.min(LARGEST) as usize;
-        let used = |active: &Active| active.end as usize + self.buffer.len();
+        let limit = u64::from(self.options.segment_bytes.min(LARGEST));
+        let used = |active: &Active| {
+            u64::from(active.end) + self.buffer.len() as u64 + active.payload_bytes
+        };
         if self
             .active
             .as_ref()
-            .is_some_and(|active| used(active) > 0 && used(active) + size > limit)
+            .is_some_and(|active| used(active) > 0 && used(active) + size as u64 > limit)
         {
             self.write_buffer()?;
             self.seal()?;
@@ -227,6 +233,8 @@ impl History {
             .map_err(io_error("appending to", &path))?;
         self.buffer.clear();
         self.buffer_index.clear();
+        // One huge run must not keep its memory.
+        self.buffer.shrink_to(4 * WRITE_BYTES);
         hit(&self.options, "history.append.after_write", &self.dir)
     }
 

@@ -1,9 +1,10 @@
 //! What a store in memory holds, and the rules by which an append is taken or refused.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crane_core::{Epoch, RunId, Seq};
+use crane_core::payload::PayloadHash;
+use crane_core::{Epoch, Json, RunId, Seq};
 
 use crate::catalog::Catalog;
 use crate::rows::RowData;
@@ -12,6 +13,8 @@ use crate::{Append, Encoded, Error, RowWrite, codec};
 /// Everything that the store holds.
 pub(super) struct Data {
     pub(super) runs: HashMap<RunId, Encoded>,
+    /// Each payload with the runs that name it.
+    pub(super) payloads: HashMap<PayloadHash, (Json, HashSet<RunId>)>,
     pub(super) catalog: Catalog,
     pub(super) rows: RowData,
     /// By shard; 0 means that it was never acquired.
@@ -50,6 +53,11 @@ impl Data {
         }
         if let (Some((free, reserve)), Seq(0)) = (self.reserve, stored) {
             return Err(Error::DiskReserve { free, reserve });
+        }
+        for payload in &append.payloads {
+            let entry = self.payloads.entry(payload.hash);
+            let (_, named_by) = entry.or_insert_with(|| (payload.value.clone(), HashSet::new()));
+            named_by.insert(append.run);
         }
         let events = self.runs.entry(append.run).or_default();
         events.count += append.events.count;

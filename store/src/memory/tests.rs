@@ -52,6 +52,7 @@ fn first(run: RunId, epoch: Epoch) -> Write {
             waits: Box::default(),
         },
         labels: None,
+        payloads: Vec::new(),
         events,
     })
 }

@@ -11,6 +11,7 @@ use crane_core::run::OpenWaits;
 use crane_core::{Epoch, RunId, Seq, limits};
 use serde_json::Value;
 
+use super::payloads::PayloadColumns;
 use super::queue::{Job, Task, Waiter};
 use super::types::{Time, Uuid, big, status_number, to_text};
 use super::{shards, types};
@@ -25,6 +26,8 @@ pub(crate) struct Row<'a> {
     pub(crate) summary: Summary,
     labels: Option<String>,
     events: Cow<'a, [u8]>,
+    /// Those of its batches that have payloads.
+    with_payloads: Vec<&'a Append>,
     /// Which jobs these are.
     pub(crate) members: Vec<usize>,
 }
@@ -43,13 +46,17 @@ impl<'a> Row<'a> {
             summary: append.summary.clone(),
             labels: labels.map(|labels| json_labels(labels.iter())),
             events: Cow::Borrowed(&append.events.bytes),
+            with_payloads: Vec::from_iter((!append.payloads.is_empty()).then_some(append)),
             members: vec![job],
         }
     }
 
-    fn extend(&mut self, append: &Append, job: usize) {
+    fn extend(&mut self, append: &'a Append, job: usize) {
         self.summary = append.summary.clone();
         self.events.to_mut().extend_from_slice(&append.events.bytes);
+        if !append.payloads.is_empty() {
+            self.with_payloads.push(append);
+        }
         self.members.push(job);
     }
 }
@@ -207,7 +214,7 @@ pub(crate) fn is_sane(append: &Append) -> bool {
 fn size(task: &Task) -> usize {
     match task {
         Task::Probe => 0,
-        Task::Write(Write::Append(append)) => append.events.bytes.len(),
+        Task::Write(Write::Append(append)) => append.events.bytes.len() + append.payload_bytes(),
         Task::Write(Write::Rows(write)) => {
             let rows = write.rows.iter();
             let rows: usize = rows
@@ -236,6 +243,7 @@ pub(crate) struct Columns<'a> {
     pub(crate) labels: Vec<Option<&'a str>>,
     pub(crate) wait_kinds: Vec<Option<i16>>,
     pub(crate) waits: Vec<Option<String>>,
+    pub(crate) payloads: PayloadColumns<'a>,
 }
 
 impl<'a> Columns<'a> {
@@ -261,6 +269,9 @@ impl<'a> Columns<'a> {
             let (kinds, waits) = json_waits(&summary.waits).unzip();
             columns.wait_kinds.push(kinds);
             columns.waits.push(waits);
+            for append in &row.with_payloads {
+                columns.payloads.add_append(append);
+            }
         }
         columns
     }

@@ -73,9 +73,9 @@ fn step(run: &Run, step: StepIndex, state: &StepState) -> Value {
     })
 }
 
-/// The value of a payload, unless it is too large, or text that only looks like JSON.
+/// An input or output, or its reference if it is stored apart; `None` if it is too large, or invalid JSON.
 fn shown(payload: Option<&Json>) -> Option<Value> {
-    let payload = payload.filter(|payload| payload.size() <= SHOWN_BYTES)?;
+    let payload = payload.filter(|payload| payload.as_str().len() <= SHOWN_BYTES)?;
     serde_json::from_str(payload.as_str()).ok()
 }
 

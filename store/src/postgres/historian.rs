@@ -17,7 +17,7 @@ use super::describe::{Describer, NOTHING};
 use super::problem::Problem;
 use super::shared::{Delays, Shared};
 use super::types::{Time, Uuid};
-use super::{lock, merge, shards, sql};
+use super::{lock, merge, payloads, shards, sql};
 use crate::metrics::{self, Trouble};
 use crate::{Append, Encoded, Error, codec};
 
@@ -203,7 +203,8 @@ async fn retire(shared: &Shared) -> Result<(), Problem> {
             .execute(sql::RETIRE, &[&before, &limits::RETIRE_BATCH])
             .await?;
         if removed == 0 {
-            return Ok(());
+            drop(loan);
+            return payloads::release(shared).await;
         }
         tracing::debug!(removed, "removed old runs");
     }
@@ -244,6 +245,15 @@ struct Descriptions {
 
 impl Descriptions {
     fn add(&mut self, run: RunId, events: &Encoded, upto: i64) {
+        if events.bytes.len() > limits::STATEMENT_BYTES {
+            // A huge run takes seconds, and a renewal must not wait for this thread.
+            tokio::task::block_in_place(|| self.fold(run, events, upto));
+        } else {
+            self.fold(run, events, upto);
+        }
+    }
+
+    fn fold(&mut self, run: RunId, events: &Encoded, upto: i64) {
         let text = codec::decode(events)
             .map_err(|error| error.to_string())
             .and_then(|records| {
@@ -263,14 +273,16 @@ impl Descriptions {
     }
 
     async fn write(&self, conn: &Conn) -> Result<(), Problem> {
-        let written = conn
-            .execute(sql::DESCRIBE, &[&self.runs, &self.seqs, &self.texts])
-            .await;
-        match written {
-            Err(problem) if problem.is_of_values() => {}
-            other => return other.map(drop),
+        if self.texts.iter().map(String::len).sum::<usize>() <= limits::STATEMENT_PAYLOAD_BYTES {
+            let written = conn
+                .execute(sql::DESCRIBE, &[&self.runs, &self.seqs, &self.texts])
+                .await;
+            match written {
+                Err(problem) if problem.is_of_values() => {}
+                other => return other.map(drop),
+            }
         }
-        // One of them does not please the database: it is left without what it cannot hold.
+        // They are too large together, or the database refuses one: that is left without what it cannot hold.
         for ((run, seq), text) in self.runs.iter().zip(&self.seqs).zip(&self.texts) {
             let one = |text: &str| (vec![*run], vec![*seq], vec![text.to_owned()]);
             let (runs, seqs, texts) = one(text);

@@ -25,7 +25,8 @@ macro_rules! migrations {
 }
 
 /// All steps; the version of a schema is the number of those that were applied.
-pub(crate) const MIGRATIONS: &[Migration] = migrations!["001_schema", "002_views", "003_waits"];
+pub(crate) const MIGRATIONS: &[Migration] =
+    migrations!["001_schema", "002_views", "003_waits", "004_payloads"];
 
 /// The first step of the schema before the first release, whose events have another form.
 const OUTDATED: &str = "001_tables";

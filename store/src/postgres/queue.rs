@@ -75,6 +75,11 @@ impl Queue {
         }
     }
 
+    /// Adds the writes that are queued to `jobs`, without waiting.
+    pub(crate) fn take_queued(&self, jobs: &mut Vec<Job>) {
+        jobs.append(&mut lock(&self.inner).jobs);
+    }
+
     /// Takes no more writes; what is queued is still taken.
     pub(crate) fn close(&self) {
         lock(&self.inner).closed = true;

@@ -4,6 +4,31 @@
 //! statement that had to wait for a row looks at that row, and only at it, as it is then (PostgreSQL
 //! 15, 13.2.1), so a condition that must hold *after* the wait is one on the locked row itself.
 
+/// An append in two forms, so that a batch without payloads pays nothing for them.
+pub(crate) struct AppendSql {
+    pub(crate) plain: &'static str,
+    /// Also inserts the payloads and references of the rows that it inserts.
+    pub(crate) with_payloads: &'static str,
+}
+
+macro_rules! append {
+    ($fence:literal) => {
+        AppendSql {
+            plain: append!($fence;),
+            with_payloads: append!($fence; "sql/append_payloads.sql", "sql/payloads_insert.sql"),
+        }
+    };
+    ($fence:literal; $($file:literal),*) => {
+        concat!(
+            include_str!("sql/append_input.sql"),
+            $fence,
+            include_str!("sql/append_insert.sql"),
+            $(include_str!($file),)*
+            include_str!("sql/append_result.sql")
+        )
+    };
+}
+
 /// Appends one batch of rows, at most one of a run.
 ///
 /// * `fence` locks the rows of the shards that this incarnation still owns in the epochs named. A
@@ -22,25 +47,41 @@
 ///
 /// Answers for each row, in order: owned, last event stored before, inserted, stored already with
 /// the same bytes, the shard's epoch.
-pub(crate) const APPEND: &str = concat!(
-    include_str!("sql/append_input.sql"),
+pub(crate) const APPEND: AppendSql = append!(
     "fence AS MATERIALIZED (
         SELECT s.shard, s.epoch FROM shards s
         WHERE s.shard = ANY ($1) AND s.incarnation = $13
         ORDER BY s.shard FOR SHARE
-    ),",
-    include_str!("sql/append_insert.sql")
+    ),"
 );
 
 /// The negative control of the tests: [`APPEND`] that believes every epoch.
 #[cfg(any(test, debug_assertions))]
-pub(crate) const APPEND_UNFENCED: &str = concat!(
-    include_str!("sql/append_input.sql"),
+pub(crate) const APPEND_UNFENCED: AppendSql = append!(
     "fence AS MATERIALIZED (
         SELECT DISTINCT x.shard, x.epoch FROM x WHERE $13::bigint IS NOT NULL
-    ),",
-    include_str!("sql/append_insert.sql")
+    ),"
 );
+
+/// Inserts blocks of payloads ahead of their events; returns a row if we ($3) own the shard ($1, $2).
+pub(crate) const UPLOAD: &str = concat!(
+    include_str!("sql/upload_input.sql"),
+    include_str!("sql/payloads_insert.sql"),
+    "SELECT epoch FROM fence"
+);
+
+/// Ends what a run ($1) has uploaded in an epoch ($2): from now on only its events keep a payload.
+pub(crate) const END_UPLOAD: &str =
+    "UPDATE payload_references SET upload_epoch = NULL WHERE run_id = $1 AND upload_epoch = $2";
+
+/// The size of a payload that a run names, with each of its blocks in [$2, $3).
+pub(crate) const PAYLOAD: &str = "SELECT p.bytes, b.number, b.checksum, b.data FROM payloads p \
+     LEFT JOIN payload_blocks b ON b.hash = p.hash AND b.number >= $2 AND b.number < $3 \
+     WHERE p.hash = $1 AND EXISTS (SELECT FROM payload_references r WHERE r.hash = $1 AND r.named) \
+     ORDER BY b.number";
+
+/// Removes some payloads that no run names; see the migration.
+pub(crate) const RELEASE_PAYLOADS: &str = "SELECT release_payloads($1, $2)";
 
 /// A run's last event; nothing when there is no such run.
 pub(crate) const HEAD: &str =
@@ -307,6 +348,8 @@ pub(crate) const RETIRE: &str = "WITH old AS (
         ORDER BY completed_at LIMIT $2 FOR UPDATE SKIP LOCKED
     ), events AS (
         DELETE FROM journal j USING old WHERE j.run_id = old.run_id
+    ), released AS (
+        UPDATE payload_references p SET named = false FROM old WHERE p.run_id = old.run_id
     ), forgotten AS (
         DELETE FROM receipts t USING old WHERE t.run_id = old.run_id
     )
@@ -317,6 +360,10 @@ pub(crate) const EVERYTHING: &str = "SELECT r.run_id, r.shard, r.status, r.round
             s.epoch, j.after, j.seq, j.epoch, j.incarnation, j.events \
      FROM runs r LEFT JOIN shards s ON s.shard = r.shard \
      LEFT JOIN journal j ON j.run_id = r.run_id ORDER BY r.run_id, j.after";
+
+/// The runs that have a reference to a payload.
+pub(crate) const PAYLOAD_RUNS: &str =
+    "SELECT run_id FROM payload_references WHERE hash = $1 AND named";
 
 /// Events without a run.
 pub(crate) const ORPHANS: &str = "SELECT DISTINCT j.run_id FROM journal j \

@@ -4,14 +4,15 @@
 //! * of a run: that its events are there, numbered without gaps, decode, and come in an order that a
 //!   run can have had, with one terminal event a round; that its status agrees with them; that the
 //!   epochs in which it was written never fall and never pass that of its shard;
+//! * of a payload that an event names: that it is there, with its hash and a reference of that run;
 //! * of an epoch of a shard: that one start of one node has written in it, the one that owns it;
 //! * that nothing is there twice (a run, the remembered write of a tool), and no events are without a
 //!   run.
 //!
 //! It may run while nodes work: everything is read as of one instant, and row by row. What is kept
-//! meanwhile grows with the number of times that shards changed hands.
+//! meanwhile grows with the number of times that shards changed hands, and with the number of payloads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use crane_core::ids::SHARD_COUNT;
 use crane_core::run::order::{Mark, Order};
@@ -23,8 +24,9 @@ use tokio_postgres::Row;
 use super::connect::{Conn, Connector, Purpose};
 use super::problem::Problem;
 use super::types::{Uuid, big, status_of, unsigned};
-use super::{Options, sql};
+use super::{Options, payloads, sql};
 pub use crate::embedded::{Finding, Report};
+use crate::named::{NamedPayload, NamedPayloads};
 use crate::{Error, codec};
 
 /// Verifies the store that `options` lead to.
@@ -75,6 +77,9 @@ async fn check(conn: &Conn) -> Result<Report, Problem> {
     if let Some(done) = current {
         check.finish(&done);
     }
+    for payload in NamedPayloads::distinct([std::mem::take(&mut check.named)]) {
+        check_payload(conn, &payload, &mut check.report).await?;
+    }
     for row in conn.query(sql::ORPHANS, &[]).await? {
         let Uuid(run) = row.try_get(0)?;
         check.find(run, "events", "there is no such run".to_owned());
@@ -92,8 +97,27 @@ async fn check(conn: &Conn) -> Result<Report, Problem> {
     Ok(check.report)
 }
 
+async fn check_payload(
+    conn: &Conn,
+    payload: &NamedPayload,
+    report: &mut Report,
+) -> Result<(), Problem> {
+    let hash = &payload.hash.0[..];
+    let mut runs = HashSet::new();
+    for row in conn.query(sql::PAYLOAD_RUNS, &[&hash]).await? {
+        runs.insert(row.try_get::<_, Uuid>(0)?.0);
+    }
+    let rows = conn
+        .query(sql::PAYLOAD, &[&hash, &0_i64, &i64::MAX])
+        .await?;
+    let read = payloads::join(payload.hash, &(0..usize::MAX), &rows)
+        .map_err(|problem| problem.into_error("a payload cannot be read"));
+    Ok(payload.check("payloads", read, |run| runs.contains(&run), report)?)
+}
+
 #[derive(Default)]
 struct Check {
+    named: NamedPayloads,
     report: Report,
     /// Which incarnation writes in which epoch of which shard; `None` for one that nobody owns.
     writers: BTreeMap<(i16, i64), Option<i64>>,
@@ -219,6 +243,7 @@ impl Check {
             };
             self.report.events += 1;
             self.report.records += 1;
+            self.named.note(run.run, &record.event);
             let mark = Mark::of(&record.event);
             run.order.take(record.seq, mark, |detail| {
                 self.find(run.run, "events", detail)

@@ -11,6 +11,9 @@
 //! An answer that is lost changes nothing: the same statement is sent again and returns what is there.
 //! Shards are divided between the writers, so the writes of a run keep their order.
 
+mod tables;
+mod uploads;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -39,6 +42,8 @@ pub(crate) struct Writer {
     shared: Arc<Shared>,
     queue: Arc<Queue>,
     conn: Option<Conn>,
+    /// They take turns with each other, and with all other writes.
+    uploads: VecDeque<uploads::Upload>,
 }
 
 impl Writer {
@@ -48,14 +53,16 @@ impl Writer {
             shared,
             queue,
             conn: None,
+            uploads: VecDeque::new(),
         }
     }
 
     /// Works until the queue is closed and empty.
     pub(crate) async fn run(mut self) {
         let mut jobs = Vec::new();
-        while self.queue.take(&mut jobs).await {
-            let mut queued: VecDeque<Job> = jobs.drain(..).collect();
+        while !jobs.is_empty() || !self.uploads.is_empty() || self.queue.take(&mut jobs).await {
+            let mut queued: VecDeque<Job> =
+                jobs.drain(..).filter_map(|job| self.admit(job)).collect();
             while !queued.is_empty() {
                 let mut group = Group::fill(&mut queued);
                 let begun = self.shared.now();
@@ -66,6 +73,10 @@ impl Writer {
                 metrics.batch_records.record(group.len() as f64);
                 self.report(&group);
                 group.tell();
+            }
+            if let Some(upload) = self.uploads.pop_front() {
+                jobs = self.continue_upload(upload).await;
+                self.queue.take_queued(&mut jobs);
             }
         }
     }
@@ -90,11 +101,12 @@ impl Writer {
 
     /// Counts what was written, and hands the historian its work.
     fn report(&self, group: &Group) {
-        let mut bytes = 0;
+        let (mut bytes, mut payload_bytes) = (0, 0);
         for (job, outcome) in group.outcomes.iter().enumerate() {
             match (group.append(job), outcome) {
                 (Some(append), Some(Ok(()))) => {
                     bytes += append.events.bytes.len();
+                    payload_bytes += append.payload_bytes() as u64;
                     self.shared.jobs.written(append);
                 }
                 (_, Some(Err(Error::Fenced { .. }))) => {
@@ -104,6 +116,7 @@ impl Writer {
             }
         }
         self.shared.metrics.journal_bytes.increment(bytes as u64);
+        self.shared.metrics.payload_bytes.increment(payload_bytes);
     }
 
     fn give_up(&self, group: &mut Group, stop: Stop) {
@@ -243,55 +256,18 @@ impl Writer {
                 &columns.wait_kinds,
                 &columns.waits,
             ];
-            let answer = self.query(statement, params).await.and_then(|answer| {
+            let answer = if columns.payloads.is_empty() {
+                self.query(statement.plain, params).await
+            } else {
+                let params = [params, &columns.payloads.params()].concat();
+                self.query(statement.with_payloads, &params).await
+            };
+            let answer = answer.and_then(|answer| {
                 let verdicts = answer.iter().map(Verdict::read);
                 Ok(verdicts.collect::<Result<Vec<_>, _>>()?)
             });
             if let Some(verdicts) = self.endure(answer, &mut delays).await? {
                 return Ok(verdicts);
-            }
-        }
-    }
-
-    async fn rows(&mut self, group: &mut Group) -> Result<(), Stop> {
-        let calls = rows::Calls::of(group.row_writes());
-        let mut outcomes = calls.refused;
-        let mut stopped = Ok(());
-        for call in calls.statements {
-            match self.row_writes(&call).await {
-                Ok(more) => outcomes.extend(more),
-                Err(stop) => {
-                    stopped = Err(stop);
-                    break;
-                }
-            }
-        }
-        for (job, outcome) in outcomes {
-            group.settle(job, outcome);
-        }
-        stopped
-    }
-
-    /// Sends writes of rows until there is an answer.
-    async fn row_writes(&mut self, call: &rows::Call<'_>) -> Result<Vec<rows::Outcome>, Stop> {
-        let mut delays = Delays::new(self.shared.lease.ttl());
-        loop {
-            let me = match self.shared.lease.incarnation() {
-                Some(me) => me,
-                None if call.is_fenced() => return Err(Stop::LeaseOver),
-                None => 0,
-            };
-            let answer = self.query(sql::ROW_WRITES, &call.params(&me)).await;
-            let answer = answer.and_then(|rows| call.outcomes(&rows));
-            match self.endure(answer, &mut delays).await {
-                Ok(Some(outcomes)) => return Ok(outcomes),
-                Ok(None) => {}
-                Err(Stop::Refused(problem)) if problem.is_of_values() => {
-                    metrics::error(Trouble::RowWrite);
-                    let error = problem.into_error("the database refuses a write of rows");
-                    return Ok(call.all(&error));
-                }
-                Err(stop) => return Err(stop),
             }
         }
     }
@@ -400,7 +376,7 @@ fn fenced(append: &Append, current: Option<crane_core::Epoch>) -> Error {
     }
 }
 
-fn append_statement(fenced: bool) -> &'static str {
+fn append_statement(fenced: bool) -> sql::AppendSql {
     #[cfg(any(test, debug_assertions))]
     if !fenced {
         return sql::APPEND_UNFENCED;

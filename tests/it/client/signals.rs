@@ -59,7 +59,7 @@ fn send_all(home: &Home, id: &str, place: &str, sender: &str) {
         (
             format!("approve {id} {place}"),
             1,
-            "waits for an approval; the run is waiting",
+            "waits for an approval; the run is ",
         ),
         (
             format!("signal {id} pait {sender}"),

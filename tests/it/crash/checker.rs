@@ -5,8 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crane_core::event::Event;
+use crane_core::payload::{PayloadHash, PayloadRef};
 use crane_core::plan::{Action, Delivery, Repeat};
-use crane_core::{Json, Record, Run, RunId, StepIndex};
+use crane_core::{Json, Record, Run, RunId, RunStatus, StepIndex};
 use crane_store::embedded::EmbeddedStore;
 use crane_store::{RowQuery, RunStore, codec};
 use serde_json::Value;
@@ -49,7 +50,11 @@ pub(crate) fn check(data: &Path, notes: &Notes) -> Vec<String> {
             wrong.push(format!("accepted run {id} is gone: {image:?}"));
             continue;
         };
-        let records = codec::decode(&image.events).expect("events decode");
+        let mut records = codec::decode(&image.events).expect("events decode");
+        if let Err(problem) = runtime.block_on(read_payloads(&store, &mut records)) {
+            wrong.push(format!("run {id}: {problem}"));
+            continue;
+        }
         let run = Run::fold(id, &records, |_| None).expect("events fold");
         check_run(&run, &records, &effects, &mut wrong);
         check_pure(&run, &effects, told.get(&id), &mut wrong);
@@ -70,6 +75,23 @@ pub(crate) fn check(data: &Path, notes: &Notes) -> Vec<String> {
     check_todos(&runtime, store.as_ref(), todos, &mut wrong);
     runtime.block_on(store.close()).expect("the store closes");
     wrong
+}
+
+/// Replaces each reference by its payload, which must be there and have its hash.
+async fn read_payloads(store: &EmbeddedStore, records: &mut [Record]) -> Result<(), String> {
+    for value in records
+        .iter_mut()
+        .filter_map(|record| record.event.value_mut())
+    {
+        let Some(&PayloadRef { hash, bytes, .. }) = value.reference() else {
+            continue;
+        };
+        let text = store.payload(hash, 0..bytes).await.ok().flatten();
+        let text = text.filter(|text| PayloadHash::of(text) == hash);
+        let text = text.ok_or_else(|| format!("payload {hash} is lost"))?;
+        *value = Json::from_trusted(String::from_utf8_lossy(&text));
+    }
+    Ok(())
 }
 
 fn effects(notes: &Notes) -> Effects {
@@ -164,8 +186,12 @@ fn keys(run: &Run, step: StepIndex) -> Vec<String> {
 
 fn check_run(run: &Run, records: &[Record], effects: &Effects, wrong: &mut Vec<String>) {
     let id = run.id;
-    if !run.status().is_ended() {
-        wrong.push(format!("run {id} has not ended: {}", run.status().as_str()));
+    if run.status() != RunStatus::Completed {
+        wrong.push(format!(
+            "run {id} is {}: {:?}",
+            run.status().as_str(),
+            run.error
+        ));
     }
     for (place, record) in records.iter().enumerate() {
         if record.seq.0 != place as u64 + 1 {

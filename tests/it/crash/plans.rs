@@ -1,5 +1,5 @@
-//! The plans that a child carries out: chains, diamonds and fans of effects, groups, loops, other plans, and
-//! waits.
+//! The plans that a child carries out: chains, diamonds and fans of effects, groups, loops, other plans,
+//! waits, and values that are stored apart.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ pub(crate) const SIGNAL: &str = "go";
 /// A mix of shapes, by number. With `lying`, effects that are made with what a pure step has drawn claim to
 /// be pure as well.
 pub(crate) fn plan(number: usize, lying: bool) -> Value {
-    match number % 9 {
+    match number % 10 {
         0 => {
             let mut steps = vec![effect("s0", &[])];
             for i in 1..6 {
@@ -47,6 +47,7 @@ pub(crate) fn plan(number: usize, lying: bool) -> Value {
         5 => mixed(lying),
         6 => items(lying),
         7 => talk(),
+        8 => documents(),
         _ => orders(),
     }
 }
@@ -125,4 +126,15 @@ fn orders() -> Value {
             ] },
         ],
     })
+}
+
+/// Large values, one that all such runs have and two of each run's own. They are read again behind a signal.
+fn documents() -> Value {
+    json!({ "steps": [
+        { "id": "fetch", "for_each": ["${'shared' * 3000}", "${run.id * 500}", "${run.id * 1000}"],
+          "tool": "effect", "input": { "of": "${item}" } },
+        { "id": "word", "depends_on": ["fetch"], "wait": { "signal": SIGNAL } },
+        { "id": "file", "depends_on": ["word"], "for_each": "${steps.fetch.output | map(attribute='of') | list}",
+          "tool": "effect", "input": { "of": "${item}" } },
+    ] })
 }

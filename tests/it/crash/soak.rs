@@ -78,3 +78,18 @@ fn the_checker_goes_red_when_signals_have_no_keys() {
         "signals that were repeated and counted again were not noticed: {wrong:#?}"
     );
 }
+
+#[test]
+fn the_checker_goes_red_when_payloads_are_lost() {
+    let notes = Notes::new();
+    let data = notes.path("data");
+    let child = spawn_child(&data, &notes, 0, Task::Load, None);
+    eventually("runs are accepted", || notes.lines("accepted").len() > 20);
+    kill(child);
+    std::fs::remove_dir_all(data.join("payloads")).expect("there are payloads");
+    let wrong = checker::check(&data, &notes);
+    assert!(
+        wrong.iter().any(|wrong| wrong.contains("is lost")),
+        "{wrong:#?}"
+    );
+}

@@ -17,6 +17,9 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ),
     ("GET", "/runs/{id}", "/runs/ID", "", 200),
     ("GET", "/runs/{id}/events", "/runs/ID/events", "", 200),
+    ("GET", "/runs/{id}/input", "/runs/ID/input", "", 200),
+    ("GET", "/runs/{id}/result", "/runs/ID/result", "", 404),
+    ("GET", "/waits", "/waits", "", 200),
     ("POST", "/runs/{id}/retry", "/runs/ID/retry", "", 202),
     ("DELETE", "/runs/{id}", "/runs/LIVE", "", 202),
     (
@@ -162,9 +165,13 @@ fn no_operation_of_the_document_is_left_out_here() {
     let mut documented = BTreeSet::new();
     for (path, item) in document["paths"].as_object().unwrap() {
         let Some(path) = path.strip_prefix(BASE) else {
-            // At the root: the page and the metrics.
-            assert!(["/docs", "/metrics"].contains(&path.as_str()), "{path}");
-            assert_eq!(serving.ask("GET", path, "", b"").status, 200);
+            // At the root: the page, the metrics, and links, which links.rs tries with real tokens.
+            let status = match path.as_str() {
+                "/docs" | "/metrics" => 200,
+                "/answer/{token}" => 404,
+                other => panic!("{other} is not tried here"),
+            };
+            assert_eq!(serving.ask("GET", path, "", b"").status, status);
             continue;
         };
         for method in item.as_object().unwrap().keys() {

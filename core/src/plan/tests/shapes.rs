@@ -194,7 +194,7 @@ fn references_in_output_are_no_dependencies() {
         .root
         .output
         .unwrap()
-        .resolve(&Scope::new(&run))
+        .resolve(&Scope::new(&run.outermost()))
         .unwrap_err();
     assert!(error.to_string().contains("steps.a.output"), "{error}");
 }
@@ -210,7 +210,9 @@ fn a_computed_reference_sees_the_steps_that_are_named() {
     .unwrap();
     let run = Run::empty(crate::ids::RunId::from_time(1, [0; 10]));
     assert_eq!(
-        plan.root.steps[2].input.resolve(&Scope::new(&run)),
+        plan.root.steps[2]
+            .input
+            .resolve(&Scope::new(&run.outermost())),
         Ok(json!({"x": "pending", "y": 1}))
     );
 }

@@ -32,7 +32,10 @@ pub(super) fn result(bench: &Bench) -> Value {
         bench.error()
     );
     assert_eq!(bench.read_back(), bench.run);
-    bench.run.result.as_ref().unwrap().to_value()
+    bench
+        .store
+        .read(bench.run.result.as_ref().unwrap())
+        .to_value()
 }
 
 pub(super) fn call(id: &str, input: Value) -> Value {

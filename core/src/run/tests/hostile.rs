@@ -166,7 +166,7 @@ fn answers_of_a_hundred_megabytes_are_refused() {
     let size = 100 << 20;
     let large = format!("\"{}\"", "x".repeat(size));
     let problem = format!(
-        "has {} bytes, more than the limit of 1048576 bytes",
+        "has {} bytes, more than the limit of 67108864 bytes (limits.payload_bytes)",
         size + 2
     );
     let mut bench = Bench::started(&json!({"steps": [{"id": "w", "wait": {"ask": "well?"}}]}));

@@ -5,10 +5,13 @@
 //! crash can take back what it starts from, that refused inputs change nothing, and that every run
 //! comes to an end.
 
+mod plans;
+
 use proptest::prelude::*;
 
 use super::*;
 use crate::run::RetryOptions;
+use plans::plans;
 
 /// What the world may do to a run, drawn with numbers that pick among what is possible.
 #[derive(Clone, Copy, Debug)]
@@ -46,128 +49,6 @@ fn acts() -> impl Strategy<Value = Vec<Vec<Act>>> {
         2 => any::<u8>().prop_map(Act::Signal),
     ];
     prop::collection::vec(prop::collection::vec(act, 1..4), 1..40)
-}
-
-#[derive(Clone, Debug)]
-struct Shape {
-    /// Which of the earlier steps a step waits for, as bits; a higher one makes it pure.
-    after: u16,
-    options: u16,
-}
-
-fn plans() -> impl Strategy<Value = Value> {
-    let step = (any::<u16>(), any::<u16>()).prop_map(|(after, options)| Shape { after, options });
-    prop::collection::vec(step, 1..9).prop_map(|shapes| plan_of(&shapes))
-}
-
-fn plan_of(shapes: &[Shape]) -> Value {
-    json!({ "steps": steps_of(shapes, 0) })
-}
-
-/// Makes something else of a call: a group, a loop, a wait. `seed` is different for each step.
-fn dress(step: &mut Value, seed: u16, depth: usize) {
-    if depth > 2 || seed % 2 == 0 {
-        return;
-    }
-    let inner = || {
-        let shape = |factor: u16| Shape {
-            after: seed.wrapping_mul(factor),
-            options: seed.wrapping_mul(factor + 2).rotate_left(5),
-        };
-        steps_of(&[shape(7), shape(13)], depth + 1)
-    };
-    let id = step["id"].clone();
-    let keep = |step: &Value| {
-        let mut kept = json!({"id": id, "depends_on": step["depends_on"]});
-        for field in ["when", "on_error"] {
-            if let Some(value) = step.get(field) {
-                kept[field] = value.clone();
-            }
-        }
-        kept
-    };
-    let mut dressed = keep(step);
-    match (seed >> 1) % 8 {
-        0 => dressed["steps"] = json!(inner()),
-        1 => {
-            dressed["steps"] = json!(inner());
-            dressed["timeout"] = json!("60ms");
-        }
-        2 => {
-            dressed["steps"] = json!(inner());
-            dressed["for_each"] = json!([1, 2, 3]);
-            dressed["max_parallel"] = json!(1 + seed % 3);
-            dressed["tolerate"] = json!(seed % 5 / 3);
-        }
-        3 => {
-            dressed["steps"] = json!(inner());
-            dressed["until"] = json!("turn == 2");
-            if seed & 256 != 0 {
-                dressed["every"] = json!("10ms");
-            }
-        }
-        4 => {
-            step["for_each"] = json!("${range(3)}");
-            step["max_parallel"] = json!(2);
-            return;
-        }
-        5 => {
-            step["until"] = json!("run.id == output or true");
-            return;
-        }
-        6 => {
-            dressed["wait"] = json!({"signal": "ping", "default": 0});
-            dressed["timeout"] = json!("30ms");
-        }
-        _ => dressed["wait"] = json!("20ms"),
-    }
-    *step = dressed;
-}
-
-fn steps_of(shapes: &[Shape], depth: usize) -> Vec<Value> {
-    shapes
-        .iter()
-        .enumerate()
-        .map(|(n, shape)| {
-            let after: Vec<String> = (0..n)
-                .filter(|earlier| shape.after & (1 << earlier) != 0)
-                .map(|earlier| format!("s{earlier}"))
-                .collect();
-            let once = shape.options & 7 == 0;
-            let mut step = json!({"id": format!("s{n}"), "tool": "echo", "input": {"n": n},
-                "depends_on": after});
-            if once {
-                step["delivery"] = json!("at_most_once");
-            } else {
-                let attempts = 1 + (shape.options >> 3) % 3;
-                let initial = if shape.options & 64 == 0 {
-                    "0ms"
-                } else {
-                    "20ms"
-                };
-                step["retry"] = json!({"max_attempts": attempts, "initial": initial});
-            }
-            if !once && shape.after & 0x300 != 0 {
-                step["pure"] = json!(true);
-            }
-            if shape.options & 128 != 0 {
-                step["on_error"] = json!("continue");
-            }
-            match (shape.options >> 8) % 6 {
-                0 => step["when"] = json!("false"),
-                1 if !after.is_empty() => {
-                    step["when"] = json!(format!("steps.{}.status == 'completed'", after[0]));
-                }
-                2 if !after.is_empty() => {
-                    let output = format!("${{steps.{}.output}}", after[0]);
-                    step["input"] = json!({ "of": output });
-                }
-                _ => {}
-            }
-            dress(&mut step, shape.options ^ shape.after.rotate_left(3), depth);
-            step
-        })
-        .collect()
 }
 
 fn outcome(number: u8) -> Outcome {
@@ -208,6 +89,7 @@ impl World {
             inputs
                 .iter()
                 .map(|input| {
+                    copy.payloads.loaded(Vec::new(), copy.seq);
                     // A turn of no input does what the turn of a refused input may do as well.
                     let mut idle = copy.clone();
                     let (idle_turn, _) = idle.turn([], now, limits);
@@ -425,8 +307,9 @@ proptest! {
         acts in acts(),
         parallel in 1usize..5,
         run_bytes in prop_oneof![4 => Just(8usize << 20), 1 => 1_500usize..6_000],
+        inline_bytes in prop_oneof![Just(16usize << 10), 4usize..12],
     ) {
-        let limits = Limits { parallel_steps: parallel, run_bytes, ..Limits::default() };
+        let limits = Limits { parallel_steps: parallel, run_bytes, inline_bytes, ..Limits::default() };
         let mut world = World::new(&plan, limits);
         world.turn(vec![Input::Start]);
         for batch in &acts {
@@ -441,5 +324,19 @@ proptest! {
             world.finish();
         }
         prop_assert_eq!(world.bench.read_back(), world.bench.run);
+    }
+
+    #[test]
+    fn has_the_same_events_when_values_are_stored_apart(plan in plans(), acts in acts()) {
+        let events = |inline_bytes| {
+            let mut world = World::new(&plan, Limits { inline_bytes, ..Limits::default() });
+            world.turn(vec![Input::Start]);
+            for act in acts.iter().flatten() {
+                world.act(&[*act]);
+            }
+            world.finish();
+            world.bench.records_with_values()
+        };
+        prop_assert_eq!(events(0), events(usize::MAX));
     }
 }

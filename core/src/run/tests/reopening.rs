@@ -135,6 +135,7 @@ fn a_run_ends_when_its_last_step_is_assumed_to_be_done() {
 #[test]
 fn refuses_options_that_do_not_fit_the_run() {
     let mut bench = Bench::started(&echoes(&[("done", &[]), ("a", &["done"]), ("b", &["a"])]));
+    bench.limits.payload_bytes = 1 << 20;
     bench.complete("done");
     bench.fail("a", ErrorKind::Permanent);
     for (options, problem) in [

@@ -119,7 +119,7 @@ pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
         id: run.address(step)?,
         kind: plan.kind(definition),
         tool_name: plan.tool(definition),
-        tool_input: step_input(run, step),
+        tool_input: state.input.as_ref().map(without_credentials),
         status: status.as_str(),
         success: state.status == StepStatus::Completed,
         output: run.output(step),
@@ -134,8 +134,8 @@ pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
 }
 
 /// The resolved input of a step as users see it, without credentials.
-pub fn step_input(run: &Run, step: StepIndex) -> Option<Cow<'_, Json>> {
-    run.step(step)?.input.as_ref().map(hide::json)
+pub fn without_credentials(input: &Json) -> Cow<'_, Json> {
+    hide::json(input)
 }
 
 /// What a step waits for; `None` when it does not wait.
@@ -193,7 +193,7 @@ impl PartCounts {
             } else if progress.is_over {
                 // Given up with its loop or with the run.
                 continue;
-            } else if is_waiting(run, *part) {
+            } else if progress.is_held || is_waiting(run, *part) {
                 &mut counts.waiting
             } else {
                 &mut counts.running
@@ -207,7 +207,8 @@ impl PartCounts {
 /// Whether everything inside of a step that has begun waits.
 fn all_waits(run: &Run, step: StepIndex) -> bool {
     let parts = run.graph.inside(step).iter();
-    let mut open = parts.filter(|part| !run.part(**part).is_over).peekable();
+    let is_open = |part: &&PartIndex| !run.part(**part).is_over && !run.part(**part).is_held;
+    let mut open = parts.filter(is_open).peekable();
     open.peek().is_some() && open.all(|part| is_waiting(run, *part))
 }
 

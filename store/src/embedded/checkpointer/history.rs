@@ -11,14 +11,15 @@ use super::rows::is_merely_thawed;
 use crate::embedded::layout::At;
 use crate::embedded::live::FROM_HISTORY;
 use crate::embedded::queue::{Job, Task, Waiter};
-use crate::embedded::{lock, read, write};
+use crate::embedded::{lock, payloads, read, write};
 use crate::history::{Finished, Standing};
 use crate::{Encoded, Error, Summary};
 
 /// Ended runs written to history at once.
 const ENDED_ROWS: usize = 256;
-/// Bytes of ended runs that are held together while they are written to history.
-const ENDED_BYTES: usize = 4 << 20;
+/// Bytes of ended runs that are held together while they are written to history. Their payloads count too: a
+/// segment that they fill is sealed only between two such writes.
+const ENDED_BYTES: u64 = 4 << 20;
 /// History is synced at least after this many bytes, so that a sync never takes long.
 const SYNC_BYTES: u64 = 8 << 20;
 /// Removed runs that one record of the journal names.
@@ -45,6 +46,12 @@ impl Checkpointer {
                 .at("cannot write", dir)?;
             let finished: Vec<Finished<'_>> = batch.iter().map(Ended::as_finished).collect();
             let places = self.history.append_all(&finished)?;
+            let mut references = lock(&self.shared.payloads.references);
+            for (ended, place) in batch.iter().zip(&places) {
+                self.history
+                    .add_payload_bytes(*place, references.end(ended.run));
+            }
+            drop(references);
             let mut catalog = write(&self.shared.catalog);
             for (ended, place) in batch.iter().zip(places) {
                 // It may have been reopened meanwhile; then it stays.
@@ -85,7 +92,8 @@ impl Checkpointer {
             }
             let has_snapshot = live.base > Seq(0);
             let (summary, events) = self.assemble(*run, live)?;
-            bytes += events.bytes.len();
+            bytes += events.bytes.len() as u64;
+            bytes += lock(&self.shared.payloads.references).bytes_of(*run);
             batch.push(Ended {
                 run: *run,
                 summary,
@@ -116,7 +124,7 @@ impl Checkpointer {
 
     /// Lets retention remove old history: at start, whenever history has grown, and when asked.
     pub(super) fn retire(&mut self, asked: bool) -> Result<(), Error> {
-        let bytes = self.history.bytes();
+        let bytes = self.history.bytes() + self.ended_payload_bytes();
         let grown = |at: u64| bytes.saturating_sub(at) >= self.settings.retire_every;
         if !asked && !self.retired_at.is_none_or(grown) {
             return Ok(());
@@ -130,9 +138,34 @@ impl Checkpointer {
             .faults
             .pass("history.retire")
             .at("cannot retire", &shared.history_dir)?;
+        // A segment at a time: only its removal shows how many bytes of payloads go with it.
+        while self.retire_oldest()? {
+            self.release_payloads()?;
+        }
+        self.retired_at = Some(self.history.bytes() + self.ended_payload_bytes());
+        Ok(())
+    }
+
+    fn ended_payload_bytes(&self) -> u64 {
+        lock(&self.shared.payloads.references).ended_bytes
+    }
+
+    /// Removes the payloads of runs that are gone, or were refused.
+    pub(super) fn release_payloads(&mut self) -> Result<(), Error> {
+        while let Some(run) = self.backlog.released.last() {
+            payloads::release(&self.shared, *run)?;
+            self.backlog.released.pop();
+        }
+        Ok(())
+    }
+
+    /// Removes the oldest segment with its runs if it is due; returns whether to look at the next.
+    fn retire_oldest(&mut self) -> Result<bool, Error> {
+        let shared = Arc::clone(&self.shared);
+        let (now, bytes) = (shared.now(), self.ended_payload_bytes());
         let removed = {
             let _retiring = lock(&shared.retiring);
-            let removed = self.history.retire(shared.now(), |run, place| {
+            let removed = self.history.retire_oldest(now, bytes, |run, place| {
                 if shared.live.oldest(run) == Some(FROM_HISTORY) {
                     return Standing::Needed;
                 }
@@ -142,11 +175,14 @@ impl Checkpointer {
                     Some(_) | None => Standing::Superseded,
                 }
             })?;
+            let Some(removed) = removed else {
+                return Ok(false);
+            };
             // Their ids may be used again once they are out of the catalog: a later start must know
             // then that what the journal has of them is of the old runs.
             for runs in removed.chunks(RETIRED_AT_ONCE) {
                 if !self.write_retired(runs)? {
-                    return Ok(());
+                    return Ok(false);
                 }
             }
             let mut catalog = write(&shared.catalog);
@@ -163,8 +199,8 @@ impl Checkpointer {
         if !removed.is_empty() {
             tracing::info!(runs = removed.len(), "retention removed finished runs");
         }
-        self.retired_at = Some(self.history.bytes());
-        Ok(())
+        self.backlog.released.extend(removed);
+        Ok(true)
     }
 
     /// Writes to the journal that runs are gone, and waits until that is durable; false when the

@@ -117,6 +117,7 @@ impl ModelRun {
             expected,
             summary: self.summary.clone(),
             labels: is_first.then(|| Arc::new(self.labels.clone())),
+            payloads: Vec::new(),
             events: encoded,
         }
     }

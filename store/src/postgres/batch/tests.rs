@@ -26,6 +26,7 @@ fn append(run: u8, after: u64, count: u32, bytes: usize) -> Job {
             waits: Box::default(),
         },
         labels: None,
+        payloads: Vec::new(),
         events: Encoded {
             count,
             bytes: vec![run.to_bytes()[0]; bytes],

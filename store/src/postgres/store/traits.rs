@@ -1,9 +1,11 @@
 //! `PostgresStore` as the rest of Crane sees it. Everything here hands the work to those who do it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
 use crane_core::{Generation, Json, RunId, RunStatus, ShardId};
 use futures_core::future::BoxFuture;
@@ -16,7 +18,7 @@ use crate::leases::{Death, Owner, ShardTable};
 use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
 use crate::postgres::shared::Phase;
-use crate::postgres::{renewal, shards};
+use crate::postgres::{payloads, renewal, shards};
 use crate::{
     Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
     Unfinished, Write,
@@ -30,6 +32,15 @@ impl RunStore for PostgresStore {
     fn load(&self, run: RunId) -> BoxFuture<'_, Result<Option<RunImage>, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { reads::load(&shared, run).await })
+    }
+
+    fn payload(
+        &self,
+        hash: PayloadHash,
+        range: Range<usize>,
+    ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { payloads::read(&shared, hash, range).await })
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {

@@ -235,6 +235,7 @@ impl Told {
                 waits: Box::default(),
             },
             labels: None,
+            payloads: Vec::new(),
             events: codec::encode(&self.records[from..upto]),
         }
     }

@@ -80,7 +80,7 @@ fn a_step_names_a_plan_that_is_there_and_its_input() {
         (
             json!({"plan": "notfy"}),
             "plan",
-            "unknown plan \"notfy\"; did you mean \"notify\"? (known are notify)",
+            "unknown plan \"notfy\"; did you mean \"notify\"? (the file has notify, and no stored plan has this name)",
         ),
         (
             json!({"plan": "notify", "input": "x"}),
@@ -105,7 +105,7 @@ fn a_step_names_a_plan_that_is_there_and_its_input() {
     refused(
         beside(json!({"plan": "notify"})),
         "steps[1].plan",
-        "unknown plan \"notify\" (the file has none: write it under \"plans\")",
+        "unknown plan \"notify\" (the file has none, and no stored plan has this name)",
     );
 }
 

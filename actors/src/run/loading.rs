@@ -1,0 +1,46 @@
+//! Brings a run the payloads that its next decision needs.
+
+use crane_core::run::Input;
+use crane_core::{Json, limits};
+use crane_store::Error;
+use ractor::ActorProcessingErr;
+
+use super::{Refused, RunState};
+use crate::error::ReadError;
+use crate::queued::Queued;
+
+/// The error of a run that needs a payload which the store has lost. The log has the file.
+const DAMAGED: &str = "a stored input or output of the run is missing or damaged; `crane check` shows which. \
+                       Restore it from a backup and retry the run";
+
+impl RunState {
+    /// Reads payloads and puts them in front of all other inputs. The actor waits for them, since nothing of its run
+    /// can start meanwhile.
+    pub(super) async fn load(&mut self, references: &[Json]) -> Result<(), ActorProcessingErr> {
+        let loaded = loop {
+            match self.services.payloads.load(references).await {
+                Ok(loaded) => break loaded,
+                // An outage ends, or the node's lease does.
+                Err(ReadError::Store(Error::Unavailable(_)))
+                    if !self.term.is_over() && !self.term.is_closing() =>
+                {
+                    tokio::time::sleep(limits::RELOAD_PAUSE).await;
+                }
+                Err(ReadError::Store(error)) if !matches!(error, Error::Corrupt { .. }) => {
+                    return Err(Box::new(Refused(error)));
+                }
+                Err(error) => {
+                    tracing::error!(run_id = %self.run.id, %error, "a payload cannot be read");
+                    // In this order, so that the run has ended when it could ask again.
+                    self.queue
+                        .push_front(Queued::silent(Input::Loaded(Vec::new())));
+                    self.queue
+                        .push_front(Queued::silent(Input::Poison(DAMAGED.into())));
+                    return Ok(());
+                }
+            }
+        };
+        self.queue.push_front(Queued::silent(Input::Loaded(loaded)));
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! Random plans with groups, loops and waits.
+
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+#[derive(Clone, Debug)]
+struct Shape {
+    /// Which of the earlier steps a step waits for, as bits; a higher one makes it pure.
+    after: u16,
+    options: u16,
+}
+
+pub(super) fn plans() -> impl Strategy<Value = Value> {
+    let step = (any::<u16>(), any::<u16>()).prop_map(|(after, options)| Shape { after, options });
+    prop::collection::vec(step, 1..9).prop_map(|shapes| plan_of(&shapes))
+}
+
+fn plan_of(shapes: &[Shape]) -> Value {
+    json!({ "steps": steps_of(shapes, 0) })
+}
+
+/// Makes something else of a call: a group, a loop, a wait. `seed` is different for each step.
+fn dress(step: &mut Value, seed: u16, depth: usize) {
+    if depth > 2 || seed % 2 == 0 {
+        return;
+    }
+    let inner = || {
+        let shape = |factor: u16| Shape {
+            after: seed.wrapping_mul(factor),
+            options: seed.wrapping_mul(factor + 2).rotate_left(5),
+        };
+        steps_of(&[shape(7), shape(13)], depth + 1)
+    };
+    let id = step["id"].clone();
+    let keep = |step: &Value| {
+        let mut kept = json!({"id": id, "depends_on": step["depends_on"]});
+        for field in ["when", "on_error"] {
+            if let Some(value) = step.get(field) {
+                kept[field] = value.clone();
+            }
+        }
+        kept
+    };
+    let mut dressed = keep(step);
+    match (seed >> 1) % 8 {
+        0 => dressed["steps"] = json!(inner()),
+        1 => {
+            dressed["steps"] = json!(inner());
+            dressed["timeout"] = json!("60ms");
+        }
+        2 => {
+            dressed["steps"] = json!(inner());
+            dressed["for_each"] = json!([1, 2, 3]);
+            dressed["max_parallel"] = json!(1 + seed % 3);
+            dressed["tolerate"] = json!(seed % 5 / 3);
+        }
+        3 => {
+            dressed["steps"] = json!(inner());
+            dressed["until"] = json!("turn == 2 or output == last");
+            if seed & 256 != 0 {
+                dressed["every"] = json!("10ms");
+            }
+        }
+        4 => {
+            step["for_each"] = json!("${range(3)}");
+            step["input"]["item"] = json!("${item}");
+            step["max_parallel"] = json!(2);
+            return;
+        }
+        5 => {
+            step["until"] = json!("run.id == output or true");
+            return;
+        }
+        6 => {
+            dressed["wait"] = json!({"signal": "ping", "default": 0});
+            dressed["timeout"] = json!("30ms");
+        }
+        _ => dressed["wait"] = json!("20ms"),
+    }
+    *step = dressed;
+}
+
+fn steps_of(shapes: &[Shape], depth: usize) -> Vec<Value> {
+    shapes
+        .iter()
+        .enumerate()
+        .map(|(n, shape)| {
+            let after: Vec<String> = (0..n)
+                .filter(|earlier| shape.after & (1 << earlier) != 0)
+                .map(|earlier| format!("s{earlier}"))
+                .collect();
+            let once = shape.options & 7 == 0;
+            let mut step = json!({"id": format!("s{n}"), "tool": "echo", "input": {"n": n},
+                "depends_on": after});
+            if once {
+                step["delivery"] = json!("at_most_once");
+            } else {
+                let attempts = 1 + (shape.options >> 3) % 3;
+                let initial = if shape.options & 64 == 0 {
+                    "0ms"
+                } else {
+                    "20ms"
+                };
+                step["retry"] = json!({"max_attempts": attempts, "initial": initial});
+            }
+            if !once && shape.after & 0x300 != 0 {
+                step["pure"] = json!(true);
+            }
+            if shape.options & 128 != 0 {
+                step["on_error"] = json!("continue");
+            }
+            match (shape.options >> 8) % 6 {
+                0 => step["when"] = json!("false"),
+                1 if !after.is_empty() => {
+                    step["when"] = json!(format!("steps.{}.status == 'completed'", after[0]));
+                }
+                2 if !after.is_empty() => {
+                    let output = format!("${{steps.{}.output}}", after[0]);
+                    step["input"] = json!({ "of": output });
+                }
+                _ => {}
+            }
+            dress(&mut step, shape.options ^ shape.after.rotate_left(3), depth);
+            step
+        })
+        .collect()
+}

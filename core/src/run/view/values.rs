@@ -1,0 +1,90 @@
+//! Which inputs and outputs a response contains as a whole, and which as `{"$payload": ..}`.
+//!
+//! That does not depend on where a value is stored. A reader exchanges values and references in its own copy of
+//! the run or event, and then renders that.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::super::Run;
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::{RESPONSE_VALUE_BYTES, SHOWN_VALUE_BYTES, SMALL_VALUE_BYTES};
+
+/// The bytes of values that a response still has room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ValueBudget(usize);
+
+impl Default for ValueBudget {
+    /// That of an empty response.
+    fn default() -> Self {
+        Self(RESPONSE_VALUE_BYTES)
+    }
+}
+
+impl ValueBudget {
+    /// Counts bytes that the response contains already.
+    pub fn spend(&mut self, bytes: usize) {
+        self.0 = self.0.saturating_sub(bytes);
+    }
+
+    /// Whether the next value of the response is shown as a whole; it is counted then.
+    pub fn admits(&mut self, value: &Json) -> bool {
+        let largest = match self.0 {
+            0 => SMALL_VALUE_BYTES,
+            _ => SHOWN_VALUE_BYTES,
+        };
+        let fits = value.size() <= largest;
+        if fits {
+            self.spend(value.size());
+        }
+        fits
+    }
+
+    /// Whether the run is shown as it is, which is so for nearly all runs.
+    pub fn admits_all_of(self, run: &Run) -> bool {
+        run.payload_bytes() == 0 && run.bytes() <= SHOWN_VALUE_BYTES.min(self.0)
+    }
+}
+
+impl Run {
+    /// The values of [`run_view`](super::run_view), in its order. Only for a reader's copy of the run.
+    pub fn shown_values(&mut self) -> Vec<&mut Json> {
+        let own = self.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
+        for step in (0..own).map(StepIndex::from_position) {
+            self.keep_output(step);
+        }
+        let input = self
+            .accepted
+            .as_mut()
+            .map(|accepted| &mut Arc::make_mut(accepted).input);
+        let steps = self.steps.iter_mut().take(own);
+        let steps = steps.flat_map(|state| state.input.iter_mut().chain(&mut state.output));
+        input
+            .into_iter()
+            .chain(steps)
+            .chain(&mut self.result)
+            .collect()
+    }
+
+    /// The values of [`step_view`](super::step_view), in its order. Only for a reader's copy of the run.
+    pub fn shown_values_of(&mut self, steps: &[StepIndex]) -> Vec<&mut Json> {
+        for step in steps {
+            self.keep_output(*step);
+        }
+        let mut states: Vec<_> = self.steps.iter_mut().map(Some).collect();
+        let states = steps
+            .iter()
+            .filter_map(|step| states.get_mut(step.position())?.take());
+        states
+            .flat_map(|state| state.input.iter_mut().chain(&mut state.output))
+            .collect()
+    }
+
+    /// Gives a group or loop its output, so that it does not follow from the steps inside any more.
+    fn keep_output(&mut self, step: StepIndex) {
+        let output = self.output(step).cloned();
+        self.change(step, |state| state.output = output);
+    }
+}

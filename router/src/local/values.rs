@@ -1,0 +1,105 @@
+//! Responses that contain inputs and outputs, which may have to be read from the store.
+
+use crane_actors::runtime::ReadError;
+use crane_core::limits::DOWNLOAD_PIECE_BYTES;
+use crane_core::run::view::{ValueBudget, without_credentials};
+use crane_core::{Json, NodeName, Run};
+use serde_json::json;
+
+use super::{Local, response};
+use crate::error::{ErrorKind, RouteError};
+use crate::protocol::{PayloadQuery, Response, RunValue, StepQuery};
+use crate::render;
+
+impl Local {
+    /// The run, with the values that the budget admits.
+    pub(super) async fn rendered(
+        &self,
+        mut run: Run,
+        mut budget: ValueBudget,
+        node: &NodeName,
+        created: bool,
+    ) -> Result<Response, ReadError> {
+        if !budget.admits_all_of(&run) {
+            Box::pin(
+                self.runtime
+                    .payloads()
+                    .show(run.shown_values(), &mut budget),
+            )
+            .await?;
+        }
+        Ok(response(&run, created, render::run(&run, node.as_str())))
+    }
+
+    /// A page of its steps.
+    pub(super) async fn steps(
+        &self,
+        mut run: Run,
+        query: &StepQuery,
+    ) -> Result<Response, ReadError> {
+        let steps = match render::find_steps(&run, query) {
+            Ok(steps) => steps,
+            Err(error) => return Ok(Response::Refused(error)),
+        };
+        let (values, mut budget) = (run.shown_values_of(&steps), ValueBudget::default());
+        self.runtime.payloads().show(values, &mut budget).await?;
+        Ok(response(&run, false, render::steps(&run, &steps)))
+    }
+
+    /// A piece of one of its values.
+    pub(super) async fn piece(
+        &self,
+        run: Run,
+        query: &PayloadQuery,
+    ) -> Result<Response, ReadError> {
+        let value = match find_value(&run, &query.value) {
+            Ok(value) => value,
+            Err(error) => return Ok(Response::Refused(error)),
+        };
+        let (payloads, start) = (self.runtime.payloads(), query.offset);
+        let piece = match query.value {
+            // Credentials can only be found in the whole of it, so that it is one piece.
+            RunValue::StepInput(_) => {
+                let input = payloads.whole(value).await?;
+                payloads
+                    .range(&without_credentials(&input), start..usize::MAX)
+                    .await?
+            }
+            RunValue::Input | RunValue::Result | RunValue::StepOutput(_) => {
+                let end = start.saturating_add(DOWNLOAD_PIECE_BYTES);
+                payloads.range(value, start..end).await?
+            }
+        };
+        Ok(response(&run, false, Ok(piece)))
+    }
+}
+
+fn find_value<'a>(run: &'a Run, value: &RunValue) -> Result<&'a Json, RouteError> {
+    let missing = |message: String| RouteError::new(ErrorKind::NotInRun, message);
+    let of_run = |what: &str, value: Option<&'a Json>| {
+        let (id, status) = (run.id, run.status().as_str());
+        value.ok_or_else(|| missing(format!("run {id} has no {what}: it is {status}")))
+    };
+    let address = match value {
+        RunValue::Input => {
+            return of_run(
+                "input",
+                run.accepted.as_ref().map(|accepted| &accepted.input),
+            );
+        }
+        RunValue::Result => return of_run("result", run.result.as_ref()),
+        RunValue::StepInput(address) | RunValue::StepOutput(address) => address,
+    };
+    let missing = |message| missing(message).with(json!({ "step": address }));
+    let found = run
+        .find(address)
+        .and_then(|step| Some((step, run.step(step)?)));
+    let (step, state) =
+        found.ok_or_else(|| missing(format!("run {} has no step {address}", run.id)))?;
+    let (what, value) = match value {
+        RunValue::StepInput(_) => ("input", state.input.as_ref()),
+        _ => ("output", run.output(step)),
+    };
+    let status = state.status.as_str();
+    value.ok_or_else(|| missing(format!("step {address} has no {what}: it is {status}")))
+}

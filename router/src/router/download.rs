@@ -1,0 +1,31 @@
+//! Downloads of inputs and outputs: a piece is read when the client has taken the one before.
+
+use bytes::Bytes;
+use crane_core::RunId;
+use crane_core::limits::DOWNLOAD_PIECE_BYTES;
+use futures_util::Stream;
+
+use super::Router;
+use crate::error::RouteError;
+use crate::protocol::{PayloadQuery, Request, RunValue};
+
+impl Router {
+    /// The whole JSON text of a value, in pieces. Errors are those of [`Router::load`]; the first item is an error
+    /// if there is no such run or step, or it has no such value.
+    pub fn download(
+        &self,
+        id: RunId,
+        value: RunValue,
+    ) -> impl Stream<Item = Result<Bytes, RouteError>> + use<> {
+        let first = Some((self.clone(), PayloadQuery { value, offset: 0 }));
+        futures_util::stream::try_unfold(first, move |next| async move {
+            let Some((router, mut query)) = next else {
+                return Ok(None);
+            };
+            let piece = router.change(id, Request::Payload(query.clone())).await?;
+            query.offset += piece.len();
+            let next = (piece.len() == DOWNLOAD_PIECE_BYTES).then_some((router, query));
+            Ok(Some((piece, next)))
+        })
+    }
+}

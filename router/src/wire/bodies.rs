@@ -1,0 +1,86 @@
+//! The bodies of requests between nodes, as JSON. They only grow: a new field has a default.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crane_actors::submit;
+use crane_core::event::WaitKind;
+use crane_core::run::view::ValueBudget;
+use crane_core::{Json, NodeName, Timestamp};
+use crane_store::Position;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::protocol::By;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct SubmitBody<'a> {
+    pub(super) prompt: Option<Cow<'a, str>>,
+    pub(super) plan: Option<Cow<'a, Value>>,
+    pub(super) input: Option<Cow<'a, Value>>,
+    pub(super) labels: Cow<'a, BTreeMap<String, String>>,
+    pub(super) key: Option<Cow<'a, str>>,
+    pub(super) tenant: Cow<'a, str>,
+    pub(super) wait_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) stored_plan: Option<Cow<'a, submit::NamedPlan>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) used_plans: Option<Cow<'a, submit::UsedPlans>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) by: By,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct CancelBody {
+    pub(super) by: By,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct RetryBody<'a> {
+    #[serde(default)]
+    pub(super) assume: Cow<'a, BTreeMap<String, Json>>,
+    #[serde(default)]
+    pub(super) repeat: Cow<'a, BTreeSet<String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) by: By,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct EventsBody {
+    pub(super) after: u64,
+    pub(super) wait_ms: u64,
+    pub(super) elements: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) budget: Option<ValueBudget>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct EndBody {
+    pub(super) wait_ms: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListBody {
+    pub(super) statuses: Vec<String>,
+    pub(super) labels: Vec<(String, String)>,
+    pub(super) limit: usize,
+    #[serde(default)]
+    pub(super) since: Option<Timestamp>,
+    #[serde(default)]
+    pub(super) until: Option<Timestamp>,
+    #[serde(default)]
+    pub(super) before: Option<Position>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) waits: Vec<WaitKind>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct FindBody {
+    pub(super) by: NodeName,
+    pub(super) home: NodeName,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ForgetBody {
+    pub(super) node: NodeName,
+}

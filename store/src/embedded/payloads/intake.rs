@@ -1,0 +1,154 @@
+//! The queue in front of the payload threads: appends with payloads, and those of the same runs behind them.
+//!
+//! One thread at a time works for a run, so that its appends reach the journal in order. The queue is bounded by
+//! its callers, as that of the journal is.
+
+use std::collections::VecDeque;
+use std::collections::hash_map::Entry;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Condvar, Mutex, PoisonError};
+
+use crane_core::{RunId, limits};
+
+use crate::Append;
+use crate::embedded::live::RunMap;
+use crate::embedded::lock;
+use crate::embedded::queue::{Job, Queue, Waiter};
+
+/// An append that waits for a payload thread.
+pub(crate) struct QueuedAppend {
+    pub(crate) append: Append,
+    pub(crate) waiter: Waiter,
+    /// It came after the store was closed.
+    pub(crate) is_late: bool,
+}
+
+#[derive(Default)]
+struct Inner {
+    /// A run is here until its last append was passed on.
+    queued: RunMap<VecDeque<QueuedAppend>>,
+    /// Those of them for which no thread works.
+    ready: VecDeque<RunId>,
+    /// Appends that a thread has taken and whose outcome is unknown.
+    in_progress: RunMap<usize>,
+    closing: bool,
+    ended: bool,
+}
+
+/// Appends on their way to the payload threads.
+#[derive(Default)]
+pub(crate) struct Intake {
+    inner: Mutex<Inner>,
+    /// Whether any run is queued; saves all other appends the lock.
+    is_busy: AtomicBool,
+    wake: Condvar,
+    closed: Condvar,
+}
+
+impl Intake {
+    /// Whether an append must go through here.
+    pub(crate) fn is_for(&self, append: &Append) -> bool {
+        !append.payloads.is_empty()
+            || self.is_busy.load(Ordering::Acquire)
+                && lock(&self.inner).queued.contains_key(&append.run)
+    }
+
+    /// Adds an append.
+    pub(crate) fn push(&self, append: Append, waiter: Waiter) {
+        let inner = &mut *lock(&self.inner);
+        let queued = inner.queued.entry(append.run).or_insert_with(|| {
+            inner.ready.push_back(append.run);
+            VecDeque::new()
+        });
+        queued.push_back(QueuedAppend {
+            append,
+            waiter,
+            is_late: inner.closing,
+        });
+        self.is_busy.store(true, Ordering::Release);
+        self.wake.notify_one();
+    }
+
+    /// Waits for an append, which is in progress from then on; `None` when the store is gone.
+    pub(crate) fn take(&self) -> Option<QueuedAppend> {
+        let is_idle = |inner: &mut Inner| inner.ready.is_empty() && !inner.ended;
+        let woken = self.wake.wait_while(lock(&self.inner), is_idle);
+        let mut inner = woken.unwrap_or_else(PoisonError::into_inner);
+        let run = inner.ready.pop_front()?;
+        *inner.in_progress.entry(run).or_default() += 1;
+        let mut next = inner.queued.get_mut(&run)?.pop_front()?;
+        next.is_late |= inner.ended;
+        Some(next)
+    }
+
+    /// Gives the journal the append that was taken, unless it was refused, and lets the run's next one follow.
+    pub(crate) fn pass_on(&self, run: RunId, mut job: Option<Job>, journal: &Queue) {
+        let mut inner = lock(&self.inner);
+        // Nobody takes it from the queue of a store that is gone; dropping it answers its caller.
+        if let Some(job) = job.take_if(|_| !inner.ended) {
+            journal.push(job);
+        }
+        if inner.queued.get(&run).is_some_and(|next| !next.is_empty()) {
+            inner.ready.push_back(run);
+        } else {
+            inner.queued.remove(&run);
+        }
+        if inner.queued.is_empty() {
+            self.is_busy.store(false, Ordering::Release);
+            if inner.closing {
+                journal.close();
+            }
+        }
+    }
+
+    /// Notes that the outcome of an append is known.
+    pub(crate) fn settle(&self, run: RunId) {
+        if let Entry::Occupied(mut count) = lock(&self.inner).in_progress.entry(run) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+
+    /// Whether the journal may still get, or has perhaps got, an append that relies on the run's references.
+    pub(crate) fn is_in_progress(&self, run: RunId) -> bool {
+        lock(&self.inner).in_progress.contains_key(&run)
+    }
+
+    /// Closes the journal's queue as soon as it has all that is queued here.
+    pub(crate) fn close(&self, journal: &Queue) {
+        let mut inner = lock(&self.inner);
+        inner.closing = true;
+        if inner.queued.is_empty() {
+            journal.close();
+        }
+        self.closed.notify_all();
+    }
+
+    /// The store is gone: what is queued is refused.
+    pub(crate) fn end(&self) {
+        let mut inner = lock(&self.inner);
+        inner.closing = true;
+        inner.ended = true;
+        self.closed.notify_all();
+        self.wake.notify_all();
+    }
+
+    /// Waits a moment for disk space; returns whether the store is closing.
+    pub(crate) fn pause(&self) -> bool {
+        let (inner, _) = self
+            .closed
+            .wait_timeout_while(lock(&self.inner), limits::SPACE_PAUSE, |inner| {
+                !inner.closing
+            })
+            .unwrap_or_else(PoisonError::into_inner);
+        inner.closing
+    }
+}
+
+impl std::fmt::Debug for Intake {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Intake")
+    }
+}

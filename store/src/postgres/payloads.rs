@@ -1,0 +1,157 @@
+//! Payloads as the columns of statements, and reading them back.
+//!
+//! The statement that inserts events also inserts their payloads and references. Only what is too large for one
+//! statement is uploaded before (`writer/uploads.rs`); no reader sees it until the events name it.
+
+use std::ops::Range;
+
+use crane_core::payload::PayloadHash;
+use crane_core::{RunId, limits};
+use tokio_postgres::Row;
+use tokio_postgres::types::ToSql;
+
+use super::problem::Problem;
+use super::shared::Shared;
+use super::types::{Uuid, big};
+use super::{reads, shards, sql};
+use crate::blocks::{self, BLOCK_BYTES, Block};
+use crate::{Append, Error};
+
+/// Whether the payloads of an append are too large for the statement of its events.
+pub(crate) fn needs_upload(append: &Append) -> bool {
+    append.payload_bytes() > limits::STATEMENT_PAYLOAD_BYTES
+}
+
+/// The references and blocks of one statement.
+#[derive(Default)]
+pub(crate) struct PayloadColumns<'a> {
+    runs: Vec<Uuid>,
+    shards: Vec<i16>,
+    hashes: Vec<&'a [u8]>,
+    sizes: Vec<i64>,
+    block_hashes: Vec<&'a [u8]>,
+    numbers: Vec<i64>,
+    checksums: Vec<i64>,
+    data: Vec<&'a [u8]>,
+}
+
+impl<'a> PayloadColumns<'a> {
+    /// Adds the references of an append, and its blocks unless they were uploaded.
+    pub(crate) fn add_append(&mut self, append: &'a Append) {
+        let is_uploaded = needs_upload(append);
+        for payload in &append.payloads {
+            self.add_reference(append.run, &payload.hash, payload.value.size());
+            if !is_uploaded {
+                blocks::of(payload).for_each(|block| self.add_block(block));
+            }
+        }
+    }
+
+    /// Adds a reference; the same one twice counts once.
+    pub(crate) fn add_reference(&mut self, run: RunId, hash: &'a PayloadHash, bytes: usize) {
+        self.runs.push(Uuid(run));
+        self.shards.push(shards::number(run.shard()));
+        self.hashes.push(&hash.0);
+        self.sizes.push(big(bytes as u64));
+    }
+
+    /// Adds a block of a payload that has a reference here.
+    pub(crate) fn add_block(&mut self, block: Block<'a>) {
+        self.block_hashes.push(&block.hash.0);
+        self.numbers.push(big(block.number as u64));
+        self.checksums.push(block.checksum().into());
+        self.data.push(block.data);
+    }
+
+    /// Whether there is no reference.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    /// The last parameters of the statement.
+    pub(crate) fn params(&self) -> [&(dyn ToSql + Sync); 8] {
+        [
+            &self.runs,
+            &self.shards,
+            &self.hashes,
+            &self.sizes,
+            &self.block_hashes,
+            &self.numbers,
+            &self.checksums,
+            &self.data,
+        ]
+    }
+}
+
+/// A range of a payload, checked; `None` if no run names it.
+pub(crate) async fn read(
+    shared: &Shared,
+    hash: PayloadHash,
+    range: Range<usize>,
+) -> Result<Option<Vec<u8>>, Error> {
+    let numbers = blocks::numbers(&range);
+    let (from, to) = (big(numbers.start as u64), big(numbers.end as u64));
+    let rows = reads::query(
+        shared,
+        "read a payload",
+        sql::PAYLOAD,
+        &[&&hash.0[..], &from, &to],
+    )
+    .await?;
+    join(hash, &range, &rows).map_err(|problem| problem.into_error("a payload cannot be read"))
+}
+
+/// A range of a payload from the rows of [`sql::PAYLOAD`].
+pub(crate) fn join(
+    hash: PayloadHash,
+    range: &Range<usize>,
+    rows: &[Row],
+) -> Result<Option<Vec<u8>>, Problem> {
+    let Some(first) = rows.first() else {
+        return Ok(None);
+    };
+    let total = usize::try_from(first.try_get::<_, i64>(0)?).unwrap_or(usize::MAX);
+    let range = blocks::clamp(range, total);
+    let mut bytes = Vec::with_capacity(range.len().min(rows.len() * BLOCK_BYTES));
+    let mut rows = rows.iter();
+    for number in blocks::numbers(&range) {
+        let damaged = |detail: &str| Error::Corrupt {
+            file: format!("payload {hash}"),
+            offset: (number * BLOCK_BYTES) as u64,
+            detail: detail.to_owned(),
+        };
+        let is_next = |row: &&Row| row.try_get(1).ok() == Some(big(number as u64));
+        let row = rows
+            .next()
+            .filter(is_next)
+            .ok_or_else(|| damaged("a block is missing"))?;
+        let block = Block {
+            hash: &hash,
+            total,
+            number,
+            data: row.try_get(3)?,
+        };
+        if row.try_get::<_, i64>(2)? != i64::from(block.checksum()) {
+            return Err(damaged("a block fails its checksum").into());
+        }
+        bytes.extend_from_slice(block.within(&range));
+    }
+    Ok(Some(bytes))
+}
+
+/// Removes the payloads that no run names any more, a few with each statement.
+pub(crate) async fn release(shared: &Shared) -> Result<(), Problem> {
+    loop {
+        let loan = shared.pool.get(&shared.connector).await?;
+        let rows = loan
+            .conn()?
+            .query(
+                sql::RELEASE_PAYLOADS,
+                &[&limits::RETIRE_BATCH, &limits::RETIRE_PAYLOAD_BYTES],
+            )
+            .await?;
+        if rows.first().map_or(Ok(0_i64), |row| row.try_get(0))? == 0 {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! How a writer sends the writes of rows of a group.
+
+use super::{Stop, Writer};
+use crate::metrics::{self, Trouble};
+use crate::postgres::batch::Group;
+use crate::postgres::shared::Delays;
+use crate::postgres::{rows, sql};
+
+impl Writer {
+    /// Carries out the writes of rows, and notes their outcomes.
+    pub(super) async fn rows(&mut self, group: &mut Group) -> Result<(), Stop> {
+        let calls = rows::Calls::of(group.row_writes());
+        let mut outcomes = calls.refused;
+        let mut stopped = Ok(());
+        for call in calls.statements {
+            match self.row_writes(&call).await {
+                Ok(more) => outcomes.extend(more),
+                Err(stop) => {
+                    stopped = Err(stop);
+                    break;
+                }
+            }
+        }
+        for (job, outcome) in outcomes {
+            group.settle(job, outcome);
+        }
+        stopped
+    }
+
+    /// Sends writes of rows until there is an answer.
+    async fn row_writes(&mut self, call: &rows::Call<'_>) -> Result<Vec<rows::Outcome>, Stop> {
+        let mut delays = Delays::new(self.shared.lease.ttl());
+        loop {
+            let me = match self.shared.lease.incarnation() {
+                Some(me) => me,
+                None if call.is_fenced() => return Err(Stop::LeaseOver),
+                None => 0,
+            };
+            let answer = self.query(sql::ROW_WRITES, &call.params(&me)).await;
+            let answer = answer.and_then(|rows| call.outcomes(&rows));
+            match self.endure(answer, &mut delays).await {
+                Ok(Some(outcomes)) => return Ok(outcomes),
+                Ok(None) => {}
+                Err(Stop::Refused(problem)) if problem.is_of_values() => {
+                    metrics::error(Trouble::RowWrite);
+                    let error = problem.into_error("the database refuses a write of rows");
+                    return Ok(call.all(&error));
+                }
+                Err(stop) => return Err(stop),
+            }
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Payloads that are too large for the statement of their events.
+//!
+//! ```text
+//!   blocks ─> writes of other runs ─> blocks ─> ... ─> the events, which name the payloads ─> ack
+//! ```
+//!
+//! One statement with a gigabyte would pass every timeout, and an open transaction would hold up a takeover. So the
+//! blocks go first, in fenced statements of their own. Their references keep them for as long as the epoch lasts,
+//! and only in that epoch can the events follow.
+
+use std::collections::VecDeque;
+
+use crane_core::limits;
+
+use super::{Stop, Writer, fenced};
+use crate::postgres::batch::Group;
+use crate::postgres::connect::Params;
+use crate::postgres::payloads::{PayloadColumns, needs_upload};
+use crate::postgres::queue::{Job, Task, Waiter};
+use crate::postgres::shared::Delays;
+use crate::postgres::types::{Uuid, big};
+use crate::postgres::{shards, sql};
+use crate::{Append, Error, Write, blocks};
+
+/// An append whose payloads are being uploaded.
+pub(super) struct Upload {
+    append: Append,
+    waiter: Waiter,
+    /// Blocks that the database has.
+    sent: usize,
+    /// Later appends of its run.
+    behind: Vec<Job>,
+}
+
+/// Where an upload is after a statement.
+enum Uploaded {
+    Partly,
+    Fully,
+    Refused(Error),
+}
+
+impl Writer {
+    /// Returns a job unless it needs an upload, or must wait for one.
+    pub(super) fn admit(&mut self, job: Job) -> Option<Job> {
+        if let Task::Write(Write::Append(append)) = &job.task
+            && let Some(upload) = self
+                .uploads
+                .iter_mut()
+                .find(|upload| upload.append.run == append.run)
+        {
+            upload.behind.push(job);
+            return None;
+        }
+        let Job { task, waiter } = job;
+        match task {
+            Task::Write(Write::Append(append)) if needs_upload(&append) => {
+                self.uploads.push_back(Upload {
+                    append,
+                    waiter,
+                    sent: 0,
+                    behind: Vec::new(),
+                });
+                None
+            }
+            Task::Write(_) | Task::Probe => Some(Job { task, waiter }),
+        }
+    }
+
+    /// Sends one statement of the upload whose turn it is; returns the jobs that need not wait any more.
+    pub(super) async fn continue_upload(&mut self, mut upload: Upload) -> Vec<Job> {
+        let refused = match self.send_blocks(&upload.append, &mut upload.sent).await {
+            Ok(Uploaded::Partly) => {
+                self.uploads.push_back(upload);
+                return Vec::new();
+            }
+            Ok(Uploaded::Fully) => Ok(None),
+            Ok(Uploaded::Refused(error)) => Ok(Some(error)),
+            Err(Stop::Refused(problem)) if problem.is_of_values() => {
+                Ok(Some(problem.into_error("the database refuses a payload")))
+            }
+            Err(stop) => Err(stop),
+        };
+        let (run, epoch) = (Uuid(upload.append.run), big(upload.append.fence.epoch.0));
+        let job = Job {
+            task: Task::Write(Write::Append(upload.append)),
+            waiter: upload.waiter,
+        };
+        let mut group = Group::fill(&mut VecDeque::from([job]));
+        match refused {
+            Ok(None) => self.carry_out(&mut group).await,
+            Ok(Some(error)) => group.settle(0, Err(error)),
+            Err(stop) => self.give_up(&mut group, stop),
+        }
+        // With any other outcome a statement may still be on its way, and the end of the epoch ends the upload.
+        if matches!(
+            group.outcomes[..],
+            [Some(Ok(()) | Err(Error::Conflict { .. }))]
+        ) && self.query(sql::END_UPLOAD, &[&run, &epoch]).await.is_err()
+        {
+            self.conn = None;
+        }
+        self.report(&group);
+        group.tell();
+        upload.behind
+    }
+
+    async fn send_blocks(&mut self, append: &Append, sent: &mut usize) -> Result<Uploaded, Stop> {
+        if let Err(error) = self.shared.still_open() {
+            return Ok(Uploaded::Refused(error));
+        }
+        let columns = next_blocks(append, sent);
+        if columns.is_empty() {
+            return Ok(Uploaded::Fully);
+        }
+        let (shard, epoch) = (
+            shards::number(append.run.shard()),
+            big(append.fence.epoch.0),
+        );
+        let mut delays = Delays::new(self.shared.lease.ttl());
+        loop {
+            let me = self.shared.lease.incarnation().ok_or(Stop::LeaseOver)?;
+            let fence: Params<'_> = &[&shard, &epoch, &me];
+            let answer = self
+                .query(sql::UPLOAD, &[fence, &columns.params()].concat())
+                .await;
+            if let Some(owned) = self.endure(answer, &mut delays).await? {
+                return Ok(match owned.is_empty() {
+                    true => Uploaded::Refused(fenced(append, None)),
+                    false => Uploaded::Partly,
+                });
+            }
+        }
+    }
+}
+
+/// As many blocks behind the first `sent` as one statement takes; counts them as sent.
+fn next_blocks<'a>(append: &'a Append, sent: &mut usize) -> PayloadColumns<'a> {
+    let mut columns = PayloadColumns::default();
+    let mut bytes = 0;
+    for block in append.payloads.iter().flat_map(blocks::of).skip(*sent) {
+        if bytes >= limits::STATEMENT_PAYLOAD_BYTES {
+            break;
+        }
+        columns.add_reference(append.run, block.hash, block.total);
+        columns.add_block(block);
+        bytes += block.data.len();
+        *sent += 1;
+    }
+    columns
+}
