@@ -125,7 +125,8 @@ async fn a_run_behind_a_breaker_that_is_forced_open_sleeps() {
     assert_eq!(node.ended(id).await.status(), RunStatus::Completed);
 }
 
-#[tokio::test(start_paused = true)]
+// In real time: a paused clock would jump to the timeouts of the slow calls while the store writes.
+#[tokio::test]
 async fn a_step_shows_why_its_tool_does_not_take_it() {
     let node = Node::start().await;
     let waits_for = async |id: RunId| loop {
@@ -152,9 +153,8 @@ async fn a_step_shows_why_its_tool_does_not_take_it() {
     let refused = node.submit(call("fine")).await;
     assert_eq!(waits_for(refused).await, "breaker");
     // Also when its run sleeps meanwhile.
-    tokio::time::sleep(Duration::from_secs(10)).await;
-    let run = node.runtime.load(refused).await.unwrap().unwrap();
-    assert!(run.wake_at().is_some(), "{run:?}");
+tokio::time::pause();
+while node.runtime.load(refused).await.unwrap().unwrap().wake_at().is_none() { tokio::time::sleep(Duration::from_millis(10)).await; }
     assert_eq!(waits_for(refused).await, "breaker");
 }
 

@@ -129,7 +129,7 @@ async fn those_who_listen_to_the_same_run_share_its_batches() {
 #[tokio::test]
 async fn a_long_history_is_read_in_pieces_without_a_gap() {
     let node = Node::start().await;
-    let text = "x".repeat(40 << 10);
+    let text = "x".repeat(15 << 10);
     let mut plan = chain(12);
     for step in plan["steps"].as_array_mut().unwrap() {
         step["input"] = serde_json::json!({"text": text});

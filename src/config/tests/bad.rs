@@ -186,7 +186,7 @@ const IN_FILE: &[(&str, &str, &str)] = &[
         "\"64MiB\"",
     ),
     (
-        "[limits]\nrun_bytes = \"1GiB\"",
+        "[limits]\nrun_bytes = \"2GiB\"",
         "crane.toml:2: limits.run_bytes",
         "from 1KiB to",
     ),
@@ -263,19 +263,17 @@ const IN_FILE: &[(&str, &str, &str)] = &[
         "has no effect together with",
     ),
     (
-        "[tools.http]\nresponse_bytes = \"2MiB\"",
+        "[tools.http]\nresponse_bytes = \"65MiB\"",
         "crane.toml:2: tools.http.response_bytes",
-        "from 1KiB to 1MiB",
+        "from 1KiB to 64MiB",
     ),
     (
-        "[limits]\npayload_bytes = \"8MiB\"\nrun_bytes = \"4MiB\"",
+        "[limits]\npayload_bytes = \"8MiB\"\nrun_payload_bytes = \"4MiB\"",
         "crane.toml:2: limits.payload_bytes",
-        "at most limits.run_bytes, which is 4MiB",
+        "at most limits.run_payload_bytes, which is 4MiB",
     ),
     (
-        "[limits]\nrun_bytes = \"512KiB\"",
-        "crane.toml:2: limits.run_bytes",
-        "at least limits.payload_bytes, which is 1MiB",
+        "[limits]\ninline_bytes = \"2MiB\"", "crane.toml:2: limits.inline_bytes", "from 1KiB to 1MiB",
     ),
     (
         "[limits]\nsteps = 10\nparallel_steps = 20",
@@ -440,7 +438,7 @@ const IN_ENVIRONMENT: &[(&str, &str, &str)] = &[
     (
         "CRANE__LIMITS__STEPS",
         "many",
-        "limits.steps: must be a whole number from 1 to 100000, got \"many\"",
+        "limits.steps: must be a whole number from 1 to 1000000, got \"many\"",
     ),
     ("CRANE__LIMITS__STEPS", "", "got \"\""),
     ("CRANE__API__TOKENS", "a b,c", "without blanks"),

@@ -50,9 +50,9 @@ fn a_request_of_four_mebibytes_fits_and_one_byte_more_does_not() {
 }
 
 #[test]
-fn the_input_of_a_step_and_of_a_run_is_a_mebibyte_at_most() {
+fn the_input_of_a_step_and_of_a_run_has_a_limit() {
     let home = Home::new();
-    let serving = Serving::start(&home);
+    let serving = Serving::with(&home, &[("CRANE__LIMITS__PAYLOAD_BYTES", "1MiB")]);
     let fits = json!({ "t": "x".repeat((1 << 20) - 8) });
     let large = json!({ "t": "x".repeat((1 << 20) - 7) });
     let run = serving.post("/runs?wait=30s", &one("echo", &fits)).json();

@@ -185,7 +185,7 @@ fn a_plan_at_its_limits_is_taken_and_past_them_refused() {
         "validation_error",
     );
     let large = json!({ "prompt": "calculate 1", "input": { "x": "y".repeat(1 << 20) } });
-    assert_error(&node.send("POST", RUNS, &large), 422, "validation_error");
+    assert_eq!(node.send("POST", RUNS, &large).code, 201);
     let huge = json!({ "prompt": "calculate 1", "input": { "x": "y".repeat(4 << 20) } });
     assert_error(&node.send("POST", RUNS, &huge), 413, "payload_too_large");
 }
