@@ -2,6 +2,7 @@
 
 use crane_actors::stored_plans::{self, PlanHead};
 use crane_api_types::{StoredPlan, StoredPlanSummary};
+use crane_core::run::view::without_credentials;
 
 /// A stored plan without its text.
 pub fn summary(head: PlanHead) -> StoredPlanSummary {
@@ -26,6 +27,6 @@ pub fn plan(stored: stored_plans::StoredPlan) -> StoredPlan {
         version,
         steps,
         stored_at,
-        plan: stored.text,
+        plan: without_credentials(&stored.text).into_owned(),
     }
 }

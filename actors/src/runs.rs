@@ -9,6 +9,7 @@
 use std::fmt;
 
 use crane_core::RunId;
+use crane_core::run::Signal;
 use futures_util::future::BoxFuture;
 
 use crate::submit::Request;
@@ -23,10 +24,13 @@ pub struct Unreached {
     pub is_retryable: bool,
 }
 
-/// Runs of all shards and nodes. Both requests are durable when they return, and harmless to repeat.
+/// Runs of all shards and nodes. All requests are durable when they return, and harmless to repeat.
 pub trait Runs: fmt::Debug + Send + Sync + 'static {
     /// Makes sure that the run `id` exists: creates it from `request` unless an earlier attempt did.
     fn ensure(&self, id: RunId, request: Request) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// Sends something to a run. A repeat is recognized by the signal's key, or by the step that it answers.
+    fn signal(&self, id: RunId, signal: Signal) -> BoxFuture<'_, Result<(), Unreached>>;
 
     /// Cancels a run; succeeds as well when the run has ended already.
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;

@@ -80,6 +80,9 @@ pub struct Run {
     /// What it waits for, while it waits; of several things the one that matters first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,
+    /// The number of signals that no wait has taken, by name, if there are any.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unused_signals: BTreeMap<String, u32>,
     /// Any JSON, once the run has completed.
     #[schema(value_type = Value)]
     pub result: Option<Json>,

@@ -3,6 +3,7 @@
 use crane_actors::runs::{Runs, Unreached};
 use crane_actors::submit;
 use crane_core::RunId;
+use crane_core::run::Signal;
 use futures_util::future::BoxFuture;
 
 use crate::error::{ErrorKind, RouteError};
@@ -17,6 +18,11 @@ impl Runs for Routing {
             let (id, response) = self.submit(submission, None).await?;
             Ok(done(id, response)?)
         })
+    }
+
+    fn signal(&self, id: RunId, signal: Signal) -> BoxFuture<'_, Result<(), Unreached>> {
+        let request = Request::Signal(Box::new(signal));
+        Box::pin(async move { Ok(done(id, self.send(id, &request).await?)?) })
     }
 
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>> {

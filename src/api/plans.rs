@@ -87,7 +87,7 @@ async fn put_plan(
 #[utoipa::path(
     get, path = "/plans/{name}", tag = "plans", operation_id = "get_plan",
     params(("name" = String, Path, description = "The stored plan")),
-    responses((status = OK, body = StoredPlan, description = "The plan as it was written")),
+    responses((status = OK, body = StoredPlan, description = "The plan as it was written, with `***` for credentials in headers")),
 )]
 async fn get_plan(State(api): State<Api>, Named(name): Named) -> Result<Response, ApiError> {
     let stored = api.node.runtime().stored_plan(&name).await;

@@ -260,15 +260,15 @@ fn message(name: &str, steps: &[Value]) -> Value {
 /// Those that never end are the checker's to report.
 fn wait_for_ends(fleet: &Fleet, patience: Duration) {
     let begun = Instant::now();
-// In one request, since runs change between these.
-let path = "/api/v1/runs?limit=1&status=pending,running,waiting";
-        let is_left = || {
-            let answer = fleet.any_ready().ask(path);
-            answer.map_or(true, |answer| answer.header("x-total-count") != Some("0"))
-        };
-        while is_left() && begun.elapsed() < patience {
-            thread::sleep(Duration::from_millis(100));
-        }
+    // In one request, since runs change between these.
+    let path = "/api/v1/runs?limit=1&status=pending,running,waiting";
+    let is_left = || {
+        let answer = fleet.any_ready().ask(path);
+        answer.map_or(true, |answer| answer.header("x-total-count") != Some("0"))
+    };
+    while is_left() && begun.elapsed() < patience {
+        thread::sleep(Duration::from_millis(100));
+    }
 }
 
 /// All runs, page by page.

@@ -153,8 +153,18 @@ async fn a_step_shows_why_its_tool_does_not_take_it() {
     let refused = node.submit(call("fine")).await;
     assert_eq!(waits_for(refused).await, "breaker");
     // Also when its run sleeps meanwhile.
-tokio::time::pause();
-while node.runtime.load(refused).await.unwrap().unwrap().wake_at().is_none() { tokio::time::sleep(Duration::from_millis(10)).await; }
+    tokio::time::pause();
+    while node
+        .runtime
+        .load(refused)
+        .await
+        .unwrap()
+        .unwrap()
+        .wake_at()
+        .is_none()
+    {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     assert_eq!(waits_for(refused).await, "breaker");
 }
 

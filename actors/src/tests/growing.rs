@@ -15,8 +15,8 @@ async fn a_run_with_much_to_decide_takes_many_turns() {
     let id = node.submit(json!({ "steps": [each] })).await;
     let run = node.ended(id).await;
     let nothing = vec![Value::Null; 5_000];
-let result = node.runtime.payloads().whole(&run.result.unwrap()).await;
-assert_eq!(result.unwrap().to_value(), json!(nothing));
+    let result = node.runtime.payloads().whole(&run.result.unwrap()).await;
+    assert_eq!(result.unwrap().to_value(), json!(nothing));
 }
 
 #[tokio::test]

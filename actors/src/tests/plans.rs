@@ -39,8 +39,8 @@ async fn a_stored_plan_is_read_as_it_was_written() {
     assert_eq!(stored.text.as_str(), large.to_string());
     let id = node.runtime.submit(keyed(&node, "large", "k").await, false);
     let run = node.ended(id.await.unwrap().run.id).await;
-let result = node.runtime.payloads().whole(&run.result.unwrap()).await;
-assert_eq!(result.unwrap().to_value(), large["steps"][0]["input"]);
+    let result = node.runtime.payloads().whole(&run.result.unwrap()).await;
+    assert_eq!(result.unwrap().to_value(), large["steps"][0]["input"]);
 }
 
 #[tokio::test]

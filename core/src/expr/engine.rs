@@ -14,7 +14,7 @@ use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehav
 
 use super::write::{WriteError, Writer};
 use super::{guard, members, order};
-use crate::limits;
+use crate::{limits, number};
 
 /// The engine that all expressions share.
 pub(super) static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
@@ -128,7 +128,7 @@ fn range(
     Ok(Value::from(list.collect::<Vec<_>>()))
 }
 
-/// `from_json`: the value that a string holds as JSON.
+/// `from_json`: the value that a string holds as JSON. A number that would lose digits becomes a string.
 fn from_json(state: &State<'_, '_>, text: &Value) -> Result<Value, Error> {
     if text.is_undefined() {
         return Err(Error::from(ErrorKind::UndefinedError));
@@ -138,7 +138,8 @@ fn from_json(state: &State<'_, '_>, text: &Value) -> Result<Value, Error> {
         return Err(invalid(format!("from_json takes a string, not {kind}")));
     };
     state.consume_fuel(text.len() as u64 / 8)?;
-    serde_json::from_str(text)
+    number::read_exact(text)
+        .and_then(serde_json::from_value)
         .map_err(|error| invalid(format!("from_json takes a string of JSON: {error}")))
 }
 
@@ -175,6 +176,13 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::super::names::{FILTERS, FUNCTIONS, TESTS};
     use super::*;
+
+    #[test]
+    fn from_json_keeps_the_digits_of_long_numbers() {
+        let number = "123456789012345678901234567890";
+        let read = eval(&format!("'{number}' | from_json")).unwrap();
+        assert_eq!(read.as_str(), Some(number));
+    }
 
     #[test]
     fn every_listed_filter_and_test_exists_in_the_engine() {

@@ -2,6 +2,8 @@
 //! known without a look at the other steps, and by kind and number they are a part of what stores keep about
 //! each run.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::Run;
@@ -39,6 +41,11 @@ impl OpenWaits {
 }
 
 impl Run {
+    /// The number of signals that no wait has taken, by name.
+    pub fn unused_signals(&self) -> BTreeMap<&str, usize> {
+        self.signals.counts()
+    }
+
     /// The steps with a wait that somebody can end and nobody has, in their order.
     pub fn open_waits(&self) -> impl Iterator<Item = (StepIndex, WaitKind)> {
         let asking = self.asking.iter();

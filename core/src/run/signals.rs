@@ -79,6 +79,14 @@ impl Signals {
         self.kept.values().map(VecDeque::len).sum()
     }
 
+    /// How many are kept under each name.
+    pub(super) fn counts(&self) -> BTreeMap<&str, usize> {
+        self.kept
+            .iter()
+            .map(|(name, kept)| (&**name, kept.len()))
+            .collect()
+    }
+
     /// What the next wait of this name takes.
     pub(super) fn early(&self, name: &str) -> Option<Answer> {
         self.kept.get(name)?.front().map(Answer::from)

@@ -10,6 +10,7 @@ mod values;
 mod wait;
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
@@ -46,6 +47,8 @@ pub struct RunView<'a> {
     execution_log: ExecutionLog<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting_for: Option<Waiting<'a>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    unused_signals: BTreeMap<&'a str, usize>,
     result: Option<&'a Json>,
     error: Option<&'a str>,
     seq: Seq,
@@ -72,6 +75,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         input: accepted.map(|accepted| &accepted.input),
         execution_log: ExecutionLog(run),
         waiting_for: step::run_waits_for(run, status),
+        unused_signals: run.unused_signals(),
         result: run.result.as_ref(),
         error: run.error.as_deref(),
         seq: run.seq,

@@ -1,6 +1,8 @@
 //! The API of two nodes with a store in common: whichever is asked, the answer is the same, byte by
 //! byte, and a run that moves is followed.
 
+mod answers;
+
 use std::time::Duration;
 
 use crane_actors::Runtime;

@@ -139,3 +139,26 @@ async fn hides_credentials_in_inputs_that_are_stored_apart() {
         assert_eq!(whole["headers"]["authorization"], "***");
     }
 }
+
+#[tokio::test]
+async fn refuses_answers_of_a_hundred_megabytes() {
+    let bench = Bench::new().await;
+    let question = json!({ "id": "w", "depends_on": ["tell"], "wait": { "ask": "Well?" } });
+    let (id, link) = links::waiting(&bench, question, 1).await;
+    let run = format!("{BASE}/runs/{id}");
+    for path in [
+        link,
+        format!("{run}/signals/w"),
+        format!("{run}/steps/w/answer"),
+    ] {
+        // Without a length, so that it is refused while it is read.
+        let pieces = (0..100).map(|_| std::io::Result::Ok(vec![b' '; MIB]));
+        let body = Body::from_stream(futures_util::stream::iter(pieces));
+        let request = Request::post(path).header("content-type", "application/json");
+        bench
+            .call(request.body(body).unwrap())
+            .await
+            .refused(413, "payload_too_large");
+    }
+    assert_eq!(bench.get("/waits").await.json()[0]["run_id"], id);
+}

@@ -232,3 +232,16 @@ async fn a_plan_uses_stored_plans_as_they_are_when_its_run_begins() {
     let run = bench.call(yaml.unwrap()).await.json();
     assert_eq!(run["result"], json!({ "v": 2 }));
 }
+
+#[tokio::test]
+async fn hides_the_credentials_in_a_stored_plan() {
+    let bench = Bench::new().await;
+    let input = json!({ "headers": { "authorization": "Bearer hush" } });
+    bench.put_plan("p", &one("echo", &input)["plan"]).await;
+    let shown = bench.get("/plans/p").await.text;
+    assert!(shown.contains("***") && !shown.contains("hush"), "{shown}");
+    assert_eq!(
+        bench.ended(&json!({ "plan_name": "p" })).await["result"],
+        input
+    );
+}

@@ -143,6 +143,9 @@ pub(super) fn run(run: &Run) -> String {
         "error",
         one_line(run.error.as_deref().unwrap_or_default(), usize::MAX),
     );
+    for (name, count) in run.unused_signals() {
+        line("signal", format!("{name}: {count} not taken by a wait"));
+    }
     if let Some(result) = &run.result {
         line("result", payload(result));
     }

@@ -273,7 +273,9 @@ const IN_FILE: &[(&str, &str, &str)] = &[
         "at most limits.run_payload_bytes, which is 4MiB",
     ),
     (
-        "[limits]\ninline_bytes = \"2MiB\"", "crane.toml:2: limits.inline_bytes", "from 1KiB to 1MiB",
+        "[limits]\ninline_bytes = \"2MiB\"",
+        "crane.toml:2: limits.inline_bytes",
+        "from 1KiB to 1MiB",
     ),
     (
         "[limits]\nsteps = 10\nparallel_steps = 20",

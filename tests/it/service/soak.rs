@@ -69,7 +69,13 @@ fn soak(rounds: u32, with_keys: bool) -> Vec<String> {
     }
     node.wait_until_ready();
     // The failures that plans ask for have opened it, and would do so again for longer and longer.
-    let closed = wire::ask(address, "POST", "/api/v1/tools/fail/breaker", &[], r#"{"state":"closed"}"#);
+    let closed = wire::ask(
+        address,
+        "POST",
+        "/api/v1/tools/fail/breaker",
+        &[],
+        r#"{"state":"closed"}"#,
+    );
     assert_eq!(closed.unwrap().status, 200);
     stop.store(true, Ordering::Relaxed);
     let submitted: Vec<Submitted> = submitters
@@ -115,16 +121,16 @@ fn repeat(address: SocketAddr, submitted: &[Submitted], wrong: &mut Vec<String>)
 
 fn wait_until_all_have_ended(address: SocketAddr) {
     let begun = Instant::now();
-// In one request, since runs change between these.
-let path = "/api/v1/runs?limit=1&status=pending,running,waiting";
-        let is_left = || {
-            let answer = wire::ask(address, "GET", path, &[], "").unwrap();
-            answer.header("x-total-count") != Some("0")
-        };
-        // Those that never end are the checker's to report.
-        while is_left() && begun.elapsed() < PATIENCE {
-            thread::sleep(PAUSE);
-        }
+    // In one request, since runs change between these.
+    let path = "/api/v1/runs?limit=1&status=pending,running,waiting";
+    let is_left = || {
+        let answer = wire::ask(address, "GET", path, &[], "").unwrap();
+        answer.header("x-total-count") != Some("0")
+    };
+    // Those that never end are the checker's to report.
+    while is_left() && begun.elapsed() < PATIENCE {
+        thread::sleep(PAUSE);
+    }
 }
 
 /// All runs of the node, page by page.

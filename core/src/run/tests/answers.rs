@@ -43,6 +43,7 @@ fn early_signals_are_taken_in_their_order() {
     assert_eq!(got(&turn), json!([1, 2]));
     // The third is left over, and the run ends all the same.
     bench.complete("after");
+    assert_eq!(bench.run.unused_signals(), [("paid", 1)].into());
     assert_eq!(bench.run.status(), RunStatus::Completed);
 }
 

@@ -5,12 +5,13 @@
 //! crash can take back what it starts from, that refused inputs change nothing, and that every run
 //! comes to an end.
 
+mod journal;
 mod plans;
 
 use proptest::prelude::*;
 
 use super::*;
-use crate::run::RetryOptions;
+use crate::run::{RetryOptions, Signal, SignalKind, SignalTo};
 use plans::plans;
 
 /// What the world may do to a run, drawn with numbers that pick among what is possible.
@@ -32,6 +33,8 @@ enum Act {
     Save,
     /// Somebody sends the signal that waits are for.
     Signal(u8),
+    /// Somebody answers one of the steps that have asked, whether it has an answer or not.
+    Answer(u8),
 }
 
 fn acts() -> impl Strategy<Value = Vec<Vec<Act>>> {
@@ -47,6 +50,7 @@ fn acts() -> impl Strategy<Value = Vec<Vec<Act>>> {
         1 => Just(Act::Start),
         2 => Just(Act::Save),
         2 => any::<u8>().prop_map(Act::Signal),
+        4 => any::<u8>().prop_map(Act::Answer),
     ];
     prop::collection::vec(prop::collection::vec(act, 1..4), 1..40)
 }
@@ -65,6 +69,16 @@ fn outcome(number: u8) -> Outcome {
         12 => Outcome::Refused(ToolError::new(Unavailable, "cut off")),
         _ => Outcome::Aborted,
     }
+}
+
+fn send(to: SignalTo, number: u8) -> Input {
+    Input::Signal(Box::new(Signal {
+        to,
+        data: Signal::decision(number > 60, Some(&number.to_string())),
+        by: Some("ada".into()),
+        key: None,
+        kind: SignalKind::Any,
+    }))
 }
 
 struct World {
@@ -207,19 +221,24 @@ impl World {
                 Act::Poison => inputs.push(Input::Poison("poisoned".into())),
                 Act::Start => inputs.push(Input::Start),
                 Act::Save => self.save(),
-                Act::Signal(data) => inputs.push(Input::Signal(Box::new(crate::run::Signal {
-                    to: crate::run::SignalTo::Name("ping".into()),
-                    data: Json::from_value(&json!(data)),
-                    by: None,
-                    key: None,
-                    kind: crate::run::SignalKind::Any,
-                }))),
+                Act::Signal(data) => inputs.push(send(SignalTo::Name("ping".into()), data)),
+                Act::Answer(which) => inputs.extend(self.answer(which)),
             }
         }
         self.turn(inputs);
         if let Some(lost) = crash {
             self.crash(lost);
         }
+    }
+
+    fn answer(&self, which: u8) -> Option<Input> {
+        let run = &self.bench.run;
+        let steps = (0..run.steps.len()).filter(|step| run.steps[*step].question.is_some());
+        let step = steps.cycle().nth(usize::from(which))?;
+        Some(send(
+            SignalTo::Step(run.address(StepIndex::from_position(step))?),
+            which,
+        ))
     }
 
     /// A retry that names every step of unknown outcome.
@@ -323,6 +342,8 @@ proptest! {
             prop_assert_eq!(world.bench.run.round, round.next());
             world.finish();
         }
+        world.bench.check_answers();
+        world.bench.check_order_of_outputs();
         prop_assert_eq!(world.bench.read_back(), world.bench.run);
     }
 

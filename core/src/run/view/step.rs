@@ -133,7 +133,7 @@ pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
     })
 }
 
-/// The resolved input of a step as users see it, without credentials.
+/// The resolved input of a step, or a plan, as users see it: credentials in headers are hidden.
 pub fn without_credentials(input: &Json) -> Cow<'_, Json> {
     hide::json(input)
 }

@@ -16,7 +16,8 @@ pub(super) fn plans() -> impl Strategy<Value = Value> {
 }
 
 fn plan_of(shapes: &[Shape]) -> Value {
-    json!({ "steps": steps_of(shapes, 0) })
+    let named = json!({ "input": { "n": 0 }, "steps": steps_of(&shapes[..shapes.len().min(2)], 3), "output": "${input.n}" });
+    json!({ "steps": steps_of(shapes, 0), "plans": { "named": named } })
 }
 
 /// Makes something else of a call: a group, a loop, a wait. `seed` is different for each step.
@@ -42,7 +43,7 @@ fn dress(step: &mut Value, seed: u16, depth: usize) {
         kept
     };
     let mut dressed = keep(step);
-    match (seed >> 1) % 8 {
+    match (seed >> 1) % 11 {
         0 => dressed["steps"] = json!(inner()),
         1 => {
             dressed["steps"] = json!(inner());
@@ -68,12 +69,26 @@ fn dress(step: &mut Value, seed: u16, depth: usize) {
             return;
         }
         5 => {
-            step["until"] = json!("run.id == output or true");
+            step["until"] = json!("output == 'done' or output.n is even");
+            step["max_turns"] = json!(3);
             return;
         }
         6 => {
             dressed["wait"] = json!({"signal": "ping", "default": 0});
             dressed["timeout"] = json!("30ms");
+        }
+        7 => {
+            dressed["wait"] = json!({"approval": "Well?"});
+            dressed["timeout"] = json!("200ms");
+        }
+        8 => {
+            dressed["wait"] = json!({"ask": "And ${item}?", "default": "${item}"});
+            dressed["for_each"] = json!([1, 2]);
+            dressed["timeout"] = json!("200ms");
+        }
+        9 => {
+            dressed["plan"] = json!("named");
+            dressed["input"] = json!({"n": seed});
         }
         _ => dressed["wait"] = json!("20ms"),
     }
