@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
 use crane_core::run::{Input, Rejected, RetryOptions, Signal};
-use crane_core::{Run, RunId, RunStatus, Seq, ShardId, limits};
+use crane_core::{Json, Run, RunId, RunStatus, Seq, ShardId, limits};
 use crane_store::{Filter, Listing, Page, Summary};
 use ractor::Actor;
 use tokio::sync::{oneshot, watch};
@@ -160,11 +160,15 @@ impl Runtime {
     /// # Errors
     /// No such run, it has ended or is not here, nothing in it waits under that name, the wait was ended by
     /// another answer, or the data is not what it asks for.
-    pub async fn signal(&self, id: RunId, signal: Signal) -> Result<Run, ChangeError> {
+    pub async fn signal(&self, id: RunId, mut signal: Signal) -> Result<Run, ChangeError> {
         let known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
         let findings = check_signal(&known, &signal);
         if !findings.is_empty() {
             return Err(ChangeError::Invalid(findings));
+        }
+        // Webhooks often contain the URL that they are sent to.
+        if let Some(hidden) = crate::links::hidden(signal.data.as_str()) {
+            signal.data = Json::from_trusted(hidden);
         }
         // It has the name of its sender in it.
         self.change(id, Input::Signal(Box::new(signal)), None).await

@@ -142,9 +142,7 @@ impl CallContext {
         if !hub.is_watched() || durable.load(Ordering::Acquire) < start.0 {
             return;
         }
-        let secrets = self.secrets.iter();
-        let mut data = secrets.fold(data(), |data, secret| secret.hide_in(data));
-        links::hide(&mut data);
+        let data = self.mask(data());
         if Json::from_value(&data).size() <= limits::PROGRESS_BYTES {
             hub.send(origin.run, || StepProgress {
                 step: origin.step.clone(),
@@ -152,6 +150,15 @@ impl CallContext {
                 data,
             });
         }
+    }
+
+    /// Hides the secrets and links of this call. That is done to all that a tool returns; a tool that shortens a text
+    /// does it first, since a part of a secret is not recognized.
+    pub fn mask(&self, mut value: Value) -> Value {
+        links::hide(&mut value);
+        self.secrets
+            .iter()
+            .fold(value, |value, secret| secret.hide_in(value))
     }
 }
 

@@ -19,6 +19,7 @@
 //! ```
 
 mod arrival;
+mod attempts;
 mod check;
 mod decide;
 mod early;

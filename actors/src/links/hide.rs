@@ -5,6 +5,11 @@ use serde_json::Value;
 
 use super::{PATH, PROOF_CHARS, is_proof, read, run_of};
 
+/// A slash as it is, and in a URL, in JSON, in JSON inside of JSON, and in HTML.
+const SLASHES: [&str; 9] = [
+    "/", "%2F", "%2f", r"\/", r"\u002F", r"\u002f", r"\\/", "&#x2F;", "&#47;",
+];
+
 /// Puts the placeholders back where a value has links, of whichever step and run.
 pub(crate) fn hide(value: &mut Value) {
     match value {
@@ -33,7 +38,7 @@ pub(crate) fn hidden(text: &str) -> Option<String> {
     let mut copied = 0;
     for (at, _) in text.match_indices(PATH) {
         let behind = text.get(at + PATH.len()..).unwrap_or_default();
-        let mut slash = ["/", "%2F", "%2f"].into_iter();
+        let mut slash = SLASHES.into_iter();
         let Some(token) = slash.find_map(|slash| behind.strip_prefix(slash)) else {
             continue;
         };
@@ -72,7 +77,7 @@ fn token_at(text: &str) -> Option<(usize, LinkPlace)> {
 /// Where the address of a node begins that a text ends with; the end of the text if it has none there.
 fn address_at(text: &str) -> usize {
     let schemes = [
-        "http://", "https://", "http%3A", "https%3A", "http%3a", "https%3a",
+        "http:", "https:", "http%3A", "https%3A", "http%3a", "https%3a",
     ];
     let start = schemes.iter().filter_map(|scheme| text.rfind(scheme)).max();
     let is_url = |character: char| !character.is_whitespace() && !"\"'<>()".contains(character);
@@ -89,6 +94,18 @@ mod tests {
     fn token(place: &str) -> String {
         let run = "01890a5d-ac96-774b-bcce-b302099a8057";
         format!("{run}.{place}.{}", "0123456789abcdef".repeat(2))
+    }
+
+    #[test]
+    fn hides_a_link_whose_slashes_are_escaped() {
+        let token = format!(
+            "0199aaaa-0000-7000-8000-000000000000.w.{}",
+            "0".repeat(PROOF_CHARS)
+        );
+        for slash in SLASHES {
+            let text = format!("see https://crane.example/answer/{token}").replace('/', slash);
+            assert_eq!(hidden(&text).as_deref(), Some("see answer://w"), "{slash}");
+        }
     }
 
     #[test]

@@ -1,22 +1,24 @@
 //! Whether what is sent to a run is what its step asks for.
 
 use crane_core::Run;
-use crane_core::plan::{Finding, WaitFor};
+use crane_core::plan::{Finding, Wait, WaitFor};
 use crane_core::run::Signal;
 use serde_json::json;
 
 use crate::tools::schema::Schema;
 
-/// Everything that is wrong with the data.
+/// Everything that is wrong with the data; nothing if one of the waits that may take it accepts it.
 pub(super) fn check_signal(run: &Run, signal: &Signal) -> Vec<Finding> {
     // The run itself refuses what nothing waits for, what may not end the wait, and what comes too late.
-    let wait = run.asked(&signal.to).filter(|wait| {
-        let is_open = !run.status().is_ended();
-        is_open && signal.kind.may_end(wait)
-    });
-    let Some(wait) = wait else {
-        return Vec::new();
-    };
+    let is_checked = |wait: &&Wait| !run.status().is_ended() && signal.kind.may_end(wait);
+    let waits = run.asked(&signal.to).into_iter().filter(is_checked);
+    waits
+        .map(|wait| findings(wait, signal))
+        .min_by_key(Vec::len)
+        .unwrap_or_default()
+}
+
+fn findings(wait: &Wait, signal: &Signal) -> Vec<Finding> {
     let approval = json!({
         "type": "object",
         "properties": {

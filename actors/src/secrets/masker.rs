@@ -82,7 +82,7 @@ impl Masker {
     /// [`Masker::text`] for values that are URL-encoded. Encoders differ in which characters they
     /// encode, and differ between the parts of a URL, so the text is decoded and not the value encoded.
     fn url_encoded(&self, text: &str) -> Option<String> {
-        let is_encoded = |byte| matches!(byte, b'%' | b'+');
+        let is_encoded = |byte| matches!(byte, b'%' | b'+' | b'\\');
         let patterns = self.decoded.as_ref();
         let patterns = patterns.filter(|_| text.bytes().any(is_encoded))?;
         let bytes: Vec<u8> = decode(text).map(|(byte, _)| byte).collect();
@@ -169,13 +169,14 @@ fn forms(value: &str) -> Vec<String> {
     forms
 }
 
-/// The bytes of a text without its percent-encoding, [`folded`], each with its length in the text.
+/// The bytes of a text without percent-encoding and optional escapes of JSON,
+/// [`folded`], each with its length in the text.
 fn decode(text: &str) -> impl Iterator<Item = (u8, usize)> + '_ {
     let mut rest = text.as_bytes();
     std::iter::from_fn(move || {
         let (byte, length) = match percent_encoded(rest) {
             Some(byte) => (byte, 3),
-            None => (*rest.first()?, 1),
+            None => json_escaped(rest).unwrap_or((*rest.first()?, 1)),
         };
         rest = &rest[length..];
         Some((folded(byte), length))
@@ -189,6 +190,17 @@ fn percent_encoded(text: &[u8]) -> Option<u8> {
     };
     let digit = |byte: u8| char::from(byte).to_digit(16);
     u8::try_from(digit(*high)? * 16 + digit(*low)?).ok()
+}
+
+/// The ASCII character that the text begins with, and its length, if a JSON encoder has chosen to escape it.
+fn json_escaped(text: &[u8]) -> Option<(u8, usize)> {
+    match text {
+        [b'\\', b'/', ..] => Some((b'/', 2)),
+        [b'\\', b'u', b'0', b'0', high, low, ..] => {
+            Some((percent_encoded(&[b'%', *high, *low])?, 6))
+        }
+        _ => None,
+    }
 }
 
 /// The same byte for those that stand for each other in URLs: forms have `+` for a blank, and paths `/`
@@ -208,6 +220,13 @@ mod tests {
     use super::*;
 
     const SECRET: &str = "a/\"b\"+c d=";
+
+    #[test]
+    fn hides_a_value_with_optional_escapes_of_json() {
+        let masker = Masker::new(vec!["s3cr3t/VAL+ue".to_owned()]);
+        let hidden = masker.text(r"a s3cr3t\/VAL\u002Bue b");
+        assert_eq!(hidden.as_deref(), Some("a *** b"));
+    }
 
     #[test]
     fn hides_a_secret_however_it_is_encoded() {

@@ -23,22 +23,37 @@ impl Reader<'_> {
         let tool = self.tool(fields, reading.findings);
         let (written_input, input) = self.input(fields, tool.as_ref(), reading);
         let findings = &mut *reading.findings;
+        let tool = tool.unwrap_or_else(|| ToolName::new(""));
+        let step = Step {
+            written_input,
+            input,
+            timeout: self.timeout(fields, findings),
+            start_within: duration(fields, "start_within", &self.place, findings),
+            ..Step::new(id, Action::Call(tool))
+        };
+        let mut step = self.with_attempts(step, fields, findings);
+        step.pure = self.pure(fields, step.delivery == Delivery::AtMostOnce, findings);
+        step
+    }
+
+    /// Reads `retry` and `delivery`: of a call, or of a loop for the calls inside of it.
+    pub(super) fn with_attempts(
+        &self,
+        step: Step,
+        fields: &Map<String, Value>,
+        findings: &mut Findings,
+    ) -> Step {
         let delivery = self.delivery(fields, findings);
         let most = self
             .against
             .map_or(u32::MAX, |against| against.limits.attempts);
         let once = delivery == Delivery::AtMostOnce;
-        let place = self.place.key("retry");
-        let tool = tool.unwrap_or_else(|| ToolName::new(""));
+        let (written, place) = (given(fields, "retry"), self.place.key("retry"));
         Step {
-            written_input,
-            input,
-            timeout: self.timeout(fields, findings),
-            start_within: duration(fields, "start_within", &self.place, findings),
-            retry: retry::read(given(fields, "retry"), once, most, &place, findings),
+            retry: retry::read(written, once, most, &place, findings),
+            has_retry: written.is_some(),
             delivery,
-            pure: self.pure(fields, once, findings),
-            ..Step::new(id, Action::Call(tool))
+            ..step
         }
     }
 

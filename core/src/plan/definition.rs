@@ -210,6 +210,8 @@ pub struct Step {
     pub start_within: Option<Duration>,
     /// When and how often a failed attempt is repeated.
     pub retry: RetryPolicy,
+    /// Whether `retry` is written at this step; otherwise a call has that of a loop around it, if there is one.
+    pub has_retry: bool,
     /// Whether an attempt of unknown outcome may be repeated.
     pub delivery: Delivery,
     /// Whether a repeat changes nothing and costs nothing; `None` when neither the step nor a known

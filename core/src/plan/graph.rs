@@ -12,6 +12,14 @@ use crate::ids::StepIndex;
 pub fn mermaid(plan: &Plan) -> String {
     let mut text = String::from("flowchart TD\n");
     mermaid_steps(plan, &plan.root, "s", 1, &mut text);
+    for (number, (name, body)) in named_plans(plan).enumerate() {
+        line(
+            &mut text,
+            &format!("    subgraph p{number}[\"plan {name}\"]"),
+        );
+        mermaid_steps(plan, body, &format!("p{number}_"), 2, &mut text);
+        line(&mut text, "    end");
+    }
     text
 }
 
@@ -58,6 +66,12 @@ fn mermaid_text(text: &str) -> String {
 pub fn dot(plan: &Plan) -> String {
     let mut text = String::from("digraph plan {\n    rankdir=TB;\n    node [shape=box];\n");
     dot_steps(plan, &plan.root, "", 1, &mut text);
+    for (name, body) in named_plans(plan) {
+        line(&mut text, &format!("    subgraph \"cluster_{name}:\" {{"));
+        line(&mut text, &format!("        label=\"plan {name}\";"));
+        dot_steps(plan, body, &format!("{name}:"), 2, &mut text);
+        line(&mut text, "    }");
+    }
     text.push_str("}\n");
     text
 }
@@ -93,6 +107,14 @@ pub fn text(plan: &Plan) -> String {
     let layers = plan.layers().len();
     let mut rows = Vec::new();
     text_rows(plan, &plan.root, 0, &mut rows);
+    for (name, body) in named_plans(plan) {
+        rows.push(Row::default());
+        rows.push(Row {
+            id: format!("plan {name}"),
+            ..Row::default()
+        });
+        text_rows(plan, body, 1, &mut rows);
+    }
     let name = plan.name.as_deref().unwrap_or("plan");
     let mut text = String::new();
     line(
@@ -123,6 +145,7 @@ pub fn text(plan: &Plan) -> String {
 }
 
 /// A line of the drawing for a terminal.
+#[derive(Default)]
 struct Row {
     /// The layer, at its first step.
     number: String,
@@ -149,6 +172,14 @@ fn text_rows(plan: &Plan, body: &Body, depth: usize, rows: &mut Vec<Row>) {
             }
         }
     }
+}
+
+/// The plans that steps may carry out; each is drawn once, below the steps.
+fn named_plans(plan: &Plan) -> impl Iterator<Item = (&str, &Body)> {
+    plan.nested.iter().filter_map(|body| match &body.kind {
+        BodyKind::Plan(named) => Some((&*named.name, body)),
+        BodyKind::Root | BodyKind::Group | BodyKind::Single => None,
+    })
 }
 
 /// The steps of a group, be it in a loop. Those of another plan are drawn with that plan.

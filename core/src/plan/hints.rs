@@ -1,16 +1,18 @@
 //! Hints about a valid plan: what a plan may do and its author seldom wants.
 
-use super::{Action, BodyKind, Finding, Plan, Step, Wait, WaitFor};
+use super::{Action, Body, BodyKind, Finding, Plan, Step, Wait, WaitFor};
 use crate::limits;
 
 impl Plan {
     /// Hints about the plan, each with its place: waits that nobody may know of. The steps behind a skipped
     /// one still run, so a wait behind a skipped message begins without it and lasts as long as it may.
     ///
-    /// A wait with a `default` is left alone: its author expects that nobody answers.
+    /// A wait with a `default` does not get that hint: its author expects that nobody answers.
     pub fn hints(&self) -> Vec<Finding> {
         let mut hints = Vec::new();
         self.visit(&mut |path, list, step| {
+            let hint = |message| Finding { path: path.to_owned(), message };
+            hints.extend(self.about_default(list, step).map(hint));
             let wait = self.wait(step).filter(|wait| wait.default.is_none());
             if step.when.is_some() || !wait.is_some_and(Wait::is_for_somebody) {
                 return;
@@ -30,6 +32,29 @@ impl Plan {
         });
         hints.truncate(limits::FINDINGS);
         hints
+    }
+
+    /// A `default` that is never used, or that lets a step run without an approval.
+    fn about_default(&self, list: &Body, step: &Step) -> Option<String> {
+        let (id, wait) = (
+            &step.id,
+            self.wait(step).filter(|wait| wait.default.is_some())?,
+        );
+        if !step.written_options.contains_key("timeout") {
+            return Some(format!("step {id} never uses its default: add a timeout"));
+        }
+        let mut behind = step
+            .dependents
+            .iter()
+            .filter_map(|step| list.steps.get(step.position()));
+        let unguarded = behind.find(|step| step.when.is_none())?;
+        matches!(wait.on, WaitFor::Approval(_)).then(|| {
+            format!(
+                "step {} also runs when nobody answers {id}: add when: \"steps.{id}.output.approved\", or \
+                 leave the default out",
+                unguarded.id
+            )
+        })
     }
 
     /// What a step waits for, be it in a loop.

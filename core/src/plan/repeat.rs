@@ -14,7 +14,7 @@ use super::findings::Findings;
 use super::ids::Ids;
 use super::known::{Here, LoopKind};
 use super::step::{Reader, short};
-use super::work::Reading;
+use super::work::{Reading, check_fields};
 use super::{Action, Body, BodyKind, Repeat, Step, StepKind, Tolerance};
 use crate::expr::{Condition, Uses};
 use crate::ids::BodyIndex;
@@ -44,8 +44,9 @@ impl Reader<'_> {
         }
         let kind = kind?;
         self.check_kind(kind, fields, reading.findings);
-        match (given(fields, "for_each"), given(fields, "until")) {
-            (None, None) => self.work(kind, fields, reading),
+        check_fields(self, kind, fields, reading.findings);
+        let step = match (given(fields, "for_each"), given(fields, "until")) {
+            (None, None) => return self.work(kind, fields, reading),
             (Some(items), None) => self.each(kind, items, fields, reading),
             (None, Some(until)) => self.until(kind, until, fields, reading),
             (Some(_), Some(_)) => {
@@ -55,7 +56,11 @@ impl Reader<'_> {
                 );
                 None
             }
-        }
+        }?;
+        Some(match kind {
+            StepKind::Group | StepKind::Plan => self.with_attempts(step, fields, reading.findings),
+            StepKind::Tool | StepKind::Wait => step,
+        })
     }
 
     fn each(

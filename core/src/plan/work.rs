@@ -54,6 +54,7 @@ impl Step {
             timeout: None,
             start_within: None,
             retry: RetryPolicy::default(),
+            has_retry: false,
             delivery: Delivery::default(),
             pure: None,
             on_error: OnError::default(),
@@ -145,7 +146,6 @@ impl Reader<'_> {
         fields: &Map<String, Value>,
         reading: &mut Reading<'_, '_, '_>,
     ) -> Option<Step> {
-        check_fields(self, kind, fields, reading.findings);
         let id = self.here.ids.id(self.position);
         let step = match kind {
             StepKind::Tool => return Some(self.call(id, fields, reading)),
@@ -249,7 +249,7 @@ impl Reader<'_> {
 }
 
 /// Refuses fields that mean nothing for this kind of step.
-fn check_fields(
+pub(super) fn check_fields(
     reader: &Reader<'_>,
     kind: StepKind,
     fields: &Map<String, Value>,
@@ -259,8 +259,13 @@ fn check_fields(
         return;
     }
     let has_steps = matches!(kind, StepKind::Group | StepKind::Plan);
+    let is_loop = has_steps
+        && given(fields, "for_each")
+            .or(given(fields, "until"))
+            .is_some();
     for name in OF_CALLS {
-        if given(fields, name).is_some() {
+        let is_inherited = is_loop && matches!(name, "retry" | "delivery");
+        if given(fields, name).is_some() && !is_inherited {
             let problem = match has_steps {
                 true => "is for steps that call a tool: write it at the steps inside",
                 false => "is for steps that call a tool: leave it out",

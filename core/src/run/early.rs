@@ -4,6 +4,7 @@
 //! kept under the id of its step, and only if no other step of the plan can take it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::link::LinkPlace;
 use super::messages::{Rejected, SignalTo};
@@ -99,14 +100,39 @@ impl Run {
     /// The answer that a question of this place will take; of signals each counts.
     pub(super) fn early_answer(&self, place: &LinkPlace) -> Option<Answer> {
         let answers = &self.plan.as_deref()?.answers;
-        let is_question = answers.questions.contains(&*place.name);
-        let early = is_question.then(|| self.signals.early(&place.to_string()));
-        early.flatten()
+        if !answers.questions.contains(&*place.name) {
+            return None;
+        }
+        let is_here = |kept: &&Arc<str>| {
+            kept.split_once('@')
+                .is_some_and(|(_, item)| place.overlaps(item))
+        };
+        let linked = self
+            .signals
+            .kept_in_items(&place.name)
+            .into_iter()
+            .find(is_here);
+        self.signals.early(linked.unwrap_or(&place.name))
+    }
+
+    /// The waits of the plan at this place that are yet to come, or all of them when each has had its turn.
+    pub(super) fn planned_at(&self, place: &LinkPlace) -> Vec<&Step> {
+        let mut addresses = self.planned_addresses(&place.name);
+        addresses.retain(|address| place.overlaps(address));
+        let is_to_come = |address: &String| {
+            let state = self.find(address).and_then(|step| self.step(step));
+            state.is_none_or(|state| state.status == StepStatus::Pending)
+        };
+        if addresses.iter().any(is_to_come) {
+            addresses.retain(is_to_come);
+        }
+        let step = |address: &String| self.planned_step(&address.replace('*', "1"));
+        addresses.iter().filter_map(step).collect()
     }
 
     /// The addresses of the steps that can be answered under this name, with `*` for the numbers of items
     /// and turns.
-    fn planned_addresses(&self, name: &str) -> Vec<String> {
+    pub(super) fn planned_addresses(&self, name: &str) -> Vec<String> {
         let mut search = Search {
             name,
             empty: BTreeSet::new(),

@@ -11,7 +11,7 @@
 use serde_json::{Map, Value};
 
 use super::messages::{Decision, Effect};
-use super::report::cancelled;
+use super::report::{bounded, cancelled};
 use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Event, Numbers};
 use crate::expr::items;
@@ -21,6 +21,9 @@ use crate::limits::Limits;
 use crate::plan::{Action, BodyKind, NamedPlan, Repeat, Step};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
+
+/// What the error of a loop begins with that has had all its turns.
+pub(super) const NOT_DONE: &str = "not done after";
 
 impl Run {
     /// Decides what follows of this step.
@@ -342,13 +345,13 @@ pub(super) fn not_done(turns: u32) -> ToolError {
         1 => "1 turn".to_owned(),
         turns => format!("{turns} turns"),
     };
-    ToolError::permanent(format!("not done after {turns}"))
+    ToolError::permanent(format!("{NOT_DONE} {turns}"))
 }
 
 /// The end of a step with this error.
 pub(super) fn failed(step: StepIndex, attempt: Attempt, error: ToolError) -> crate::event::Fact {
     let event = Event::StepFailed {
-        error,
+        error: bounded(error),
         duration_us: 0,
     };
     event.of(step, attempt)

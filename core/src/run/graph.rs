@@ -157,30 +157,21 @@ impl Graph {
         Some(())
     }
 
-    /// The address of the nearest item of a `for_each` around a part whose steps are `wanted`, with `*` for
-    /// the number of each turn around it.
-    pub fn item(
-        &self,
-        plan: &Plan,
-        mut part: PartIndex,
-        wanted: impl Fn(BodyIndex) -> bool,
-    ) -> Option<String> {
-        loop {
-            let here = self.part(part)?;
-            let parent = here.parent?;
-            let repeat = self.definition(plan, parent)?.repeat.as_deref();
-            if matches!(repeat, Some(Repeat::Each { .. })) && wanted(here.body) {
-                let mut text = String::new();
-                self.write_address(plan, parent, true, &mut text)?;
-                text.push('.');
-                text.push_str(&here.number.to_string());
-                return Some(text);
-            }
-            part = self.part_of(parent);
-        }
+    /// What the addresses of the steps in a part begin with, with `*` for the number of each turn; `None` for the run
+    /// itself.
+    pub fn prefix(&self, plan: &Plan, part: PartIndex) -> Option<String> {
+        let here = self.part(part)?;
+        let parent = here.parent?;
+        let mut text = String::new();
+        self.write_address(plan, parent, true, &mut text)?;
+        Some(match self.definition(plan, parent)?.repeat.as_deref() {
+            Some(Repeat::Each { .. }) => format!("{text}.{}", here.number),
+            Some(Repeat::Until { .. }) => format!("{text}.*"),
+            None => text,
+        })
     }
 
-    /// Whether a step is in an item, which is named as [`Graph::item`] does.
+    /// Whether the address of a step begins with this [`Graph::prefix`].
     pub fn is_in_item(&self, plan: &Plan, step: StepIndex, item: &str) -> bool {
         let mut text = String::new();
         let written = self.write_address(plan, step, true, &mut text);

@@ -28,9 +28,9 @@ use super::scope::Inside;
 use super::signal::WAITS_LISTED;
 use super::{Run, StepStatus};
 use crate::expr::{Scope, ScopeSource, StepRef, Template, Word};
-use crate::ids::{Address, Attempt, BodyIndex, PartIndex, RunId, StepIndex};
+use crate::ids::{Address, Attempt, BodyIndex, PartIndex, RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::plan::{Action, BodyKind, Plan, Step};
+use crate::plan::{Action, BodyKind, Plan, Repeat, Step, StepKind};
 
 /// What a link begins with as long as it is only a placeholder.
 pub const LINK: &str = "answer://";
@@ -44,8 +44,8 @@ const OF_MODELS: [&str; 2] = ["llm", "agent"];
 pub struct LinkPlace {
     /// The name of the signal, or the id of the step that asks.
     pub name: Arc<str>,
-    /// The address of the item of a `for_each` that the link was made in, with `*` for the number of each
-    /// turn around it; `None` outside of a loop.
+    /// What the address of the wait begins with, with `*` for the number of each turn: the item of a `for_each` that
+    /// the link was made in, or the place of one of several waits of that name. `None` for all of them.
     pub item: Option<Arc<str>>,
 }
 
@@ -54,6 +54,13 @@ impl LinkPlace {
     pub fn anywhere(name: impl Into<Arc<str>>) -> Self {
         let name = name.into();
         Self { name, item: None }
+    }
+
+    /// Whether a step with this address, or one inside of it, can be at this place; `*` stands for any number.
+    pub(super) fn overlaps(&self, address: &str) -> bool {
+        let own = self.item.iter().flat_map(|item| item.split('.'));
+        own.zip(address.split('.'))
+            .all(|(own, word)| own == word || own == "*" || word == "*")
     }
 
     /// The place that a text such as `answer` or `answer@page.3` names; `None` if it names none.
@@ -156,15 +163,39 @@ impl Run {
     /// What stands for the link under which `name` can be answered from this part, until the call of a tool
     /// puts the real one in its place.
     pub(super) fn link_to(&self, part: PartIndex, name: &str) -> String {
-        let item = self.plan.as_deref().and_then(|plan| {
-            let has_it = |body| answers_inside(plan, body, name);
-            self.graph.item(plan, part, has_it)
-        });
+        let item = self.reach_of_link(part, name);
         let place = LinkPlace {
             name: name.into(),
             item: item.map(Arc::from),
         };
         format!("{LINK}{place}")
+    }
+
+    /// Which waits of this name a link answers that is made in this part, as [`LinkPlace::item`]: those of the
+    /// nearest item or plan around it that has any. Of questions with the same id it answers the nearest.
+    fn reach_of_link(&self, mut part: PartIndex, name: &str) -> Option<String> {
+        let plan = self.plan.as_deref()?;
+        let has_namesakes = self.planned_addresses(name).len() > 1;
+        let is_ambiguous = has_namesakes && plan.answers.questions.contains(name);
+        loop {
+            let here = self.graph.part(part)?;
+            let (body, prefix) = (plan.body(here.body), self.graph.prefix(plan, part));
+            let asks = |step: &Step| step.id.as_str() == name && plan.kind(step) == StepKind::Wait;
+            if is_ambiguous && !matches!(body.kind, BodyKind::Single) && body.steps.iter().any(asks)
+            {
+                return Some(
+                    prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}.{name}")),
+                );
+            }
+            let repeat = self.definition(here.parent?)?.repeat.as_deref();
+            let is_boundary = is_ambiguous
+                || matches!(repeat, Some(Repeat::Each { .. }))
+                || has_namesakes && matches!(body.kind, BodyKind::Plan(_));
+            if is_boundary && answers_inside(plan, here.body, name) {
+                return prefix;
+            }
+            part = self.graph.around(part)?;
+        }
     }
 
     /// The placeholders of links in the resolved input of a step, in order.
@@ -224,16 +255,17 @@ impl Run {
                 .is_none_or(|item| self.graph.is_in_item(plan, step, item))
     }
 
-    /// The name under which the run keeps what this step takes next: that of a link which was made in its
-    /// item if something came through one, else its own.
+    /// The name under which the run keeps what this step takes next: its own, or that of a link to it, whichever has
+    /// the oldest signal.
     pub(super) fn kept_for(&self, step: StepIndex) -> Option<Arc<str>> {
         let name = self.definition(step)?.answers_to()?;
         let is_here = |kept: &&Arc<str>| {
             let place = LinkPlace::read(kept);
             place.is_some_and(|place| self.is_at(step, &place))
         };
-        let linked = self.signals.kept_in_items(name).into_iter().find(is_here);
-        Some(linked.map_or_else(|| name.into(), Arc::clone))
+        let linked = self.signals.kept_in_items(name).into_iter().filter(is_here);
+        let names = linked.cloned().chain([name.into()]);
+        names.min_by_key(|name| self.signals.oldest(name).unwrap_or(Seq(u64::MAX)))
     }
 
     /// The step that is answered through a link; `None` when the answer comes before the question.

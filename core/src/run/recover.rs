@@ -79,7 +79,7 @@ impl Run {
             .filter(|(_, state)| state.until.is_none())
             .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
             .collect();
-        let once = |definition: &Step| definition.delivery == Delivery::AtMostOnce;
+        let once = |step: StepIndex| self.delivery(step) == Delivery::AtMostOnce;
         let is_suspected = |state: &StepState| {
             let age = now.since(state.attempted_at);
             alone || (state.was_lost && age <= SUSPICIOUS_AGE)
@@ -88,19 +88,19 @@ impl Run {
             let suspected = is_suspected(state);
             decision.note(Event::StepAttemptLost { suspected }.of(*step, state.attempt));
         }
-        for (step, definition, state) in &lost {
-            if once(definition) {
+        for (step, _, state) in &lost {
+            if once(*step) {
                 decision.note(unknown(*step, state.attempt, CRASHED));
             }
         }
         // Inside of a loop or group such a failure may be one that the plan allows for.
         let fails_run = |(step, definition, _): &(StepIndex, &Step, &StepState)| {
             let is_own = self.graph.part_of(*step) == PartIndex(0);
-            is_own && once(definition) && definition.on_error == OnError::Fail
+            is_own && once(*step) && definition.on_error == OnError::Fail
         };
         let failing = self.phase == Phase::Failing || lost.iter().any(fails_run);
-        let is_poisonous = |(step, definition, state): &&(StepIndex, &Step, &StepState)| {
-            let may_repeat = !once(definition) && !self.part_of(*step).is_stopped;
+        let is_poisonous = |(step, _, state): &&(StepIndex, &Step, &StepState)| {
+            let may_repeat = !once(*step) && !self.part_of(*step).is_stopped;
             may_repeat && is_suspected(state) && is_poison(state, limits)
         };
         let Some((poison, _, state)) = lost.iter().find(is_poisonous).filter(|_| !failing) else {
@@ -108,7 +108,7 @@ impl Run {
         };
         let error = self.poison(*poison, state, decision);
         let mut ended: Vec<StepIndex> = vec![*poison];
-        ended.extend(lost.iter().filter(|lost| once(lost.1)).map(|lost| lost.0));
+        ended.extend(lost.iter().filter(|lost| once(lost.0)).map(|lost| lost.0));
         self.cancel_active(|step| !ended.contains(&step), decision);
         decision.note(Event::RunFailed {
             reason: FailureReason::Poisoned,

@@ -10,6 +10,7 @@
 
 use std::collections::VecDeque;
 
+use super::follow::NOT_DONE;
 use super::messages::{Rejected, RetryOptions};
 use super::part::{Group, Progress};
 use super::{Phase, Run, StepState, StepStatus};
@@ -25,7 +26,7 @@ impl Run {
     /// cancelled. A retry has to name them.
     pub fn unknown_outcomes(&self) -> impl Iterator<Item = Address> {
         self.calls_without_answer()
-            .filter(|(_, step)| step.delivery == Delivery::AtMostOnce)
+            .filter(|(step, _)| self.delivery(*step) == Delivery::AtMostOnce)
             .filter_map(|(step, _)| self.address(step))
     }
 
@@ -77,10 +78,12 @@ impl Run {
         let failed = self.first_failure().and_then(|step| self.step(step));
         let error = failed.and_then(|state| state.error.as_ref());
         error.is_some_and(|error| {
-            matches!(
-                error.kind,
-                ErrorKind::InvalidInput | ErrorKind::Expression | ErrorKind::Permanent
-            )
+            // A retry gives a loop all its turns again.
+            !error.message.contains(NOT_DONE)
+                && matches!(
+                    error.kind,
+                    ErrorKind::InvalidInput | ErrorKind::Expression | ErrorKind::Permanent
+                )
         })
     }
 

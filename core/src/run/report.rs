@@ -1,7 +1,6 @@
 //! The end of an attempt: it reported an outcome, or ended without one.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::follow::not_done;
 use super::messages::{Decision, Outcome, Rejected, Turn};
@@ -63,7 +62,7 @@ impl Run {
                         duration_us,
                     },
                     None => Event::StepFailed {
-                        error: for_good(definition, error),
+                        error: for_good(self.delivery(step), error),
                         duration_us,
                     },
                 };
@@ -73,9 +72,9 @@ impl Run {
                 false => self.refused(step, definition, state, error, now),
                 true => cancelled(step, attempt),
             }),
-            Outcome::Aborted => self.lost(step, definition, state, limits, decision),
+            Outcome::Aborted => self.lost(step, state, limits, decision),
             Outcome::Interrupted => {
-                decision.note(self.interrupted(step, definition, attempt, now, duration_us))
+                decision.note(self.interrupted(step, attempt, now, duration_us))
             }
         }
     }
@@ -197,47 +196,11 @@ impl Run {
         }
     }
 
-    /// How long to wait for the next attempt; `None` when no attempt follows.
-    fn retry_delay(
-        &self,
-        step: StepIndex,
-        definition: &Step,
-        state: &StepState,
-        error: &ToolError,
-    ) -> Option<Duration> {
-        let failed = state.failed_attempts + 1;
-        let again = !self.part_of(step).is_stopped
-            && definition.delivery == Delivery::AtLeastOnce
-            && error.kind.is_retryable()
-            && failed < definition.retry.max_attempts;
-        if !again {
-            return None;
-        }
-        let seed = self.seed(step, definition, state.attempt);
-        let delay = definition.retry.delay(failed, seed);
-        let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
-        Some(delay.max(asked))
-    }
-
-    /// A number that differs between runs, steps and attempts, and is the same on every node.
-    fn seed(&self, step: StepIndex, definition: &Step, attempt: Attempt) -> u64 {
-        let run = xxhash_rust::xxh3::xxh3_64(&self.id.to_bytes());
-        let seed = run ^ u64::from(attempt.0) ^ (u64::from(step.0) << 32);
-        xxhash_rust::xxh3::xxh3_64_with_seed(definition.id.as_str().as_bytes(), seed)
-    }
-
     /// The attempt of one step ended with its actor; the rest of the run lives.
-    fn lost(
-        &self,
-        step: StepIndex,
-        definition: &Step,
-        state: &StepState,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) {
+    fn lost(&self, step: StepIndex, state: &StepState, limits: &Limits, decision: &mut Decision) {
         let attempt = state.attempt;
         decision.note(Event::StepAttemptLost { suspected: true }.of(step, attempt));
-        if definition.delivery == Delivery::AtMostOnce {
+        if self.delivery(step) == Delivery::AtMostOnce {
             decision.note(unknown(step, attempt, CRASHED));
         } else if !self.part_of(step).is_stopped && is_poison(state, limits) {
             let error = self.poison(step, state, decision);
@@ -274,12 +237,11 @@ impl Run {
     fn interrupted(
         &self,
         step: StepIndex,
-        definition: &Step,
         attempt: Attempt,
         now: Timestamp,
         duration_us: u64,
     ) -> Fact {
-        match definition.delivery {
+        match self.delivery(step) {
             Delivery::AtMostOnce => unknown(step, attempt, "cut off by the stop of its node"),
             Delivery::AtLeastOnce if self.part_of(step).is_stopped => cancelled(step, attempt),
             Delivery::AtLeastOnce => Event::StepAttemptFailed {
@@ -386,8 +348,8 @@ fn of_tool(error: ToolError) -> ToolError {
 
 /// The error as it is kept when no attempt follows. Of a call that must not be repeated, and that
 /// may have had its effect, that is what users must know first.
-fn for_good(definition: &Step, error: ToolError) -> ToolError {
-    let kind = match (definition.delivery, error.kind) {
+fn for_good(delivery: Delivery, error: ToolError) -> ToolError {
+    let kind = match (delivery, error.kind) {
         (Delivery::AtMostOnce, ErrorKind::Timeout | ErrorKind::Panic | ErrorKind::Disconnected) => {
             ErrorKind::OutcomeUnknown
         }
@@ -397,7 +359,7 @@ fn for_good(definition: &Step, error: ToolError) -> ToolError {
 }
 
 /// The error with a message that is no longer than a message may be.
-fn bounded(error: ToolError) -> ToolError {
+pub(super) fn bounded(error: ToolError) -> ToolError {
     let length = error.message.len();
     if length <= ERROR_BYTES {
         return error;

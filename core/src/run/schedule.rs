@@ -10,10 +10,11 @@
 //! Every step is looked at once per release: the queue and the timers are kept by the fold, and no
 //! path here walks over all steps of a plan unless the run is ending.
 
+use super::follow::failed;
 use super::messages::{Decision, Effect, StartStep, Turn};
 use super::payloads::over_payload;
 use super::{Phase, Run};
-use crate::event::{Event, Fact, FailureReason, Record};
+use crate::event::{Event, FailureReason, Record};
 use crate::ids::{Address, Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -90,14 +91,14 @@ impl Run {
                     timeout: definition.timeout,
                     start_within: definition.start_within,
                     refused_since: state.refused_since,
-                    delivery: definition.delivery,
+                    delivery: self.delivery(step),
                 })));
             }
             Start::Skip => decision.note(Event::StepSkipped.of(step, Attempt(0))),
-            Start::Fail(error) => decision.note(not_started(step, error)),
+            Start::Fail(error) => decision.note(failed(step, Attempt(0), error)),
             Start::RunIsFull(error) => {
                 let text = self.blame(step, &error.message);
-                decision.note(not_started(step, error));
+                decision.note(failed(step, Attempt(0), error));
                 self.end_at_once(FailureReason::Limit, text, Some(step), decision);
             }
         }
@@ -240,12 +241,4 @@ impl Run {
 /// Whether this lazy event must be durable before a step with effects starts.
 fn no_effect_may_precede(event: &Event) -> bool {
     matches!(event, Event::RunAccepted(_) | Event::StepCompleted { .. })
-}
-
-fn not_started(step: StepIndex, error: ToolError) -> Fact {
-    let event = Event::StepFailed {
-        error,
-        duration_us: 0,
-    };
-    event.of(step, Attempt(0))
 }

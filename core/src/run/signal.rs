@@ -88,30 +88,30 @@ impl Run {
         Ok(Event::StepWaiting { kind, text, until })
     }
 
-    /// The wait that something is for: that of this step, or one that the name can end.
-    pub fn asked(&self, to: &SignalTo) -> Option<&Wait> {
-        let open = |place: &LinkPlace| {
-            let open = self.waits_at(place).first().copied();
-            open.and_then(|step| self.definition(step))
+    /// The waits that may take what is sent: that of this step, the one that is open under the name, or else those
+    /// that are yet to come.
+    pub fn asked(&self, to: &SignalTo) -> Vec<&Wait> {
+        let address = match to {
+            SignalTo::Step(address) => Some(address),
+            SignalTo::Link(link) => link.step.as_ref(),
+            SignalTo::Name(_) => None,
         };
-        let any = |name: &str| {
-            let mut steps = self.plan.as_deref()?.steps();
-            steps.find(|step| step.answers_to() == Some(name))
-        };
-        let definition = match to {
-            SignalTo::Step(address) => self.planned_step(address.as_str())?,
-            SignalTo::Name(name) => {
-                open(&LinkPlace::anywhere(name.clone())).or_else(|| any(name))?
-            }
-            SignalTo::Link(link) => match &link.step {
-                Some(address) => self.definition(self.find(address.as_str())?)?,
-                None => open(&link.place).or_else(|| any(&link.place.name))?,
+        let place = self.place_of(to);
+        let mut open = self
+            .open_waits()
+            .filter(|(step, _)| self.is_at(*step, &place));
+        let steps = match address {
+            Some(address) => Vec::from_iter(self.planned_step(address.as_str())),
+            None => match open.next() {
+                Some((step, _)) => Vec::from_iter(self.definition(step)),
+                None => self.planned_at(&place),
             },
         };
-        match &definition.action {
-            Action::Wait(wait) => Some(wait),
+        let waits = steps.into_iter().filter_map(|step| match &step.action {
+            Action::Wait(wait) => Some(&**wait),
             Action::Call(_) | Action::Steps(_) => None,
-        }
+        });
+        waits.collect()
     }
 
     /// What was sent for this step, if it waits for that.
@@ -132,6 +132,7 @@ impl Run {
             data: data.clone(),
             by: record.by.clone(),
             at: record.at,
+            seq: record.seq,
         };
         self.signals.receive(name, step, given, key);
         if step.is_none() {
@@ -172,7 +173,7 @@ impl Run {
         state: &StepState,
         decision: &mut Decision,
     ) {
-        let Some(Given { data, by, at }) = self.signal_for(step) else {
+        let Some(Given { data, by, at, .. }) = self.signal_for(step) else {
             return;
         };
         let fact = match &wait.on {

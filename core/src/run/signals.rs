@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::ids::StepIndex;
+use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::payload::PayloadHash;
 use crate::time::Timestamp;
@@ -18,6 +18,8 @@ pub(super) struct Given {
     /// Who sent it, if the sender has a name.
     pub(super) by: Option<Arc<str>>,
     pub(super) at: Timestamp,
+    /// The event that brought it.
+    pub(super) seq: Seq,
 }
 
 /// The answer that ended a wait.
@@ -85,6 +87,11 @@ impl Signals {
             .iter()
             .map(|(name, kept)| (&**name, kept.len()))
             .collect()
+    }
+
+    /// The event of the oldest one that is kept under this name.
+    pub(super) fn oldest(&self, name: &str) -> Option<Seq> {
+        Some(self.kept.get(name)?.front()?.seq)
     }
 
     /// What the next wait of this name takes.

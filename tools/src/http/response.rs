@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crane_actors::tool::CallContext;
 use crane_core::Timestamp;
 use crane_core::tool::{ErrorKind, ToolError};
 use reqwest::header::{
@@ -33,13 +34,18 @@ pub(super) async fn read(
     request: &Request,
     mut response: Response,
     bounds: Bounds,
-    now: Timestamp,
+    context: &CallContext,
 ) -> Result<(Value, u64), ToolError> {
     let status = response.status();
     if !request.succeeds_with(status) {
         let body = body::receive(request, &mut response, ERROR_BODY_BYTES).await;
-        let excerpt = excerpt(&media_type(response.headers()), &body.unwrap_or_default());
-        let wait = retry_after(response.headers(), now).map(|wait| wait.min(bounds.retry_after));
+        let excerpt = excerpt(
+            &media_type(response.headers()),
+            &body.unwrap_or_default(),
+            context,
+        );
+        let wait =
+            retry_after(response.headers(), context.now).map(|wait| wait.min(bounds.retry_after));
         return Err(unexpected(request, status, &excerpt, wait));
     }
     let limit = bounds.body_bytes;
@@ -71,8 +77,9 @@ fn media_type(headers: &HeaderMap) -> MediaType {
 }
 
 /// The beginning of the body of an error response, on one line; empty when it is not text.
-fn excerpt(kind: &MediaType, body: &Body) -> String {
-    let text = content::beginning(kind, &body.bytes);
+fn excerpt(kind: &MediaType, body: &Body, context: &CallContext) -> String {
+    let text = context.mask(content::beginning(kind, &body.bytes).into());
+    let text = text.as_str().unwrap_or_default();
     let words: Vec<&str> = text.split_whitespace().collect();
     words.join(" ").chars().take(ERROR_BODY_CHARS).collect()
 }

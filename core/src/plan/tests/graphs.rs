@@ -69,3 +69,15 @@ fn long_lists_of_dependencies_are_cut() {
     let plan = check(&json!({"steps": steps})).unwrap();
     assert!(graph::text(&plan).ends_with("after s0, s1, s2, s3, s4, s5, s6, s7 and 4 more\n"));
 }
+
+#[test]
+fn a_plan_that_two_steps_carry_out_is_drawn_once() {
+    let plan = check(&json!({
+        "plans": {"notify": {"steps": [{"id": "send", "tool": "echo"}]}},
+        "steps": [{"id": "a", "plan": "notify"}, {"id": "b", "plan": "notify"}],
+    }));
+    let plan = plan.unwrap();
+    for drawing in [graph::text(&plan), graph::mermaid(&plan), graph::dot(&plan)] {
+        assert_eq!(drawing.matches("echo").count(), 1, "{drawing}");
+    }
+}

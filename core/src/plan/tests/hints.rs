@@ -49,3 +49,16 @@ fn waits_that_end_or_are_skipped_as_well_get_no_hint() {
     ]}]);
     assert_eq!(hints(group), Vec::<String>::new());
 }
+
+#[test]
+fn a_default_without_a_timeout_or_a_check_gets_a_hint() {
+    let mut steps = json!([
+        {"id": "ok", "wait": {"approval": "Pay?", "default": {"approved": false}}},
+        {"id": "pay", "tool": "echo", "depends_on": ["ok"]},
+    ]);
+    assert!(hints(steps.clone())[0].contains("never uses its default"));
+    steps[0]["timeout"] = json!("1d");
+    assert!(hints(steps.clone())[0].contains("step pay also runs when nobody answers ok"));
+    steps[1]["when"] = json!("steps.ok.output.approved");
+    assert_eq!(hints(steps), [""; 0]);
+}

@@ -241,3 +241,70 @@ fn a_page_shows_what_is_open_and_what_was_answered() {
     let nothing = LinkPlace::read("x").unwrap();
     assert_eq!(link_view(&bench.run, &nothing), None);
 }
+
+#[test]
+fn a_link_answers_only_the_nearest_question_of_its_id() {
+    let tell = json!({"id": "tell", "tool": "echo", "input": {"url": "${signals.w.url}"}});
+    let mut bench = Bench::empty();
+    let turn = bench.start(&json!({
+        "plans": {"sign": {"steps": [tell, {"id": "w", "wait": {"approval": "Pay?"}}]}},
+        "steps": [
+            tell,
+            {"id": "w", "wait": {"ask": "Why?"}},
+            {"id": "boss", "plan": "sign"},
+            {"id": "board", "plan": "sign"},
+        ],
+    }));
+    assert_eq!(places(&turn), ["w@w", "w@boss.w", "w@board.w"]);
+    let yes = || json!({"approved": true});
+    bench.turn([through("w@w", None, json!("broken"))]);
+    refused(&mut bench, through("w@w", None, yes()));
+    refused(&mut bench, through("w@boss.w", Some(("board.w", 1)), yes()));
+    bench.turn([through("w@boss.w", None, yes())]);
+    bench.assert_steps(&[
+        ("boss.w", StepStatus::Completed),
+        ("board.w", StepStatus::Waiting),
+    ]);
+}
+
+#[test]
+fn the_link_of_an_item_does_not_overtake_what_came_before() {
+    let mut bench = Bench::started(&json!({"steps": [{"id": "each", "for_each": [1], "steps": [
+        {"id": "call", "tool": "echo"},
+        {"id": "w", "wait": {"ask": "well?"}, "depends_on": ["call"]},
+        {"id": "s", "wait": {"signal": "paid"}, "depends_on": ["call"]},
+    ]}]}));
+    bench.turn([
+        through("w", None, json!("no")),
+        through("paid", None, json!("first")),
+    ]);
+    let error = refused(&mut bench, through("w@each.0", None, json!("yes")));
+    assert!(matches!(error, Rejected::Answered { .. }), "{error:?}");
+    bench.turn([through("paid@each.0", None, json!("second"))]);
+    bench.complete("each.0.call");
+    assert_eq!(growth::result(&bench), json!(["first"]));
+}
+
+#[test]
+fn an_early_signal_is_checked_by_the_wait_that_is_yet_to_come() {
+    let mut bench = Bench::started(&json!({"steps": [
+        {"id": "a", "wait": {"signal": "s", "schema": {"type": "integer"}}},
+        {"id": "call", "tool": "echo"},
+        {"id": "b", "wait": {"signal": "s", "schema": {"type": "string"}}, "depends_on": ["call"]},
+    ]}));
+    bench.turn([through("s", None, json!(1))]);
+    let waits = bench.run.asked(&SignalTo::Name("s".into()));
+    let schemas: Vec<_> = waits.iter().map(|wait| wait.schema.clone()).collect();
+    assert_eq!(schemas, [Some(json!({"type": "string"}))]);
+}
+
+#[test]
+fn a_long_comment_is_cut_off_in_the_error_of_a_rejection() {
+    let mut bench = Bench::started(&json!({"steps": [{"id": "w", "wait": {"approval": "Pay?"}}]}));
+    bench.turn([through(
+        "w",
+        None,
+        json!({"approved": false, "comment": "x".repeat(100_000)}),
+    )]);
+    assert!(bench.error().starts_with("w: rejected by link: xxx") && bench.run.bytes() < 10_000);
+}

@@ -216,3 +216,32 @@ fn a_crash_is_counted_beside_items_that_may_fail() {
     assert_eq!(bench.error(), "bad: lost 3 attempts to crashes");
     assert_eq!(bench.run.failure.unwrap().as_str(), "poisoned");
 }
+
+#[test]
+fn calls_in_a_loop_have_its_delivery() {
+    let mut bench = Bench::started(&json!({"steps": [
+        {"id": "g", "for_each": [1], "delivery": "at_most_once", "steps": [call("pay", json!({}))]},
+    ]}));
+    assert_eq!(started(&bench.crash()), [""; 0]);
+    assert!(
+        bench.error().starts_with("g.0.pay: attempt was lost"),
+        "{}",
+        bench.error()
+    );
+    assert_eq!(bench.run.unknown_outcomes().count(), 1);
+}
+
+#[test]
+fn calls_in_a_loop_have_its_retry_unless_they_have_their_own() {
+    let mut bench = Bench::empty();
+    let turn = bench.start(&json!({
+        "plans": {"p": {"steps": [
+            {"id": "own", "tool": "echo", "retry": {"max_attempts": 2}, "on_error": "continue"},
+            {"id": "other", "tool": "echo", "depends_on": ["own"]},
+        ]}},
+        "steps": [{"id": "g", "until": "true", "retry": {"max_attempts": 6}, "plan": "p"}],
+    }));
+    bench.finish_with(&turn, |_| failed(ErrorKind::Transient));
+    let attempts = |step| bench.run.step(bench.index(step)).unwrap().attempt.0;
+    assert_eq!((attempts("g.1.own"), attempts("g.1.other")), (2, 6));
+}

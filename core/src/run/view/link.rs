@@ -62,8 +62,7 @@ pub struct PastWait {
 
 /// What a link to this place leads to; `None` when the plan asks nothing there.
 pub fn link_view(run: &Run, place: &LinkPlace) -> Option<LinkView> {
-    let mut steps = run.plan.as_deref()?.steps();
-    let asks = steps.find(|step| step.answers_to() == Some(&*place.name))?;
+    let asks = *run.planned_at(place).first()?;
     let Action::Wait(wait) = &asks.action else {
         return None;
     };

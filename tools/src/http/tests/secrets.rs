@@ -78,3 +78,12 @@ async fn a_body_with_a_secret_does_not_follow_a_redirect() {
     );
     assert!(received(&target).await.is_empty());
 }
+
+#[tokio::test]
+async fn hides_a_secret_before_it_shortens_the_body_of_an_error() {
+    let body = format!("{}s3cret", "x".repeat(195));
+    let server = always(ResponseTemplate::new(400).set_body_string(body)).await;
+    let input = json!({"url": server.uri(), "headers": {"x-key": "s3cret"}});
+    let error = send(input, &[]).await.unwrap_err();
+    assert!(error.message.ends_with("x***"), "{error}");
+}

@@ -1,0 +1,61 @@
+//! Whether and when a call is repeated: by its own `retry` and `delivery`, or those of a loop around it.
+
+use std::time::Duration;
+
+use super::{Run, StepState};
+use crate::ids::{Attempt, StepIndex};
+use crate::limits::LONGEST_DURATION;
+use crate::plan::{Delivery, Step};
+use crate::tool::ToolError;
+
+impl Run {
+    /// Whether an attempt of unknown outcome may be repeated. In a loop that is `at_most_once`, only pure calls may.
+    pub fn delivery(&self, step: StepIndex) -> Delivery {
+        let is_once = |step: &Step| step.delivery == Delivery::AtMostOnce;
+        match self.outwards(step).any(is_once) && !self.definition(step).is_some_and(Step::is_pure)
+        {
+            true => Delivery::AtMostOnce,
+            false => Delivery::AtLeastOnce,
+        }
+    }
+
+    /// The step and those around it, as the plan has them.
+    fn outwards(&self, step: StepIndex) -> impl Iterator<Item = &Step> {
+        let around = |step: &StepIndex| self.graph.part(self.graph.part_of(*step))?.parent;
+        std::iter::successors(Some(step), around).filter_map(|step| self.definition(step))
+    }
+
+    /// How long to wait for the next attempt; `None` when no attempt follows.
+    pub(super) fn retry_delay(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        state: &StepState,
+        error: &ToolError,
+    ) -> Option<Duration> {
+        let retry = &self
+            .outwards(step)
+            .find(|step| step.has_retry)
+            .unwrap_or(definition)
+            .retry;
+        let failed = state.failed_attempts + 1;
+        let again = !self.part_of(step).is_stopped
+            && self.delivery(step) == Delivery::AtLeastOnce
+            && error.kind.is_retryable()
+            && failed < retry.max_attempts;
+        if !again {
+            return None;
+        }
+        let seed = self.seed(step, definition, state.attempt);
+        let delay = retry.delay(failed, seed);
+        let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
+        Some(delay.max(asked))
+    }
+
+    /// A number that differs between runs, steps and attempts, and is the same on every node.
+    pub(super) fn seed(&self, step: StepIndex, definition: &Step, attempt: Attempt) -> u64 {
+        let run = xxhash_rust::xxh3::xxh3_64(&self.id.to_bytes());
+        let seed = run ^ u64::from(attempt.0) ^ (u64::from(step.0) << 32);
+        xxhash_rust::xxh3::xxh3_64_with_seed(definition.id.as_str().as_bytes(), seed)
+    }
+}
