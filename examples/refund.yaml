@@ -18,7 +18,7 @@ steps:
         timeout: 1s
   - id: refund
     tool: echo
-    when: "steps.approval.output.approved | default(true)"
+    when: "steps.approval.status == 'skipped' or steps.approval.output.approved"
     input: { order: "${input.order}", amount: "${input.amount}" }
 output:
   approval: "${steps.approval.status}"

@@ -89,7 +89,9 @@ pub enum Error {
         source: io::Error,
     },
     /// The file is longer than a request may be.
-    #[error("{file}: longer than {limit} bytes, the limit of a request; make it smaller")]
+    #[error(
+        "{file}: longer than {limit} bytes, the limit of a request; make it smaller, or raise limits.request_bytes"
+    )]
     TooLarge {
         /// The path as given.
         file: String,

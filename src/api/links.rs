@@ -23,7 +23,7 @@ use crane_actors::links::{LinkAnswer, run_of};
 use crane_api_types::{ErrorType, ReceivedAnswer};
 use crane_core::event::WaitKind;
 use crane_core::run::view::{LinkView, OpenWait};
-use crane_core::{Address, Attempt, Json};
+use crane_core::{Address, Attempt, Json, number};
 use crane_router::{ErrorKind, RouteError};
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
@@ -180,6 +180,12 @@ async fn read(api: &Api, token: &str, request: Request) -> Result<Sent, ApiError
         }
         Some(FORM) => {
             let text = text(&parts.headers, body, limit).await?;
+            // `curl -d` calls JSON a form. A real form has these characters percent-encoded.
+            if text.starts_with(['{', '[', '"'])
+                && let Ok(data) = number::read_exact(&text)
+            {
+                return Ok(sent(&data));
+            }
             let given = query::pairs(&text);
             let given = given.map_err(|_| {
                 let detail = "invalid form: names and values must be percent-encoded UTF-8";

@@ -33,6 +33,8 @@ use crate::token::{self, Caller, TokenHash, Tokens};
 
 /// The file in the data directory.
 const FILE: &str = "node.json";
+/// The last port of its own. It is used again if it is free, since links to waiting runs contain it.
+const PORT_FILE: &str = "node.port";
 /// How often a command that is done looks whether runs of other commands have ended.
 const LOOK: Duration = Duration::from_millis(50);
 /// After this time it prints what it waits for.
@@ -154,8 +156,13 @@ impl Door {
         access.tls = None;
         access.tokens = Tokens::default();
         access.tokens.add(TokenHash::of(token.as_bytes()), owner());
-        let bound = server::bind(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0))?;
+        let bound = {
+            let bind = |port| server::bind(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port));
+            let last = fs::read_to_string(data.join(PORT_FILE)).unwrap_or_default();
+            bind(last.parse().unwrap_or(0)).or_else(|_| bind(0))?
+        };
         let address = bound.address()?;
+        fs::write(data.join(PORT_FILE), address.port().to_string())?;
         let listener = bound.listen()?;
         let api = Api::new(Parts {
             node: node.clone(),

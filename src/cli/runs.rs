@@ -189,10 +189,8 @@ impl Retry {
         let is_named =
             |step: &str| options.assume.contains_key(step) || options.repeat.contains(step);
         let unnamed = run.unknown_outcomes().find(|step| !is_named(step.as_str()));
-        match unnamed {
-            Some(step) => Err(Failure::failed(watch::unknown_outcome(
-                run.id, &step, place,
-            ))),
+        match unnamed.and_then(|_| watch::unknown_outcomes(run, place)) {
+            Some(advice) => Err(Failure::failed(advice)),
             None => Ok(Box::new(options)),
         }
     }

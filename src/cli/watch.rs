@@ -7,7 +7,7 @@ use crane_api_types::ErrorType;
 use crane_client::{Client, Error};
 use crane_core::event::FailureReason;
 use crane_core::run::view::{ValueBudget, run_view};
-use crane_core::{Address, Run, RunId, RunStatus, Seq};
+use crane_core::{Run, RunId, RunStatus, Seq};
 
 use super::failure::{FAILED, Failure};
 use super::format::Shape;
@@ -103,8 +103,8 @@ pub(super) fn report(run: &Run, node: &str, shape: Shape, option: &str) -> Resul
 /// How to continue a run that has failed or was cancelled, and what a retry may do twice.
 fn advise(run: &Run, option: &str) {
     let id = run.id;
-    if let Some(step) = run.unknown_outcomes().next() {
-        output::note(&format!("warning: {}", unknown_outcome(id, &step, option)));
+    if let Some(advice) = unknown_outcomes(run, option) {
+        output::note(&format!("warning: {advice}"));
         return;
     }
     let unanswered: Vec<String> = run.unanswered().map(|step| step.to_string()).collect();
@@ -123,13 +123,27 @@ fn advise(run: &Run, option: &str) {
     });
 }
 
-/// How to continue after a step that must not be repeated and may have had its effect.
-pub(super) fn unknown_outcome(id: RunId, step: &Address, option: &str) -> String {
-    format!(
+/// How to continue after steps that must not be repeated and may have had their effect, if the run has any.
+pub(super) fn unknown_outcomes(run: &Run, option: &str) -> Option<String> {
+    let steps: Vec<String> = run
+        .unknown_outcomes()
+        .map(|step| step.to_string())
+        .collect();
+    let (id, step) = (run.id, steps.first()?);
+    if steps.len() > 1 {
+        return Some(format!(
+            "the steps {} may have had their effect, and they are at_most_once. Find out, then name all of \
+             them:\n  crane runs retry {id}{option} --repeat {}\nFor a step that had its effect, write --assume \
+             STEP=OUTPUT instead.",
+            steps.join(", "),
+            steps.join(" --repeat ")
+        ));
+    }
+    Some(format!(
         "step {step} may have had its effect, and it is at_most_once. Find out, then continue with\n  \
          crane runs retry {id}{option} --assume {step}=OUTPUT   if it had; OUTPUT becomes its output\n  \
          crane runs retry {id}{option} --repeat {step}          if it had not"
-    )
+    ))
 }
 
 /// The exit code for the way a run ended.

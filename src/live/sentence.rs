@@ -86,8 +86,12 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
                     " for its tool".to_owned()
                 }
             };
-            let limit =
-                until.map(|until| format!(", at most {}", duration(until.since(record.at))));
+            let bound = if *kind == WaitKind::Time {
+                ""
+            } else {
+                ", at most"
+            };
+            let limit = until.map(|until| format!("{bound} {}", duration(until.since(record.at))));
             format!("{status}{what}{}", limit.unwrap_or_default())
         }
         Event::StepRepeats { at } => {
@@ -96,7 +100,15 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         }
         Event::SignalReceived { name, .. } => {
             let by = record.by.as_deref().map(|by| format!(" from {by}"));
-            format!("got {name}{}", by.unwrap_or_default())
+            let is_answer = run
+                .definition(step)
+                .is_some_and(|step| step.id.as_str() == &**name);
+            let what = if is_answer && record.step.is_some() {
+                "an answer"
+            } else {
+                name
+            };
+            format!("got {what}{}", by.unwrap_or_default())
         }
         Event::StepSkipped => paint.step(StepStatus::Skipped),
         Event::StepCancelled { .. } => paint.step(StepStatus::Cancelled),

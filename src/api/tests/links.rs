@@ -207,3 +207,19 @@ async fn the_first_of_two_answers_counts() {
     codes.sort_unstable();
     assert_eq!(codes, [200, 409], "{answers:?}");
 }
+
+#[tokio::test]
+async fn reads_json_that_is_sent_as_a_form_and_hides_links_in_it() {
+    let bench = Bench::new().await;
+    let step = json!({ "id": "s", "depends_on": ["tell"], "wait": { "signal": "w" } });
+    let (id, path) = waiting(&bench, step, 1).await;
+    let body = json!({ "callback": format!("https://crane.example{path}") });
+    let request = Request::post(path).header("content-type", "application/x-www-form-urlencoded");
+    bench
+        .call(request.body(Body::from(body.to_string())).unwrap())
+        .await;
+    assert_eq!(
+        ended(&bench, &id).await["result"],
+        json!({ "callback": "answer://w" })
+    );
+}

@@ -4,7 +4,8 @@ mod events;
 mod step;
 
 use crane_api_types as api;
-use crane_core::run::view;
+use crane_core::run::StepState;
+use crane_core::run::view::{self, LoopProgress};
 use crane_core::{Json, Run, RunId, RunStatus, StepIndex, StepStatus, Timestamp};
 use serde_json::Value;
 
@@ -15,6 +16,9 @@ pub(super) use step::print_step;
 
 /// Longest goal or payload, and longest error in a table, in characters.
 const CELL_CHARS: usize = 100;
+
+/// Steps inside of one group or loop that a table shows.
+const INNER_STEPS: usize = 20;
 
 /// A run as a row of a list.
 #[derive(Debug)]
@@ -32,11 +36,16 @@ impl Row {
     /// The row of a run of this process.
     pub(super) fn of(run: &Run, status: RunStatus) -> Self {
         let is_done = |status| matches!(status, StepStatus::Completed | StepStatus::Skipped);
-        let done = run.steps.iter().filter(|step| is_done(step.status));
+        let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
+        let done = run
+            .steps
+            .iter()
+            .take(own)
+            .filter(|step| is_done(step.status));
         Self {
             id: run.id,
             status,
-            steps: (done.count(), run.steps.len()),
+            steps: (done.count(), own),
             created_at: run.created_at,
             completed_at: run.completed_at,
             goal: goal(run),
@@ -169,6 +178,35 @@ fn payload(json: &Json) -> String {
     one_line(json.as_str(), CELL_CHARS)
 }
 
+/// The plan's `own` steps, each followed by some of those inside of it that are in progress or have failed.
+fn listed_steps(run: &Run, own: usize) -> Vec<StepIndex> {
+    let is_notable = |(position, state): (usize, &StepState)| {
+        let is_notable = matches!(
+            state.status,
+            StepStatus::Running | StepStatus::Waiting | StepStatus::Failed
+        );
+        is_notable.then(|| StepIndex::from_position(position))
+    };
+    let inner: Vec<StepIndex> = run
+        .steps
+        .iter()
+        .enumerate()
+        .skip(own)
+        .filter_map(is_notable)
+        .collect();
+    let mut listed = Vec::new();
+    for step in (0..own).map(StepIndex::from_position) {
+        listed.push(step);
+        listed.extend(
+            inner
+                .iter()
+                .filter(|inner| run.graph().is_inside(**inner, step))
+                .take(INNER_STEPS),
+        );
+    }
+    listed
+}
+
 fn step_table(run: &Run) -> String {
     let columns = [
         "STEP",
@@ -182,15 +220,30 @@ fn step_table(run: &Run) -> String {
     let Some(plan) = run.plan.as_deref() else {
         return table.render();
     };
-    for ((position, step), state) in plan.root.steps.iter().enumerate().zip(&run.steps) {
-        let output = run.output(StepIndex::from_position(position));
+    for index in listed_steps(run, plan.root.steps.len()) {
+        let (Some(step), Some(state), Some(address)) =
+            (run.definition(index), run.step(index), run.address(index))
+        else {
+            continue;
+        };
+        let output = run.output(index);
         let outcome = match (output, &state.error) {
             (Some(output), _) => payload(output),
             (None, Some(error)) => one_line(&error.message, CELL_CHARS),
             (None, None) if state.status == StepStatus::Waiting => {
                 one_line(state.question.as_deref().unwrap_or_default(), CELL_CHARS)
             }
-            (None, None) => String::new(),
+            (None, None) => match LoopProgress::of(run, index).filter(|_| step.repeat.is_some()) {
+                Some(
+                    items @ LoopProgress {
+                        total: Some(total),
+                        failed,
+                        ..
+                    },
+                ) => format!("{} of {total} done, {failed} failed", items.completed()),
+                Some(turns) => format!("turn {}", turns.begun),
+                None => String::new(),
+            },
         };
         // From the start of the first attempt, with all pauses.
         let took = match (state.started_at, state.completed_at) {
@@ -198,7 +251,7 @@ fn step_table(run: &Run) -> String {
             _ => String::new(),
         };
         table.row([
-            step.id.to_string(),
+            address.to_string(),
             plan.tool(step)
                 .map_or_else(String::new, ToString::to_string),
             COLORS.step(state.status),

@@ -54,6 +54,10 @@ pub(super) fn expected(schema: Option<&Value>) -> Option<String> {
         });
         return Some(names.collect::<Vec<_>>().join(", "));
     }
+    if let Some(Value::Object(fields)) = schema.get("properties") {
+        let names: Vec<&str> = fields.keys().map(String::as_str).collect();
+        return Some(format!("a JSON object with {}", names.join(", ")));
+    }
     let what = match schema.get("type")?.as_str()? {
         "boolean" => "true or false",
         "integer" => "a whole number",
