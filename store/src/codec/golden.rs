@@ -10,6 +10,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use crane_core::event::{Accepted, Fact, FailureReason, Labels, Numbers, WaitKind};
+use crane_core::payload::Payload;
 use crane_core::run::OpenWaits;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{
@@ -231,7 +232,14 @@ fn row_write_of_shard() -> RowWrite {
 #[test]
 fn every_event_has_the_bytes_it_always_had() {
     let missing = &mut Missing::default();
-    for (name, fact) in events() {
+    let output = Payload::of(json("[1,2,3]")).reference();
+    let apart = Event::StepCompleted {
+        output,
+        duration_us: 12,
+    }
+    .of(StepIndex(300), Attempt(2));
+    let apart = ("step_completed_reference".to_owned(), apart);
+    for (name, fact) in events().into_iter().chain([apart]) {
         let mut record = fact.record(Seq(258), Timestamp(1_700_000_000_000_000));
         record.by = (name == "run_cancel_requested").then(|| "ops".into());
         check(

@@ -9,6 +9,7 @@ mod crashes;
 mod damage;
 mod golden;
 mod kit;
+mod payloads;
 mod probing;
 mod space;
 

@@ -11,6 +11,7 @@ mod history;
 mod kit;
 mod outage;
 mod paused;
+mod payloads;
 mod proxy;
 mod server;
 mod setup;

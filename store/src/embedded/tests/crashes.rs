@@ -87,6 +87,8 @@ die_at! {
     nothing_is_lost_by_an_error_in_an_export: "export." Error,
     nothing_is_lost_by_an_error_while_recycling: "recycle." Error,
     nothing_is_lost_by_an_error_while_writing_history: "history." Error,
+    nothing_is_lost_by_a_crash_among_payloads: "payload." Crash,
+    nothing_is_lost_by_an_error_among_payloads: "payload." Error,
 }
 
 /// A full disk stops nothing, except while history is being synced, where nobody knows what the
@@ -227,6 +229,28 @@ async fn a_journal_that_does_not_sync_is_noticed() {
         watched.synced.lock().unwrap().cut_power(&data, &image);
         let wrong = examine(&image, &model, &clock).await;
         assert_eq!(wrong.len(), 7, "of ten runs three were synced: {wrong:?}");
+    }
+}
+
+/// The same control for the files of payloads, and for their directory.
+#[tokio::test]
+async fn a_payload_that_is_not_synced_is_noticed() {
+    for point in ["payload.sync", "payload.directory_sync"] {
+        let plan = Plan {
+            point,
+            passing: 3,
+            order: Order::Skip,
+            forever: true,
+        };
+        let (_, wrong) = fail(plan, 0, false).await;
+        assert!(
+            wrong.iter().any(|what| what.contains("has lost payload")),
+            "{point}"
+        );
+        assert!(
+            wrong.iter().all(|what| what.starts_with("power cut true")),
+            "{wrong:?}"
+        );
     }
 }
 

@@ -1,10 +1,11 @@
 //! What the tests of this folder share: a clock, settings, runs to write, a model to compare with.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crane_core::event::{Fact, Labels};
+use crane_core::payload::Payload;
 use crane_core::{Epoch, Event, Json, Record, Round, RunId, RunStatus, Seq, ShardId, Timestamp};
 
 pub(super) use crate::conformance::TestClock;
@@ -51,6 +52,7 @@ pub(super) struct ModelRun {
     pub(super) summary: Summary,
     pub(super) labels: Labels,
     pub(super) events: Encoded,
+    pub(super) payloads: Vec<Payload>,
 }
 
 impl ModelRun {
@@ -74,11 +76,23 @@ impl ModelRun {
             },
             labels,
             events: Encoded::default(),
+            payloads: Vec::new(),
         }
     }
 
     /// The next append: some events, of which the last ends the run if `ends`.
-    pub(super) fn next(&mut self, epoch: Epoch, payload: usize, ends: bool) -> Append {
+    pub(super) fn next(&mut self, epoch: Epoch, bytes: usize, ends: bool) -> Append {
+        self.next_with(epoch, bytes, None, ends)
+    }
+
+    /// As [`ModelRun::next`], with an event that names the payload.
+    pub(super) fn next_with(
+        &mut self,
+        epoch: Epoch,
+        bytes: usize,
+        payload: Option<&Payload>,
+        ends: bool,
+    ) -> Append {
         let expected = self.summary.seq;
         let mut events: Vec<Event> = Vec::new();
         if self.summary.status.is_ended() {
@@ -88,8 +102,13 @@ impl ModelRun {
             });
         }
         events.push(Event::RunPlanned {
-            plan: Json::from_trusted(format!("\"{}\"", "x".repeat(payload))),
+            plan: Json::from_trusted(format!("\"{}\"", "x".repeat(bytes))),
         });
+        events.extend(payload.map(|payload| Event::StepStarted {
+            input: payload.reference(),
+        }));
+        let payloads = Vec::from_iter(payload.filter(|new| !self.payloads.contains(new)).cloned());
+        self.payloads.extend_from_slice(&payloads);
         self.summary.status = RunStatus::Running;
         self.summary.completed_at = None;
         if ends {
@@ -117,7 +136,7 @@ impl ModelRun {
             expected,
             summary: self.summary.clone(),
             labels: is_first.then(|| Arc::new(self.labels.clone())),
-            payloads: Vec::new(),
+            payloads,
             events: encoded,
         }
     }
@@ -176,6 +195,15 @@ pub(super) async fn labelled(store: &EmbeddedStore, key: &str, value: &str) -> V
     let page = Page::new(0, 10_000);
     let listing = store.list(filter, page).await.unwrap();
     listing.runs.into_iter().map(|(run, _)| run).collect()
+}
+
+/// All files of payloads and references of the store in `dir`.
+pub(super) fn payload_files(dir: &Path) -> Vec<PathBuf> {
+    let list = |dir: PathBuf| {
+        let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+        entries.map(|entry| entry.path())
+    };
+    list(dir.join("payloads")).flat_map(list).collect()
 }
 
 /// Copies a directory with everything in it.

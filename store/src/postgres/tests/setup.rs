@@ -145,7 +145,7 @@ async fn nodes_that_start_together_migrate_once() {
         opened.unwrap();
     }
     let applied = database.sql("SELECT string_agg(name, ' ' ORDER BY version) FROM migrations");
-    assert_eq!(applied, "001_schema 002_views 003_waits");
+    assert_eq!(applied, "001_schema 002_views 003_waits 004_payloads");
 }
 
 #[tokio::test]
@@ -179,7 +179,7 @@ async fn a_newer_or_foreign_schema_is_refused() {
     database.open("a").await.close().await.unwrap();
     database.sql("INSERT INTO migrations VALUES (99, 'from_the_future', 1)");
     let text = refusal(database.options("a")).await;
-    assert_says(&text, &["schema version 4", "newer version of crane"]);
+    assert_says(&text, &["schema version 5", "newer version of crane"]);
     let text = verify(database.options("a")).await;
     text.expect("reading does no harm");
     database.sql("DELETE FROM migrations WHERE version = 99; UPDATE migrations SET checksum = 1");

@@ -37,6 +37,19 @@ pub(super) fn is_alive(outcome: &Result<(), Error>) -> bool {
     !matches!(outcome, Err(Error::Fatal(_)))
 }
 
+/// The first payload of a run that the store does not return as it was written.
+async fn lost_payload(store: &EmbeddedStore, run: &ModelRun) -> Option<String> {
+    for payload in &run.payloads {
+        let read = store.payload(payload.hash, 0..usize::MAX).await;
+        let is_there = matches!(&read, Ok(Some(text)) if text == payload.value.as_str().as_bytes());
+        // Retention may have removed the run meanwhile.
+        if !is_there && store.summary(run.run).await.unwrap().is_some() {
+            return Some(format!("run {} has lost {payload:?}: {read:?}", run.run));
+        }
+    }
+    None
+}
+
 impl Model {
     /// A run to continue with: a new one, or one of the last, also when it has ended.
     pub(super) fn pick(&self, random: &mut Random, step: u64) -> ModelRun {
@@ -92,6 +105,8 @@ impl Model {
                     let is = |model: &ModelRun| {
                         image.summary == model.summary && image.events == model.events
                     };
+                    let stored = pending.filter(|pending| is(pending)).unwrap_or(run);
+                    wrong.extend(lost_payload(store, stored).await);
                     if !is(run) && !pending.is_some_and(is) {
                         wrong.push(format!(
                             "run {} is at {:?} and was acknowledged at {:?}",

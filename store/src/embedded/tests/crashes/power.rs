@@ -1,10 +1,11 @@
 //! What a power loss may take from a disk.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use crate::embedded::tests::kit::payload_files;
 use crate::embedded::{frame, segments};
 
 /// Follows which bytes are on disk for certain, by watching the points that follow a sync.
@@ -12,6 +13,10 @@ use crate::embedded::{frame, segments};
 pub(super) struct Synced {
     pub(super) journal: Option<(u32, u64)>,
     pub(super) history: HashMap<PathBuf, u64>,
+    /// Payloads whose bytes were synced, by inode.
+    payloads: HashSet<u64>,
+    /// Payloads and references whose directory was synced.
+    names: HashSet<PathBuf>,
 }
 
 impl Synced {
@@ -23,12 +28,27 @@ impl Synced {
                     self.history.insert(path, size);
                 }
             }
+            "payload.synced" => {
+                let files = payload_files(dir).into_iter();
+                let written = files.filter(|path| path.extension().is_some_and(|end| end == "new"));
+                self.payloads
+                    .extend(written.map(|path| path.metadata().unwrap().ino()));
+            }
+            "payload.directory_synced" => self.names = payload_files(dir).into_iter().collect(),
             _ => {}
         }
     }
 
     /// Takes from the image what a power loss may take.
     pub(super) fn cut_power(&self, dir: &Path, image: &Path) {
+        for original in payload_files(dir) {
+            let path = image.join(original.strip_prefix(dir).unwrap());
+            if !self.names.contains(&original) {
+                fs::remove_file(path).unwrap();
+            } else if !self.payloads.contains(&original.metadata().unwrap().ino()) {
+                fs::write(path, []).unwrap();
+            }
+        }
         let journal = image.join("journal");
         let (last, end) = self.journal.unwrap_or((0, 0));
         for id in segments::list(&journal).unwrap_or_default() {

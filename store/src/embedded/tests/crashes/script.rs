@@ -13,6 +13,7 @@ use super::super::kit::{
 use super::model::{Model, Random, is_alive};
 use super::power::Synced;
 use crate::RunStore;
+use crate::conformance::sample_payload;
 use crate::embedded::{EmbeddedStore, Options, verify};
 use crate::faults::{Faults, Order};
 
@@ -104,8 +105,10 @@ pub(super) async fn play(
                     store.passivate(run.run);
                 }
                 let ends = random.below(4) == 0;
-                let payload = usize::try_from(random.below(400)).unwrap();
-                let append = run.next(epoch, payload, ends);
+                let bytes = usize::try_from(random.below(400)).unwrap();
+                // Few enough for runs to share them, and for removed ones to come again.
+                let payload = (bytes % 4 == 0).then(|| sample_payload(step % 16, 60));
+                let append = run.next_with(epoch, bytes, payload.as_ref(), ends);
                 let outcome = write(store, append).await;
                 model.note(run, outcome)
             }
