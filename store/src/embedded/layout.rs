@@ -226,6 +226,20 @@ fn lock(root: &Path) -> Result<File, Error> {
     Ok(file)
 }
 
+/// Opens something that has a lock of its own, which may outlive its last handle for a moment as that of the
+/// directory does.
+pub(crate) fn when_unlocked<T>(open: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+    for _ in 0..LOCK_PATIENCE.as_millis() / LOCK_RETRY.as_millis() {
+        match open() {
+            Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::WouldBlock => {
+                thread::sleep(LOCK_RETRY)
+            }
+            outcome => return outcome,
+        }
+    }
+    open()
+}
+
 fn in_use(root: &Path, file: &mut File) -> Error {
     let mut pid = String::new();
     // Only a courtesy in the message: the holder may be writing it at this moment.

@@ -22,7 +22,7 @@ use crane_core::event::Labels;
 use crane_core::{Epoch, RunId};
 
 use super::frame::Fields;
-use super::layout::At;
+use super::layout::{At, when_unlocked};
 use super::record::{self, Image};
 use crate::{Error, Summary};
 
@@ -230,9 +230,11 @@ impl Snapshots {
             .cache_capacity_bytes(CACHE_BYTES)
             .flush_every_ms(None)
             .zstd_compression_level(1);
-        let db = catch_unwind(AssertUnwindSafe(|| config.open::<LEAF_FANOUT>()))
-            .map_err(|_| damaged(dir, "sled panicked while it opened the directory"))?
-            .at("cannot open", dir)?;
+        let db = when_unlocked(|| {
+            catch_unwind(AssertUnwindSafe(|| config.open::<LEAF_FANOUT>()))
+                .map_err(|_| damaged(dir, "sled panicked while it opened the directory"))?
+                .at("cannot open", dir)
+        })?;
         Ok(Self {
             db,
             dir: dir.to_owned(),
