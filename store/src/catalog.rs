@@ -91,6 +91,20 @@ impl Catalog {
         self.len() == 0
     }
 
+    /// Number of runs that have not ended.
+    pub fn count_unfinished(&self) -> usize {
+        self.all.count(Mask::UNFINISHED)
+    }
+
+    /// Makes room for about so many more runs.
+    pub fn reserve(&mut self, runs: usize) {
+        for ids in &mut self.ids {
+            ids.reserve(runs / PARTS, |slot| {
+                self.hasher.hash_one(self.slots.row(*slot).run)
+            });
+        }
+    }
+
     /// Inserts or updates a run whose events are not in history (any more). Labels are taken when
     /// the run is new and ignored after that, since they never change.
     pub fn live(&mut self, run: RunId, summary: &Summary, labels: Option<&Labels>) {
@@ -161,14 +175,15 @@ impl Catalog {
 
     /// Every run that has not ended, oldest first.
     pub fn unfinished(&self) -> Vec<Unfinished> {
-        let mut all: Vec<Unfinished> = self
+        let mut all = Vec::with_capacity(self.count_unfinished());
+        let newest_first = self
             .all
             .descending(&self.slots, Selection::all(Mask::UNFINISHED))
             .map(|slot| Unfinished {
                 run: self.slots.row(slot).run,
                 summary: self.summary(slot),
-            })
-            .collect();
+            });
+        all.extend(newest_first);
         all.reverse();
         all
     }

@@ -99,7 +99,7 @@ impl Options {
             retention: Retention::default(),
             disk_reserve: 256 << 20,
             accept_corruption: false,
-            faults: Faults::default(),
+            faults: Default::default(),
             now,
         }
     }

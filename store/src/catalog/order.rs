@@ -153,9 +153,12 @@ impl Order {
             at = self.chunk_of(rows, slot);
         }
         let chunk = &mut self.chunks[at];
-        let position = chunk
-            .slots
-            .partition_point(|other| rows.row(*other).key() < row.key());
+        let position = match is_last {
+            true => chunk.slots.len(),
+            false => chunk
+                .slots
+                .partition_point(|other| rows.row(*other).key() < row.key()),
+        };
         chunk.slots.insert(position, slot);
         chunk.counts[row.status as usize] += 1;
     }

@@ -3,7 +3,7 @@
 //! Each combination of kinds has an [`Order`] of its runs. Those that have one of some kinds are then a few
 //! orders without a run in common, and runs that wait for a time are in none of them.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use crane_core::event::WaitKind;
 use crane_core::run::OpenWaits;
@@ -17,8 +17,8 @@ use crate::waits::WaitKinds;
 pub(super) struct WaitIndex {
     /// By the number of the set; the empty one has no runs here.
     orders: [Order; WaitKinds::COUNT],
-    /// The waits of each run, by the place of their kind.
-    open: [HashMap<SlotId, OpenWaits>; WaitKind::ANSWERABLE.len()],
+    /// The waits of each run, by the place of their kind. Not hashed: a start goes through the slots in order.
+    open: [BTreeMap<SlotId, OpenWaits>; WaitKind::ANSWERABLE.len()],
 }
 
 impl WaitIndex {
@@ -49,8 +49,11 @@ impl WaitIndex {
 
     /// The waits of a run.
     pub(super) fn of(&self, slot: SlotId) -> Box<[OpenWaits]> {
-        let open = self.open.iter();
-        open.filter_map(|open| open.get(&slot).copied()).collect()
+        let open = self.open.each_ref().map(|open| open.get(&slot).copied());
+        // Of the exact size, or making a box of it would allocate again.
+        let mut waits = Vec::with_capacity(open.iter().flatten().count());
+        waits.extend(open.into_iter().flatten());
+        waits.into()
     }
 
     /// The runs with a wait of one of these kinds.
@@ -62,12 +65,13 @@ impl WaitIndex {
 
     /// The waits of all runs together.
     pub(super) fn sum(&self) -> Vec<OpenWaits> {
-        OpenWaits::sum(self.open.iter().flat_map(HashMap::values).copied())
+        OpenWaits::sum(self.open.iter().flat_map(BTreeMap::values).copied())
     }
 
     pub(super) fn memory(&self) -> usize {
         let orders: usize = self.orders.iter().map(Order::memory).sum();
-        let open = self.open.iter().map(HashMap::capacity).sum::<usize>();
-        orders + open * size_of::<(SlotId, OpenWaits)>()
+        let open = self.open.iter().map(BTreeMap::len).sum::<usize>();
+        // The nodes of a tree are about half full.
+        orders + 2 * open * size_of::<(SlotId, OpenWaits)>()
     }
 }

@@ -59,12 +59,7 @@ impl Live {
 }
 
 /// As [`LiveTable::push`], on runs that no thread shares yet.
-pub(crate) fn push(
-    runs: &mut RunMap<Live>,
-    run: RunId,
-    summary: Summary,
-    chunk: Arc<Chunk>,
-) -> bool {
+pub(crate) fn push(runs: &mut LiveRuns, run: RunId, summary: Summary, chunk: Arc<Chunk>) -> bool {
     match runs.get_mut(&run) {
         Some(live) => {
             live.summary = summary;
@@ -79,7 +74,7 @@ pub(crate) fn push(
                 chunks: vec![chunk],
                 held: false,
             };
-            runs.insert(run, live);
+            runs.insert(run, Box::new(live));
             true
         }
     }
@@ -106,31 +101,54 @@ impl Hasher for RunIdHasher {
 /// A hash map by run id.
 pub(crate) type RunMap<T> = HashMap<RunId, T, BuildHasherDefault<RunIdHasher>>;
 
+/// Live runs by id. Boxed, since up to half of a hash table is empty: that saves 100 MB with a million runs.
+pub(crate) type LiveRuns = RunMap<Box<Live>>;
+
+/// The shards of the table while a start fills them.
+pub(crate) struct LiveShards(Vec<LiveRuns>);
+
+impl LiveShards {
+    /// Fills one shard after the other, since one fits into the processor's cache.
+    pub(crate) fn new(runs: impl IntoIterator<Item = (RunId, Live)>) -> Self {
+        let mut shards = vec![Vec::new(); SHARDS];
+        for (run, live) in runs {
+            shards[shard_of(run)].push((run, Box::new(live)));
+        }
+        Self(shards.into_iter().map(LiveRuns::from_iter).collect())
+    }
+
+    /// A run, if it is live.
+    pub(crate) fn get(&self, run: RunId) -> Option<&Live> {
+        self.0[shard_of(run)].get(&run).map(Box::as_ref)
+    }
+
+    /// The shard that a run belongs in.
+    pub(crate) fn shard(&mut self, run: RunId) -> &mut LiveRuns {
+        &mut self.0[shard_of(run)]
+    }
+}
+
 /// All runs that are not in history.
 #[derive(Debug)]
 pub(crate) struct LiveTable {
-    shards: Vec<Mutex<RunMap<Live>>>,
+    shards: Vec<Mutex<LiveRuns>>,
 }
 
 impl LiveTable {
     /// A table of these runs.
-    pub(crate) fn new(runs: RunMap<Live>) -> Self {
-        let mut shards: Vec<RunMap<Live>> = (0..SHARDS).map(|_| RunMap::default()).collect();
-        for (run, live) in runs {
-            shards[shard_of(run)].insert(run, live);
-        }
+    pub(crate) fn new(LiveShards(shards): LiveShards) -> Self {
         Self {
             shards: shards.into_iter().map(Mutex::new).collect(),
         }
     }
 
-    fn with<T>(&self, run: RunId, act: impl FnOnce(&mut RunMap<Live>) -> T) -> T {
+    fn with<T>(&self, run: RunId, act: impl FnOnce(&mut LiveRuns) -> T) -> T {
         act(&mut lock(&self.shards[shard_of(run)]))
     }
 
     /// A copy of a run; its events are shared, not copied.
     pub(crate) fn get(&self, run: RunId) -> Option<Live> {
-        self.with(run, |runs| runs.get(&run).cloned())
+        self.with(run, |runs| runs.get(&run).map(|live| Live::clone(live)))
     }
 
     /// A run's last durable event. When that is `expected`, the run is held until more events are
@@ -145,7 +163,7 @@ impl LiveTable {
 
     /// The oldest segment a run needs, if it is here and needs any.
     pub(crate) fn oldest(&self, run: RunId) -> Option<u32> {
-        self.with(run, |runs| runs.get(&run).and_then(Live::oldest))
+        self.with(run, |runs| runs.get(&run)?.oldest())
     }
 
     /// Whether `append` repeats exactly one earlier append whose events are in memory.
@@ -169,7 +187,7 @@ impl LiveTable {
     /// Takes in a run that was in history; keeps what is here if it is here already.
     pub(crate) fn thaw(&self, run: RunId, live: Live) {
         self.with(run, |runs| {
-            runs.entry(run).or_insert(live);
+            runs.entry(run).or_insert_with(|| Box::new(live));
         });
     }
 

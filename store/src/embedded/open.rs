@@ -35,7 +35,7 @@ impl EmbeddedStore {
         let begun = (options.now)();
         let layout = Layout::open(&options.dir, &options.faults)?;
         let recovered = recovery::recover(&layout, options)?;
-        let unfinished = recovered.catalog.unfinished().len();
+        let unfinished = recovered.catalog.count_unfinished();
         let (shared, journal, checkpointer) = assemble(layout, options, recovered, metrics)?;
         let took = (options.now)().since(begun);
         shared.metrics.recovery_seconds.record(took);

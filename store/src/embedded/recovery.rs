@@ -11,6 +11,8 @@
 //! run has ended: then retention has removed it from history, and the journal had not been recycled
 //! yet.
 
+mod runs;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use crane_core::{Epoch, RunId, Seq};
 
 use super::frame::Frame;
 use super::layout::{At, Layout};
-use super::live::{self, Chunk, Live, RunMap};
+use super::live::{self, Chunk, LiveShards, RunMap};
 use super::readers::thawed;
 use super::record::{self, Image, Record, Retired};
 use super::scan::{self, Found};
@@ -36,7 +38,7 @@ use crate::{Encoded, Error, codec};
 /// The state of a store as it is on disk.
 pub(crate) struct Recovered {
     pub(crate) catalog: Catalog,
-    pub(crate) live: RunMap<Live>,
+    pub(crate) live: LiveShards,
     pub(crate) rows: RowData,
     pub(crate) history: History,
     pub(crate) snapshots: Snapshots,
@@ -68,8 +70,8 @@ pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, E
         let history = History::open(&layout.history(), options.history_options(), |entry| {
             catalog.insert_ended(entry.run, &entry.summary, Some(&entry.labels), entry.place);
         })?;
-        let loaded = rebuild::load(layout, options, !ids.is_empty())?;
-        let mut replay = Replay::new(catalog, history.reader(), &loaded.contents)?;
+        let mut loaded = rebuild::load(layout, options, !ids.is_empty())?;
+        let mut replay = Replay::new(catalog, history.reader(), &mut loaded.contents)?;
         let cursor = loaded.contents.cursor.unwrap_or(Cursor::START);
         let tail: Vec<u32> = ids
             .iter()
@@ -131,15 +133,7 @@ fn assemble(
             end = Some((segment, offset));
         }
     }
-    let labels = std::mem::take(&mut replay.labels);
-    let (mut ended, mut dirtied) = (Vec::new(), Vec::new());
-    for (run, live) in &replay.live {
-        replay.catalog.live(*run, &live.summary, labels.get(run));
-        dirtied.extend(live.oldest().map(|oldest| (oldest, *run)));
-        if live.summary.status.is_ended() {
-            ended.push(*run);
-        }
-    }
+    let (ended, dirtied) = replay.finish();
     Ok(Recovered {
         catalog: replay.catalog,
         live: replay.live,
@@ -169,10 +163,13 @@ struct Orphan {
 
 /// State while the journal is read.
 struct Replay {
+    /// The runs of history, and those with a snapshot that history does not have.
     catalog: Catalog,
     history: HistoryReader,
-    live: RunMap<Live>,
+    live: LiveShards,
     labels: RunMap<Labels>,
+    /// Runs that the catalog does not have as they are here, or that have ended; some more than once.
+    changed: Vec<RunId>,
     orphans: RunMap<Orphan>,
     outdated: Vec<RunId>,
     rows: RowData,
@@ -182,35 +179,24 @@ struct Replay {
 }
 
 impl Replay {
-    fn new(catalog: Catalog, history: HistoryReader, contents: &Contents) -> Result<Self, Error> {
+    fn new(
+        catalog: Catalog,
+        history: HistoryReader,
+        contents: &mut Contents,
+    ) -> Result<Self, Error> {
         let mut replay = Self {
             catalog,
             history,
-            live: RunMap::default(),
+            live: LiveShards::new([]),
             labels: RunMap::default(),
+            changed: Vec::new(),
             orphans: RunMap::default(),
             outdated: Vec::new(),
             rows: RowData::default(),
             rows_lsn: contents.rows_lsn,
             booted: Epoch(0),
         };
-        for head in &contents.runs {
-            let in_history = replay.catalog.get(head.run);
-            if in_history.is_some_and(|entry| entry.summary.seq >= head.summary.seq) {
-                replay.outdated.push(head.run);
-                continue;
-            }
-            let live = Live {
-                summary: head.summary.clone(),
-                base: head.summary.seq,
-                chunks: Vec::new(),
-                held: false,
-            };
-            replay.live.insert(head.run, live);
-            if let Some(labels) = &head.labels {
-                replay.labels.insert(head.run, labels.clone());
-            }
-        }
+        replay.add_snapshots(std::mem::take(&mut contents.runs));
         for (key, value) in &contents.rows {
             replay.rows.load(key, value)?;
         }
@@ -297,11 +283,11 @@ impl Replay {
             orphan.ended = summary.status.is_ended();
             return Ok(());
         }
-        let entry = match self.live.get(&run) {
+        let entry = match self.live.get(run) {
             Some(_) => None,
             None => self.catalog.get(run),
         };
-        let known = match (self.live.get(&run), &entry) {
+        let known = match (self.live.get(run), &entry) {
             (Some(live), _) => live.summary.seq,
             (None, Some(entry)) => entry.summary.seq,
             (None, None) => Seq(0),
@@ -323,7 +309,8 @@ impl Replay {
         if let Some(place) = entry.and_then(|entry| entry.place)
             && let Some(finished) = self.history.read(place)?
         {
-            self.live.insert(run, thawed(finished));
+            self.live.shard(run).insert(run, Box::new(thawed(finished)));
+            self.changed.push(run);
         }
         if let Some(labels) = image.labels()? {
             self.labels.insert(run, labels);
@@ -336,7 +323,9 @@ impl Replay {
                 bytes: image.events.to_vec(),
             },
         });
-        live::push(&mut self.live, run, summary, chunk);
+        if live::push(self.live.shard(run), run, summary, chunk) {
+            self.changed.push(run);
+        }
         Ok(())
     }
 
@@ -367,10 +356,17 @@ impl Replay {
     }
 
     fn remove(&mut self, run: RunId) {
-        let removed = self.live.remove(&run);
+        let removed = self.live.shard(run).remove(&run);
         if removed.is_some_and(|live| live.base > Seq(0)) {
             self.outdated.push(run);
         }
         self.labels.remove(&run);
+        if self
+            .catalog
+            .get(run)
+            .is_some_and(|entry| entry.place.is_none())
+        {
+            self.catalog.remove(run);
+        }
     }
 }

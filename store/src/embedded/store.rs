@@ -1,10 +1,11 @@
 //! `EmbeddedStore`: what it answers, and how it ends.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
+use crane_core::ids::SHARD_COUNT;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
 use crane_core::{Json, RunId, RunStatus, ShardId};
@@ -121,9 +122,10 @@ impl RunStore for EmbeddedStore {
     }
 
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {
-        let shards: HashSet<ShardId> = shards.into_iter().map(|fence| fence.shard).collect();
+        let is_asked = |shard| shards.iter().any(|fence| fence.shard == ShardId(shard));
+        let asked: Vec<bool> = (0..SHARD_COUNT).map(is_asked).collect();
         let mut unfinished = read(&self.shared.catalog).unfinished();
-        unfinished.retain(|run| shards.contains(&run.run.shard()));
+        unfinished.retain(|run| asked[usize::from(run.run.shard().0)]);
         Box::pin(stream::iter(unfinished.into_iter().map(Ok)))
     }
 
