@@ -52,6 +52,16 @@ pub(crate) struct Live {
 }
 
 impl Live {
+    /// A run all of whose events are in its snapshot.
+    pub(crate) fn in_snapshot(summary: Summary) -> Self {
+        Self {
+            base: summary.seq,
+            summary,
+            chunks: Vec::new(),
+            held: false,
+        }
+    }
+
     /// The oldest journal segment this run still needs.
     pub(crate) fn oldest(&self) -> Option<u32> {
         self.chunks.first().map(|chunk| chunk.segment)
@@ -109,10 +119,10 @@ pub(crate) struct LiveShards(Vec<LiveRuns>);
 
 impl LiveShards {
     /// Fills one shard after the other, since one fits into the processor's cache.
-    pub(crate) fn new(runs: impl IntoIterator<Item = (RunId, Live)>) -> Self {
+    pub(crate) fn new(runs: impl IntoIterator<Item = (RunId, Box<Live>)>) -> Self {
         let mut shards = vec![Vec::new(); SHARDS];
         for (run, live) in runs {
-            shards[shard_of(run)].push((run, Box::new(live)));
+            shards[shard_of(run)].push((run, live));
         }
         Self(shards.into_iter().map(LiveRuns::from_iter).collect())
     }

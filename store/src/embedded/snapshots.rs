@@ -17,12 +17,14 @@
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crane_core::event::Labels;
-use crane_core::{Epoch, RunId};
+use crane_core::{Epoch, RunId, Timestamp};
 
 use super::frame::Fields;
 use super::layout::{At, when_unlocked};
+use super::live::Live;
 use super::record::{self, Image};
 use crate::{Error, Summary};
 
@@ -89,15 +91,17 @@ impl Cursor {
     }
 }
 
-/// A run's snapshot without its events.
+/// A run's snapshot without its events. Small, since a start collects and sorts a million of them.
 #[derive(Clone, Debug)]
 pub(crate) struct Head {
     /// The run.
     pub(crate) run: RunId,
-    /// Its summary.
-    pub(crate) summary: Summary,
+    /// When it was accepted.
+    pub(crate) created_at: Timestamp,
+    /// Its entry of the live table.
+    pub(crate) live: Box<Live>,
     /// Its labels.
-    pub(crate) labels: Option<Labels>,
+    pub(crate) labels: Option<Arc<Labels>>,
 }
 
 /// A run's snapshot.
@@ -263,10 +267,12 @@ impl Snapshots {
             [RUN, id @ ..] => {
                 let run = RunId::from_bytes(id.try_into().map_err(|_| bad())?);
                 let image = record::image(value).ok_or_else(bad)?;
+                let summary = image.summary()?;
                 contents.runs.push(Head {
                     run,
-                    summary: image.summary()?,
-                    labels: image.labels()?,
+                    created_at: summary.created_at,
+                    live: Box::new(Live::in_snapshot(summary)),
+                    labels: image.labels()?.map(Arc::new),
                 });
             }
             _ => return Err(bad()),

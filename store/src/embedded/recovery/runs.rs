@@ -4,18 +4,18 @@
 use crane_core::RunId;
 
 use super::Replay;
-use crate::embedded::live::{Live, LiveShards};
+use crate::embedded::live::LiveShards;
 use crate::embedded::snapshots::Head;
 
 impl Replay {
     /// Takes in the runs that have a snapshot, unless history has outdated it.
     pub(super) fn add_snapshots(&mut self, mut heads: Vec<Head>) {
-        heads.sort_unstable_by_key(|head| (head.summary.created_at, head.run));
+        heads.sort_unstable_by_key(|head| (head.created_at, head.run));
         self.catalog.reserve(heads.len());
         heads.retain(|head| {
             let in_history = self.catalog.get(head.run);
             match &in_history {
-                Some(entry) if entry.summary.seq >= head.summary.seq => {
+                Some(entry) if entry.summary.seq >= head.live.summary.seq => {
                     self.outdated.push(head.run);
                     return false;
                 }
@@ -23,22 +23,14 @@ impl Replay {
                 Some(_) => {}
                 None => self
                     .catalog
-                    .live(head.run, &head.summary, head.labels.as_ref()),
+                    .live(head.run, &head.live.summary, head.labels.as_deref()),
             }
-            if in_history.is_some() || head.summary.status.is_ended() {
+            if in_history.is_some() || head.live.summary.status.is_ended() {
                 self.changed.push(head.run);
             }
             true
         });
-        self.live = LiveShards::new(heads.into_iter().map(|head| {
-            let live = Live {
-                base: head.summary.seq,
-                summary: head.summary,
-                chunks: Vec::new(),
-                held: false,
-            };
-            (head.run, live)
-        }));
+        self.live = LiveShards::new(heads.into_iter().map(|head| (head.run, head.live)));
     }
 
     /// Brings the catalog up to the end of the journal. Returns the ended runs that are not in history, and the runs
