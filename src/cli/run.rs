@@ -181,7 +181,7 @@ async fn here(order: Order, data: &Data, shape: Shape, is_verbose: bool) -> Resu
         let id = submitted.run.id;
         accepted.set(Some(id));
         let following = watch::to_the_end(node, id, Seq(0), &screen);
-        screen.attend(node, data, following).await
+        Box::pin(screen.attend(node, data, following)).await
     })
     .await;
     match outcome {

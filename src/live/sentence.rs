@@ -1,5 +1,7 @@
 //! Each event as one line for people.
 
+use std::time::Duration;
+
 use crane_core::event::{Event, WaitKind};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Record, Run, StepIndex, StepStatus};
@@ -14,13 +16,8 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
     let id = run.id;
     let (step, attempt) = record.step.unwrap_or_default();
     let text = match &record.event {
-        Event::RunAccepted(_) => match run.plan.as_deref() {
-            Some(plan) => format!(
-                "run {id} accepted: {}",
-                counted(plan.root.steps.len(), "step")
-            ),
-            None => format!("run {id} accepted"),
-        },
+        Event::RunAccepted(_) if run.plan.is_none() => format!("run {id} accepted"),
+        Event::RunAccepted(_) => format!("run {id} accepted: {}", counted(run.steps.len(), "step")),
         Event::RunPlanned { .. } => {
             format!("run {id} planned: {}", counted(run.steps.len(), "step"))
         }
@@ -38,30 +35,21 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             error,
             retry_at,
             duration_us,
-        } => {
-            let (status, took) = (paint.step(StepStatus::Waiting), micros(*duration_us));
-            if error.kind == ErrorKind::Interrupted {
-                format!("{status}; attempt {attempt} was cut off after {took}")
-            } else if error.kind == ErrorKind::Unavailable {
-                let pause = duration(retry_at.since(record.at));
-                format!("{status} {pause} for its tool: {}", message(error))
-            } else {
-                let (next, pause) = (attempt.next(), duration(retry_at.since(record.at)));
-                let error = message(error);
-                format!(
-                    "{status} {pause} for attempt {next}; attempt {attempt} failed after {took}: \
-                     {error}"
-                )
-            }
-        }
+        } => attempt_failed(
+            attempt,
+            error,
+            *duration_us,
+            retry_at.since(record.at),
+            paint,
+        ),
         Event::StepTaken { until } => {
             let limit = duration(until.since(record.at));
             format!("continues outside the node, for at most {limit}")
         }
-        Event::StepAttemptLost { .. } => {
-            let lost = paint.warn("lost");
-            format!("attempt {attempt} was {lost} with its process")
-        }
+        Event::StepAttemptLost { .. } => format!(
+            "attempt {attempt} was {} with its process",
+            paint.warn("lost")
+        ),
         Event::StepCompleted { duration_us, .. } => {
             let status = paint.step(StepStatus::Completed);
             format!("{status} in {}{}", micros(*duration_us), again(attempt))
@@ -72,44 +60,17 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         }
         // The steps that come into the run have lines of their own.
         Event::StepsAdded { .. } => return None,
-        Event::StepWaiting { kind, text, until } => {
-            let status = paint.step(StepStatus::Waiting);
-            let text = text.as_deref().map(|text| one_line(text, ERROR_CHARS));
-            let text = text.unwrap_or_default();
-            let what = match kind {
-                WaitKind::Time => String::new(),
-                WaitKind::Signal => format!(" for the signal {text}"),
-                WaitKind::Approval => format!(" for a yes or no: {text}"),
-                WaitKind::Ask => format!(" for an answer: {text}"),
-                WaitKind::Retry => " for its next attempt".to_owned(),
-                WaitKind::Breaker | WaitKind::Rate | WaitKind::AllBusy => {
-                    " for its tool".to_owned()
-                }
-            };
-            let bound = if *kind == WaitKind::Time {
-                ""
-            } else {
-                ", at most"
-            };
-            let limit = until.map(|until| format!("{bound} {}", duration(until.since(record.at))));
-            format!("{status}{what}{}", limit.unwrap_or_default())
-        }
+        Event::StepWaiting { kind, text, until } => waiting(
+            *kind,
+            text.as_deref(),
+            until.map(|until| until.since(record.at)),
+            paint,
+        ),
         Event::StepRepeats { at } => {
             let status = paint.step(StepStatus::Waiting);
             format!("not done yet, {status} {}", duration(at.since(record.at)))
         }
-        Event::SignalReceived { name, .. } => {
-            let by = record.by.as_deref().map(|by| format!(" from {by}"));
-            let is_answer = run
-                .definition(step)
-                .is_some_and(|step| step.id.as_str() == &**name);
-            let what = if is_answer && record.step.is_some() {
-                "an answer"
-            } else {
-                name
-            };
-            format!("got {what}{}", by.unwrap_or_default())
-        }
+        Event::SignalReceived { name, .. } => received(run, record, name),
         Event::StepSkipped => paint.step(StepStatus::Skipped),
         Event::StepCancelled { .. } => paint.step(StepStatus::Cancelled),
     };
@@ -117,6 +78,58 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Some(_) => format!("{}: {text}", paint.bold(address(run, step))),
         None => text,
     })
+}
+
+fn attempt_failed(
+    attempt: Attempt,
+    error: &ToolError,
+    duration_us: u64,
+    pause: Duration,
+    paint: Paint,
+) -> String {
+    let (status, took) = (paint.step(StepStatus::Waiting), micros(duration_us));
+    if error.kind == ErrorKind::Interrupted {
+        format!("{status}; attempt {attempt} was cut off after {took}")
+    } else if error.kind == ErrorKind::Unavailable {
+        let pause = duration(pause);
+        format!("{status} {pause} for its tool: {}", message(error))
+    } else {
+        let (next, pause) = (attempt.next(), duration(pause));
+        let error = message(error);
+        format!(
+            "{status} {pause} for attempt {next}; attempt {attempt} failed after {took}: \
+                     {error}"
+        )
+    }
+}
+
+fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: Paint) -> String {
+    let status = paint.step(StepStatus::Waiting);
+    let text = text.map(|text| one_line(text, ERROR_CHARS));
+    let text = text.unwrap_or_default();
+    let what = match kind {
+        WaitKind::Time => String::new(),
+        WaitKind::Signal => format!(" for the signal {text}"),
+        WaitKind::Approval => format!(" for a yes or no: {text}"),
+        WaitKind::Ask => format!(" for an answer: {text}"),
+        WaitKind::Retry => " for its next attempt".to_owned(),
+        WaitKind::Breaker | WaitKind::Rate | WaitKind::AllBusy => " for its tool".to_owned(),
+    };
+    let bound = if kind == WaitKind::Time {
+        ""
+    } else {
+        ", at most"
+    };
+    let limit = limit.map(|limit| format!("{bound} {}", duration(limit)));
+    format!("{status}{what}{}", limit.unwrap_or_default())
+}
+
+fn received(run: &Run, record: &Record, name: &str) -> String {
+    let by = record.by.as_deref().map(|by| format!(" from {by}"));
+    let step = record.step.and_then(|(step, _)| run.definition(step));
+    let is_answer = step.is_some_and(|step| step.id.as_str() == name);
+    let what = if is_answer { "an answer" } else { name };
+    format!("got {what}{}", by.unwrap_or_default())
 }
 
 fn ended(run: &Run, paint: Paint) -> String {

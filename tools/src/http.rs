@@ -249,7 +249,7 @@ impl Shared {
                 continue;
             }
             let sent = request.body.as_ref().map_or(0, String::len) as u64;
-            let read = response::read(&request, response, self.bounds, &context).await;
+            let read = response::read(&request, response, self.bounds, context).await;
             return read.map(|(output, received)| Outcome::Done {
                 output,
                 usage: Usage {

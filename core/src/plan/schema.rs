@@ -84,7 +84,7 @@ fn steps(limits: &Limits) -> Value {
 }
 
 fn step() -> Value {
-    json!({
+    let mut step = json!({
         "type": "object",
         "additionalProperties": false,
         "required": ["id"],
@@ -110,34 +110,6 @@ fn step() -> Value {
                 "oneOf": [{ "$ref": "#/$defs/steps" }, { "type": "null" }]
             },
             "plan": { "description": "The plan to carry out: its name under plans, or that of a stored plan.", "type": ["string", "null"] },
-            "for_each": {
-                "description": "Carry the step out once for each item of this list, which is called item.",
-                "type": ["array", "string", "null"]
-            },
-            "max_parallel": {
-                "description": "Most items in progress.",
-                "type": ["integer", "null"],
-                "minimum": 1,
-                "default": limits::PARALLEL_ITEMS
-            },
-            "tolerate": {
-                "description": "Items that may fail: a number, a share such as 10%, or all.",
-                "type": ["integer", "string", "null"],
-                "minimum": 0,
-                "default": 0
-            },
-            "until": {
-                "description": "Repeat the step until this holds of its output.",
-                "type": ["string", "boolean", "null"]
-            },
-            "every": { "description": "The pause between two turns.", "$ref": "#/$defs/duration" },
-            "max_turns": {
-                "description": "Most turns; after them the step fails.",
-                "type": ["integer", "null"],
-                "minimum": 1,
-                "maximum": limits::MOST_TURNS,
-                "default": limits::TURNS
-            },
             "input": { "description": "Input of the tool or plan, with ${...}.", "type": ["object", "null"] },
             "tool_input": { "description": "The same as input.", "type": ["object", "null"] },
             "depends_on": {
@@ -153,20 +125,6 @@ fn step() -> Value {
             "timeout": {
                 "description": "Longest time of one attempt, by default that of the tool; of a wait or a group, by default without limit.",
                 "$ref": "#/$defs/duration"
-            },
-            "start_within": {
-                "description": "Longest time to wait until the tool is called; by default 10 minutes behind an open breaker, and as long as it takes for a free place.",
-                "$ref": "#/$defs/duration"
-            },
-            "retry": { "$ref": "#/$defs/retry" },
-            "delivery": {
-                "description": "Whether an attempt of unknown outcome may be repeated.",
-                "enum": ["at_least_once", "at_most_once", null],
-                "default": "at_least_once"
-            },
-            "pure": {
-                "description": "Whether a repeat changes nothing and costs nothing; by default as the tool declares.",
-                "type": ["boolean", "null"]
             },
             "on_error": {
                 "description": "What a failure of the step means for the run.",
@@ -187,6 +145,65 @@ fn step() -> Value {
                 "description": "What the step does; may be left out.",
                 "enum": ["tool", "wait", "group", "plan", null]
             }
+        }
+    });
+    for fields in [loop_fields(), call_fields()] {
+        for (name, field) in fields.as_object().into_iter().flatten() {
+            step["properties"][name] = field.clone();
+        }
+    }
+    step
+}
+
+fn loop_fields() -> Value {
+    json!({
+        "for_each": {
+            "description": "Carry the step out once for each item of this list, which is called item.",
+            "type": ["array", "string", "null"],
+            "items": {}
+        },
+        "max_parallel": {
+            "description": "Most items in progress.",
+            "type": ["integer", "null"],
+            "minimum": 1,
+            "default": limits::PARALLEL_ITEMS
+        },
+        "tolerate": {
+            "description": "Items that may fail: a number, a share such as 10%, or all.",
+            "type": ["integer", "string", "null"],
+            "minimum": 0,
+            "default": 0
+        },
+        "until": {
+            "description": "Repeat the step until this holds of its output.",
+            "type": ["string", "boolean", "null"]
+        },
+        "every": { "description": "The pause between two turns.", "$ref": "#/$defs/duration" },
+        "max_turns": {
+            "description": "Most turns; after them the step fails.",
+            "type": ["integer", "null"],
+            "minimum": 1,
+            "maximum": limits::MOST_TURNS,
+            "default": limits::TURNS
+        }
+    })
+}
+
+fn call_fields() -> Value {
+    json!({
+        "start_within": {
+            "description": "Longest time to wait until the tool is called; by default 10 minutes behind an open breaker, and as long as it takes for a free place.",
+            "$ref": "#/$defs/duration"
+        },
+        "retry": { "$ref": "#/$defs/retry" },
+        "delivery": {
+            "description": "Whether an attempt of unknown outcome may be repeated.",
+            "enum": ["at_least_once", "at_most_once", null],
+            "default": "at_least_once"
+        },
+        "pure": {
+            "description": "Whether a repeat changes nothing and costs nothing; by default as the tool declares.",
+            "type": ["boolean", "null"]
         }
     })
 }

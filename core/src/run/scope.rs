@@ -156,8 +156,7 @@ impl ScopeSource for Inside<'_> {
 
 impl Run {
     /// The run as the steps of its plan see it.
-    #[cfg(test)]
-    pub(crate) fn outermost(&self) -> impl ScopeSource {
+    pub fn outermost(&self) -> impl ScopeSource {
         Inside::part(self, PartIndex(0))
     }
 

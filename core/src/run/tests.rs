@@ -1,5 +1,6 @@
 //! Tests of the run state machine, on a bench that checks what must hold after every turn.
 #![allow(clippy::unwrap_used)]
+#![allow(clippy::needless_pass_by_value, reason = "helpers take json! literals")]
 
 mod answers;
 mod ending;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
 use crane_core::event::WaitKind;
+use crane_core::run::view::ValueBudget;
 use crane_core::run::{RetryOptions, Signal, SignalKind, SignalTo};
 use crane_core::{Address, Attempt, Json, NodeName, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use crane_store::Filter;
@@ -82,7 +83,6 @@ fn a_stored_plan_arrives_with_its_name_and_text() {
 
 #[test]
 fn questions_arrive_as_they_were_sent() {
-    let wait = Duration::from_millis(250);
     for request in [
         Request::load(),
         Request::Summarize,
@@ -129,6 +129,18 @@ fn questions_arrive_as_they_were_sent() {
             key: None,
             kind: SignalKind::Any,
         })),
+    ] {
+        assert_eq!(format!("{:?}", sent(&request)), format!("{request:?}"));
+    }
+}
+
+#[test]
+fn reads_arrive_as_they_were_sent() {
+    let wait = Duration::from_millis(250);
+    let mut budget = ValueBudget::default();
+    budget.spend(7);
+    for request in [
+        Request::Load(budget),
         Request::Steps(Box::new(StepQuery {
             under: Some("page".to_owned()),
             statuses: StepStatus::ALL.to_vec(),
@@ -141,7 +153,7 @@ fn questions_arrive_as_they_were_sent() {
         }),
         Request::End { wait },
         Request::Events(After {
-            budget: Default::default(),
+            budget,
             seq: Seq(u64::MAX),
             wait,
             form: Form::Frames,
@@ -155,6 +167,10 @@ fn questions_arrive_as_they_were_sent() {
     ] {
         assert_eq!(format!("{:?}", sent(&request)), format!("{request:?}"));
     }
+}
+
+#[test]
+fn requests_to_a_node_arrive_as_they_were_sent() {
     let mut list = ListRequest {
         filter: Filter {
             statuses: RunStatus::ALL.to_vec(),

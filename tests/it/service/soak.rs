@@ -68,15 +68,7 @@ fn soak(rounds: u32, with_keys: bool) -> Vec<String> {
         node.restart();
     }
     node.wait_until_ready();
-    // The failures that plans ask for have opened it, and would do so again for longer and longer.
-    let closed = wire::ask(
-        address,
-        "POST",
-        "/api/v1/tools/fail/breaker",
-        &[],
-        r#"{"state":"closed"}"#,
-    );
-    assert_eq!(closed.unwrap().status, 200);
+    close_breaker(address);
     stop.store(true, Ordering::Relaxed);
     let submitted: Vec<Submitted> = submitters
         .into_iter()
@@ -106,6 +98,18 @@ fn soak(rounds: u32, with_keys: bool) -> Vec<String> {
         wrong.len()
     );
     wrong
+}
+
+/// The failures that plans ask for open the breaker of `fail`, for longer each time.
+fn close_breaker(address: SocketAddr) {
+    let closed = wire::ask(
+        address,
+        "POST",
+        "/api/v1/tools/fail/breaker",
+        &[],
+        r#"{"state":"closed"}"#,
+    );
+    assert_eq!(closed.unwrap().status, 200);
 }
 
 /// Asks for every run once more: each is known by its key.

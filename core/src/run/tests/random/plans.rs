@@ -22,7 +22,7 @@ fn plan_of(shapes: &[Shape]) -> Value {
 
 /// Makes something else of a call: a group, a loop, a wait. `seed` is different for each step.
 fn dress(step: &mut Value, seed: u16, depth: usize) {
-    if depth > 2 || seed % 2 == 0 {
+    if depth > 2 || seed.is_multiple_of(2) {
         return;
     }
     let inner = || {
@@ -32,17 +32,10 @@ fn dress(step: &mut Value, seed: u16, depth: usize) {
         };
         steps_of(&[shape(7), shape(13)], depth + 1)
     };
-    let id = step["id"].clone();
-    let keep = |step: &Value| {
-        let mut kept = json!({"id": id, "depends_on": step["depends_on"]});
-        for field in ["when", "on_error"] {
-            if let Some(value) = step.get(field) {
-                kept[field] = value.clone();
-            }
-        }
-        kept
-    };
-    let mut dressed = keep(step);
+    let kept = ["id", "depends_on", "when", "on_error"].into_iter();
+    let mut dressed: Value = kept
+        .filter_map(|name| Some((name, step.get(name)?.clone())))
+        .collect();
     match (seed >> 1) % 11 {
         0 => dressed["steps"] = json!(inner()),
         1 => {
