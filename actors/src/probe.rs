@@ -27,14 +27,14 @@ pub const DEADLINE: Duration = Duration::from_secs(1);
 
 /// What a probe found out about one part of the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct ProbeResult {
     /// What is wrong, if anything is.
     pub trouble: Option<String>,
     /// How long it took, or was waited for.
     pub took: Duration,
 }
 
-impl Answer {
+impl ProbeResult {
     /// Whether all is well.
     pub fn is_fine(&self) -> bool {
         self.trouble.is_none()
@@ -45,9 +45,9 @@ impl Answer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probed {
     /// Of the shards: they handle messages.
-    pub shards: Answer,
+    pub shards: ProbeResult,
     /// Of the journal: a write becomes durable.
-    pub journal: Answer,
+    pub journal: ProbeResult,
 }
 
 /// Asks, and remembers what was answered.
@@ -107,7 +107,7 @@ impl State {
         }));
         let asked = async {
             let mut troubles = asked.await.into_iter().filter_map(Result::err);
-            Answer {
+            ProbeResult {
                 trouble: troubles.next(),
                 took: begun.elapsed(),
             }
@@ -115,7 +115,7 @@ impl State {
         let owed = &mut self.journal;
         let written = async {
             let trouble = ask_journal(owed, store, deadline).await.err();
-            Answer {
+            ProbeResult {
                 trouble,
                 took: begun.elapsed(),
             }

@@ -20,7 +20,7 @@ use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use crane_actors::probe::{Answer, Probed};
+use crane_actors::probe::{ProbeResult, Probed};
 use crane_actors::tools::EndpointView;
 use crane_api_types::{Check, Condition, Health, Live, Ready, System};
 use crane_core::breaker;
@@ -103,7 +103,7 @@ fn check(trouble: Option<String>, status: Condition) -> Check {
     }
 }
 
-fn probed(answer: Answer) -> Check {
+fn probed(answer: ProbeResult) -> Check {
     Check {
         duration_ms: Some(milliseconds(answer.took)),
         ..check(answer.trouble, Condition::Unhealthy)

@@ -277,7 +277,7 @@ impl RunStore for MemoryStore {
 
     fn probe(&self) -> BoxFuture<'static, Result<(), Error>> {
         let (answer, outcome) = oneshot::channel();
-        // The caller may have lost patience.
+        // The caller may have lost retries.
         self.send(Job::Probe(Box::new(move |result| {
             drop(answer.send(result));
         })));

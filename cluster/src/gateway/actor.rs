@@ -84,13 +84,13 @@ impl Actor for GatewayActor {
     ) -> Result<(), ActorProcessingErr> {
         let GatewayMsg::Call(bytes, port) = message;
         while state.tasks.try_join_next().is_some() {}
-        state.called(&bytes, Answer(Some(port)));
+        state.called(&bytes, ReplyPort(Some(port)));
         Ok(())
     }
 }
 
 impl GatewayState {
-    fn called(&mut self, bytes: &[u8], answer: Answer) {
+    fn called(&mut self, bytes: &[u8], answer: ReplyPort) {
         let now = Elapsed(self.started.elapsed());
         match Frame::decode(bytes) {
             Ok(Frame::Whole(request)) => self.requested(&request, answer),
@@ -125,7 +125,7 @@ impl GatewayState {
         }
     }
 
-    fn requested(&mut self, bytes: &[u8], answer: Answer) {
+    fn requested(&mut self, bytes: &[u8], answer: ReplyPort) {
         let request = match Request::decode(bytes) {
             Ok(request) => request,
             Err(error) => return answer.reply(&Reply::NotUnderstood(error.to_string())),
@@ -191,9 +191,9 @@ fn framed(now: Elapsed, reply: &Reply, outgoing: &Mutex<Transfers>) -> Frame {
 
 /// The reply port of a call. It sends a reply even when the handler panics or is dropped: a caller that
 /// gets nothing waits until its deadline.
-struct Answer(Option<RpcReplyPort<Vec<u8>>>);
+struct ReplyPort(Option<RpcReplyPort<Vec<u8>>>);
 
-impl Answer {
+impl ReplyPort {
     fn send(mut self, frame: Frame) {
         if let Some(port) = self.0.take() {
             // The caller may have given up.
@@ -206,7 +206,7 @@ impl Answer {
     }
 }
 
-impl Drop for Answer {
+impl Drop for ReplyPort {
     fn drop(&mut self) {
         if let Some(port) = self.0.take() {
             let reply = Reply::Failed("the gateway stopped before there was an answer".into());

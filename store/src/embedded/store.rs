@@ -200,7 +200,7 @@ impl RunStore for EmbeddedStore {
         let (answer, outcome) = oneshot::channel();
         self.shared.queue.push(Job {
             task: Task::Probe,
-            // The caller may have lost patience.
+            // The caller may have lost retries.
             waiter: Waiter::new(Box::new(move |result| drop(answer.send(result)))),
         });
         Box::pin(async move {

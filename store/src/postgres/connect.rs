@@ -53,15 +53,15 @@ impl Connector {
         let mut config = target.config;
         let tls = Tls::new(options.ca.as_deref().or(target.ca.as_deref()))?;
         // A peer that is gone without a word is noticed within a lease.
-        let patience = options.ttl.max(Duration::from_secs(1));
+        let retries = options.ttl.max(Duration::from_secs(1));
         if config.get_connect_timeout().is_none() {
-            config.connect_timeout(patience);
+            config.connect_timeout(retries);
         }
         if config.get_tcp_user_timeout().is_none() {
-            config.tcp_user_timeout(patience);
+            config.tcp_user_timeout(retries);
         }
-        config.keepalives_idle(patience);
-        config.keepalives_interval(Duration::from_secs(1).max(patience / 2));
+        config.keepalives_idle(retries);
+        config.keepalives_interval(Duration::from_secs(1).max(retries / 2));
         config.keepalives_retries(2);
         let application = application(&options.node);
         config.application_name(&application);

@@ -32,7 +32,7 @@ pub(crate) async fn query(
     params: Params<'_>,
 ) -> Result<Vec<tokio_postgres::Row>, Error> {
     shared.still_open()?;
-    let mut patience = shared.patience(op);
+    let mut retries = shared.retries(op);
     let longest = shared.connector.longest(Purpose::Read);
     loop {
         let result = async {
@@ -43,7 +43,7 @@ pub(crate) async fn query(
             }
             result
         };
-        if let Some(rows) = patience.judge(result.await).await? {
+        if let Some(rows) = retries.judge(result.await).await? {
             return Ok(rows);
         }
     }

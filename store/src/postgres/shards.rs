@@ -30,7 +30,7 @@ pub(crate) fn millis(duration: Duration) -> i64 {
 pub(crate) async fn join(shared: &Shared) -> Result<Owner, Error> {
     shared.still_open()?;
     shared.lease.lose_if_over("no renewal was answered");
-    let mut patience = shared.patience("join");
+    let mut retries = shared.retries("join");
     loop {
         if let Some(owner) = shared.lease.owner() {
             return Ok(owner);
@@ -47,7 +47,7 @@ pub(crate) async fn join(shared: &Shared) -> Result<Owner, Error> {
             let row = rows.first().ok_or_else(|| no_row("join"))?;
             Ok(Generation(unsigned(row.try_get(0)?)))
         };
-        if let Some(generation) = patience.judge(result.await).await? {
+        if let Some(generation) = retries.judge(result.await).await? {
             let owner = shared.lease.granted(generation, sent);
             // It has just written something.
             shared.outage.end();
@@ -84,7 +84,7 @@ pub(crate) async fn follow_timeline(conn: &Conn) -> Result<(), Problem> {
 
 /// Takes the shards among `shards` that nobody owns, or whose owner is dead.
 pub(crate) async fn acquire(shared: &Shared, shards: &[ShardId]) -> Result<Vec<Fence>, Error> {
-    let mut patience = shared.patience("acquire");
+    let mut retries = shared.retries("acquire");
     loop {
         let owner = join(shared).await?;
         let result = async {
@@ -95,7 +95,7 @@ pub(crate) async fn acquire(shared: &Shared, shards: &[ShardId]) -> Result<Vec<F
             }
             taken
         };
-        if let Some(mut fences) = patience.judge(result.await).await? {
+        if let Some(mut fences) = retries.judge(result.await).await? {
             fences.sort_unstable();
             shared.jobs.describe_missing(fences.iter().map(|f| f.shard));
             return Ok(fences);
@@ -189,7 +189,7 @@ pub(crate) async fn hand_over(
         .map(|fence| (number(fence.shard), big(fence.epoch.0)))
         .unzip();
     let heir = heir.map(|heir| big(heir.0));
-    let mut patience = shared.patience(op);
+    let mut retries = shared.retries(op);
     loop {
         let result = async {
             let loan = shared.pool.get(&shared.connector).await?;
@@ -199,7 +199,7 @@ pub(crate) async fn hand_over(
                 .await?;
             fences(&rows)
         };
-        if let Some(mut fences) = patience.judge(result.await).await? {
+        if let Some(mut fences) = retries.judge(result.await).await? {
             fences.sort_unstable();
             return Ok(fences);
         }
@@ -235,7 +235,7 @@ pub(crate) async fn declare_dead(
 ) -> Result<bool, Error> {
     let which = vec![big(which.0)];
     let anyway = ground == Death::Gone;
-    let mut patience = shared.patience("declare_dead");
+    let mut retries = shared.retries("declare_dead");
     loop {
         let result = async {
             let loan = shared.pool.get(&shared.connector).await?;
@@ -245,7 +245,7 @@ pub(crate) async fn declare_dead(
             let row = rows.first().ok_or_else(|| no_row("declare_dead"))?;
             Ok(row.try_get::<_, bool>(0)?)
         };
-        if let Some(dead) = patience.judge(result.await).await? {
+        if let Some(dead) = retries.judge(result.await).await? {
             return Ok(dead);
         }
     }
@@ -265,7 +265,7 @@ pub(crate) async fn identity(shared: &Shared) -> Result<String, Error> {
 
 /// The whole table.
 pub(crate) async fn table(shared: &Shared) -> Result<ShardTable, Error> {
-    let mut patience = shared.patience("table");
+    let mut retries = shared.retries("table");
     loop {
         let result = async {
             let loan = shared.pool.get(&shared.connector).await?;
@@ -275,7 +275,7 @@ pub(crate) async fn table(shared: &Shared) -> Result<ShardTable, Error> {
             let nodes = conn.query(sql::NODES, &[]).await?;
             read_table(&shards, &nodes)
         };
-        if let Some(table) = patience.judge(result.await).await? {
+        if let Some(table) = retries.judge(result.await).await? {
             return Ok(table);
         }
     }

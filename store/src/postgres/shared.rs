@@ -80,8 +80,8 @@ impl Shared {
     }
 
     /// How long an operation keeps trying while the database is away.
-    pub(crate) fn patience(&self, op: &'static str) -> Patience {
-        Patience {
+    pub(crate) fn retries(&self, op: &'static str) -> Retries {
+        Retries {
             op,
             until: boot_time() + self.lease.ttl(),
             delays: Delays::new(self.lease.ttl()),
@@ -111,13 +111,13 @@ impl Delays {
 }
 
 /// Tries of one operation, until a lease would have run out.
-pub(crate) struct Patience {
+pub(crate) struct Retries {
     op: &'static str,
     until: Duration,
     delays: Delays,
 }
 
-impl Patience {
+impl Retries {
     /// `Some` when there is a result; `None`, after a pause, when it is worth trying again.
     pub(crate) async fn judge<T>(
         &mut self,

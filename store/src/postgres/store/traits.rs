@@ -149,7 +149,7 @@ impl RunStore for PostgresStore {
             .iter()
             .map(|queue| {
                 let (answer, outcome) = oneshot::channel();
-                // The caller may have lost patience.
+                // The caller may have lost retries.
                 let ack = Box::new(move |result| drop(answer.send(result)));
                 self.queue(queue, Task::Probe, ack);
                 outcome
