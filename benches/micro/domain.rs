@@ -99,7 +99,8 @@ fn templates(criterion: &mut Criterion) {
         let template = &plan.root.steps[step.position()].input;
         group.bench_function(*name, |bencher| {
             bencher.iter(|| {
-                let scope = Scope::new(black_box(&run));
+                let place = black_box(&run).outermost();
+                let scope = Scope::new(&place);
                 template.resolve_json(&scope).expect("a value")
             });
         });
