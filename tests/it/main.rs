@@ -13,3 +13,4 @@ mod plans;
 mod program;
 mod server;
 mod service;
+mod upgrade;
