@@ -150,7 +150,7 @@ async fn tools_come_and_go_while_the_node_runs() {
     assert_eq!(run.status(), RunStatus::Completed);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn steps_that_wait_for_a_tool_call_the_one_that_replaces_it() {
     let node = Node::start().await;
     let slow = json!({ "steps": [{ "id": "a", "tool": "web", "input": { "host": "slow" } }] });

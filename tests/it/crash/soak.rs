@@ -15,7 +15,14 @@ fn soak(rounds: u32, sabotage: Option<&str>) -> Vec<String> {
     let data = notes.path("data");
     let mut random = Random::from_env();
     for generation in 0..rounds {
+        let before = notes.lines("accepted").len();
         let child = spawn_child(&data, &notes, generation, Task::Load, sabotage);
+        // On a slow machine all kills would hit the start otherwise.
+        if generation % 3 == 0 {
+            eventually("a run is accepted", || {
+                notes.lines("accepted").len() > before
+            });
+        }
         // Not a wait for anything: the instant of the kill, from the middle of recovery to the
         // middle of full load.
         std::thread::sleep(Duration::from_millis(5 + random.below(400)));
