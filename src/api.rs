@@ -44,6 +44,7 @@ mod time_limit;
 mod tools;
 mod trace;
 mod waits;
+mod work;
 
 use axum::Router;
 use utoipa_axum::router::OpenApiRouter;
@@ -66,6 +67,7 @@ pub fn router(api: Api) -> Router {
         .merge(waits::routes())
         .merge(plans::routes())
         .merge(tools::routes())
+        .merge(work::routes())
         .merge(openapi::routes())
         .merge(docs::routes())
         .merge(metrics::root_routes())

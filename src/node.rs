@@ -252,6 +252,11 @@ impl Node {
             let router = router.clone();
             async move { router.keep_roster().await }
         });
+        let door = self.router.door().clone();
+        cluster.keep("comparing declarations", move || {
+            let door = door.clone();
+            async move { door.keep_declarations().await }
+        });
         let (runtime, of, clock) = (self.runtime.clone(), cluster.clone(), self.clock.clone());
         cluster.keep("telling others", move || {
             publish::keep_publishing(runtime.clone(), of.clone(), clock.clone())

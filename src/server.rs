@@ -24,6 +24,8 @@ mod connection;
 mod files;
 mod requests;
 mod stream;
+
+pub use activity::ClientWatch;
 pub mod systemd;
 pub mod tls;
 

@@ -10,6 +10,11 @@ use crane_core::breaker::{self, Snapshot};
 /// A tool as users see it.
 pub fn tool(view: &ToolView) -> Tool {
     let spec = &view.spec;
+    let (record, staffing) = view
+        .declared
+        .as_ref()
+        .map(|(record, staffing)| (record, staffing))
+        .unzip();
     Tool {
         name: spec.name.to_string(),
         description: spec.description.clone(),
@@ -25,6 +30,11 @@ pub fn tool(view: &ToolView) -> Tool {
         waiting: view.waiting,
         last_error: last_error(view),
         origins: view.endpoints.iter().map(origin).collect(),
+        schema: record.and_then(|record| Some(record.schemas.first()?.0.to_string())),
+        output_schema: record.and_then(|record| record.declaration.output_schema.clone()),
+        lease_ms: record.map(|record| milliseconds(record.declaration.lease)),
+        workers: staffing.map(|staffing| staffing.workers),
+        slots: staffing.map(|staffing| staffing.slots),
     }
 }
 

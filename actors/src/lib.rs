@@ -37,6 +37,7 @@ pub mod submit;
 pub mod supervision;
 pub mod tool;
 pub mod tools;
+pub mod workers;
 
 mod background;
 mod error;

@@ -147,6 +147,18 @@ impl Links {
         Ok(links.collect())
     }
 
+    /// An HMAC with the same key for another `purpose`, with which no link begins.
+    pub(crate) async fn mac_for(
+        &self,
+        store: &dyn RunStore,
+        purpose: &str,
+    ) -> Result<Hmac<Sha256>, Error> {
+        Ok(mac(
+            self.key.get_or_try_init(|| made(store)).await?,
+            purpose,
+        ))
+    }
+
     /// What a token leads to; `None` when this store has not made it.
     pub(crate) async fn open(
         &self,
@@ -215,7 +227,7 @@ fn token(key: &Key, run: RunId, place: &LinkPlace) -> String {
     })
 }
 
-fn is_proof(text: &str) -> bool {
+pub(crate) fn is_proof(text: &str) -> bool {
     let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     text.len() == PROOF_CHARS && text.bytes().all(is_digit)
 }

@@ -40,6 +40,8 @@ pub(crate) enum Reply {
     None,
     /// Somebody who asked for a change.
     Verdict(oneshot::Sender<Result<Run, ChangeError>>),
+    /// The board of tasks, which needs no copy of the run.
+    Durable(oneshot::Sender<Result<(), ChangeError>>),
     /// Somebody who submitted the run.
     Accepted(oneshot::Sender<Result<Run, SubmitError>>),
 }
@@ -47,8 +49,10 @@ pub(crate) enum Reply {
 impl Reply {
     /// Answers a caller that wants a change why it is not made. The caller may have gone.
     pub(crate) fn refuse(self, error: ChangeError) {
-        if let Self::Verdict(sender) = self {
-            drop(sender.send(Err(error)));
+        match self {
+            Self::Verdict(sender) => drop(sender.send(Err(error))),
+            Self::Durable(sender) => drop(sender.send(Err(error))),
+            Self::None | Self::Accepted(_) => {}
         }
     }
 
@@ -56,7 +60,7 @@ impl Reply {
     pub(crate) fn turn_away(self, shard: ShardId) {
         match self {
             Self::None => {}
-            Self::Verdict(sender) => drop(sender.send(Err(ChangeError::NotOwner(shard)))),
+            Self::Verdict(_) | Self::Durable(_) => self.refuse(ChangeError::NotOwner(shard)),
             Self::Accepted(sender) => drop(sender.send(Err(SubmitError::NotOwner(shard)))),
         }
     }

@@ -25,6 +25,7 @@ mod driver;
 mod effects;
 mod loading;
 mod pending_ack;
+mod tasks;
 
 pub(crate) use driver::Refused;
 
@@ -70,6 +71,8 @@ pub(crate) enum RunMsg {
     Interrupt,
     /// The lease is back: start what was put off.
     Leased,
+    /// The actor has stayed for a while though it could sleep.
+    Lingered,
     /// Tell how the run stands, once that is durable.
     Describe(oneshot::Sender<Run>),
     /// Panic, for tests of supervision.
@@ -144,6 +147,12 @@ pub(crate) struct RunState {
     ending: Ending,
     /// Set while starts are put off for want of a lease, and somebody waits for that.
     put_off: bool,
+    /// Whether the run has had tasks on the board in the life of this actor.
+    has_tasks: bool,
+    /// When a step of such a run was last completed.
+    worked_at: Option<tokio::time::Instant>,
+    /// Whether [`RunMsg::Lingered`] will come.
+    is_lingering: bool,
 }
 
 /// How a run's actor ended of its own accord.
@@ -207,6 +216,8 @@ impl Actor for RunActor {
         args: Box<RunArgs>,
     ) -> Result<Box<RunState>, ActorProcessingErr> {
         let depth = &args.services.metrics.kind(ActorKind::Run).depth;
+        let board = &args.services.board;
+        let has_tasks = board.is_used() && board.lock().tasks_of(args.run.id).next().is_some();
         Ok(Box::new(RunState {
             me: Mailbox::new(myself, depth),
             services: ActorGuard::new(args.services, ActorKind::Run),
@@ -228,6 +239,9 @@ impl Actor for RunActor {
             stopping: false,
             ending: Ending::default(),
             put_off: false,
+            has_tasks,
+            worked_at: None,
+            is_lingering: false,
         }))
     }
 
@@ -236,6 +250,9 @@ impl Actor for RunActor {
         _myself: ActorRef<Mail<RunMsg>>,
         state: &mut Box<RunState>,
     ) -> Result<(), ActorProcessingErr> {
+        if state.has_tasks {
+            state.withdraw_tasks();
+        }
         state.proceed().await
     }
 
@@ -256,6 +273,7 @@ impl Actor for RunActor {
                 return Ok(());
             }
             RunMsg::Drain => {}
+            RunMsg::Lingered => state.is_lingering = false,
             RunMsg::Interrupt => state.interrupt(),
             RunMsg::Leased => state.leased(),
             RunMsg::Describe(describer) => state.describers.push(describer),

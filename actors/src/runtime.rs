@@ -31,6 +31,7 @@ use crate::services::Services;
 use crate::shard::Inherited;
 use crate::shards::{ShardMsg, Shards};
 use crate::supervisor::{NodeArgs, NodeMsg, NodeSupervisor, unfinished_by_shard};
+use crate::workers::{catalog, desk::Desk, sweeper::Sweeper};
 use signal::check_signal;
 
 pub use crate::error::{ChangeError, ReadError, StartError};
@@ -64,6 +65,8 @@ impl Runtime {
                 services.own(fence, Vec::new());
             }
         }
+        catalog::restore(&services, None).await?;
+        Sweeper::new(&services, &shards).start();
         tools::restore_breakers(&services).await?;
         let mut unfinished = unfinished_by_shard(&services, shards.count()).await?;
         let count = unfinished.iter().map(Vec::len).sum();
@@ -99,6 +102,11 @@ impl Runtime {
             unfinished: count,
             started: tokio::time::Instant::now(),
         })
+    }
+
+    /// What this node does for workers.
+    pub fn desk(&self) -> Desk {
+        Desk(Sweeper::new(&self.services, &self.shards))
     }
 
     /// How many unfinished runs the store held at the start.
@@ -224,7 +232,12 @@ impl Runtime {
     pub async fn load(&self, id: RunId) -> Result<Option<Run>, ReadError> {
         let mut run = self.services.load(id).await?;
         if let Some(run) = &mut run {
-            self.services.waiting.show(run, self.services.clock.now());
+            let now = self.services.clock.now();
+            self.services.waiting.show(run, now);
+            if self.services.board.is_used() {
+                self.services.board.lock().show(run, now);
+            }
+            run.show_queued();
         }
         Ok(run)
     }

@@ -27,6 +27,7 @@ use crate::secrets::Secrets;
 use crate::term::{ShardTerm, ShardTerms};
 use crate::tools::{Registry, ToolSet};
 use crate::waiting::WaitingCalls;
+use crate::workers::board::SharedBoard;
 
 /// Everything that the actors of a node share.
 pub(crate) struct Services {
@@ -45,6 +46,8 @@ pub(crate) struct Services {
     pub(crate) metrics: RuntimeMetrics,
     /// Attempts that wait for their tools.
     pub(crate) waiting: WaitingCalls,
+    /// Tasks for workers, and their sessions.
+    pub(crate) board: SharedBoard,
     /// One permit for each run that has an actor.
     pub(crate) slots: Arc<Semaphore>,
     /// Accepted runs that wait for a slot.
@@ -86,6 +89,7 @@ impl Services {
             progress: Arc::default(),
             metrics: RuntimeMetrics::new(),
             waiting: WaitingCalls::default(),
+            board: SharedBoard::default(),
             terms: ShardTerms::default(),
             lease,
             ran_alone: AtomicBool::new(false),

@@ -14,6 +14,7 @@
 mod access;
 mod answer;
 mod cluster;
+mod declaration;
 mod error;
 mod event;
 mod health;
@@ -28,10 +29,12 @@ mod tests;
 mod tool;
 mod wait;
 mod waiting;
+mod work;
 
 pub use access::{Identity, Role};
 pub use answer::ReceivedAnswer;
 pub use cluster::{Cluster, Member, MemberLoad, RemovedMember, ShardOwner};
+pub use declaration::{BreakerSettings, ToolDeclaration};
 pub use error::{ApiError, ErrorType};
 pub use event::{Event, EventMessage};
 pub use health::{Check, Condition, Health, Live, Ready, System};
@@ -47,6 +50,10 @@ pub use tool::{
 };
 pub use wait::OpenWait;
 pub use waiting::{DecisionComment, Waiting};
+pub use work::{
+    ProgressReport, Task, TaskError, TaskErrorKind, TaskNotice, TaskResult, VersionedTool,
+    WorkRequest, WorkResponse, WorkTool, WorkerSession,
+};
 
 /// The path of the API on a server.
 pub const BASE: &str = "/api/v1";

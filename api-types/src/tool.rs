@@ -44,6 +44,22 @@ pub struct Tool {
     /// The hosts that its calls have reached, each with a breaker, places and a rate of its own.
     #[serde(default)]
     pub origins: Vec<Origin>,
+    /// Of a declared tool, the opaque value that stands for its input schema in the requests of workers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<String>,
+    /// JSON Schema of its output, if it declares one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    pub output_schema: Option<Value>,
+    /// Of a declared tool, how long a worker may be silent before its tasks are lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<f64>,
+    /// Of a declared tool, the sessions that serve it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workers: Option<usize>,
+    /// Their free slots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slots: Option<usize>,
 }
 
 /// A host (scheme, name and port) that calls of a tool have reached.

@@ -17,6 +17,7 @@
 //! * A step is named by its index in the plan, so that an event stays small; users see its id.
 
 mod form;
+mod lease;
 mod value;
 
 use std::collections::BTreeMap;
@@ -30,6 +31,7 @@ use crate::json::Json;
 use crate::names::named;
 use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
+pub use lease::TaskLease;
 
 /// Labels of a run, sorted by key.
 pub type Labels = BTreeMap<String, String>;
@@ -238,6 +240,12 @@ pub enum Event {
     StepTaken {
         /// When the attempt fails if there is no report.
         until: Timestamp,
+        /// The label of the worker that has taken it.
+        #[serde(default)]
+        worker: Option<Arc<str>>,
+        /// On which terms a worker holds it.
+        #[serde(default, rename = "_lease")]
+        lease: Option<Arc<TaskLease>>,
     },
     /// The steps of a group, of an item or of a turn came into the run.
     StepsAdded {
@@ -289,11 +297,13 @@ pub enum WaitKind {
     Rate,
     /// A free place of a tool.
     AllBusy,
+    /// A worker that serves the tool.
+    NoWorker,
 }
 
 impl WaitKind {
     /// All kinds.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Time,
         Self::Signal,
         Self::Approval,
@@ -302,6 +312,7 @@ impl WaitKind {
         Self::Breaker,
         Self::Rate,
         Self::AllBusy,
+        Self::NoWorker,
     ];
 
     /// The kinds that end when somebody sends something. Stores number them in this order, so that new ones
@@ -324,6 +335,7 @@ impl WaitKind {
             Self::Breaker => "breaker",
             Self::Rate => "rate",
             Self::AllBusy => "all_busy",
+            Self::NoWorker => "no_worker",
         }
     }
 }

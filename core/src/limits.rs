@@ -173,6 +173,54 @@ pub const BREAKER_WAIT: Duration = Duration::from_secs(600);
 pub const REFUSED_PAUSE: Duration = Duration::from_secs(30);
 /// Shortest pause after an endpoint has asked for one.
 pub const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Tools that workers may declare.
+pub const DECLARED_TOOLS: usize = 1_000;
+/// Declared tools that metrics name; the label of further ones is `other`.
+pub const LABELED_TOOLS: usize = 200;
+/// Schemas of a declared tool that are kept for workers of earlier versions.
+pub const KEPT_SCHEMAS: usize = 4;
+/// Tries to store a declaration that others change at the same time.
+pub const DECLARE_TRIES: u32 = 20;
+/// How often nodes compare their declarations.
+pub const DECLARATION_SYNC: Duration = Duration::from_secs(5);
+/// Bytes of the id of a session, and of the label of a worker.
+pub const WORKER_NAME_BYTES: usize = 128;
+/// Sessions of workers that a node remembers.
+pub const WORKER_SESSIONS: usize = 50_000;
+/// How long a silent session without tasks is remembered.
+pub const SESSION_MEMORY: Duration = Duration::from_secs(60);
+/// Tasks of one tool and node that workers may hold at once.
+pub const HELD_TASKS: usize = 100_000;
+/// Tasks in one answer to a worker.
+pub const ANSWER_TASKS: usize = 1_000;
+/// Bytes of inputs after which a node adds no task to an answer.
+pub const ANSWER_INPUT_BYTES: usize = 3 << 20;
+/// The largest input that is sent with its task.
+pub const TASK_INPUT_BYTES: usize = 512 << 10;
+/// How long a worker may be silent, unless its tool declares another time.
+pub const TASK_LEASE: Duration = Duration::from_secs(15);
+/// The shortest lease; also that of repeatable tasks after their worker's connection was closed.
+pub const SHORTEST_LEASE: Duration = Duration::from_secs(3);
+/// Heartbeats that a worker sends within a lease.
+pub const HEARTBEATS: u32 = 3;
+/// A task that ends within this time needs no event beside its start and its end.
+pub const QUICK_TASK: Duration = Duration::from_secs(1);
+/// How often leases and deadlines of tasks are checked.
+pub const TASK_SWEEP: Duration = Duration::from_millis(100);
+/// After a node has stood still for so long, the leases of tasks begin again.
+pub const NODE_PAUSE: Duration = Duration::from_secs(2);
+/// How long a question that carries results waits for tasks.
+pub const RESULT_WAIT: Duration = Duration::from_millis(50);
+/// Acknowledged results that a node recognizes without its store, at least.
+pub const ACKNOWLEDGED_TASKS: usize = 16_384;
+/// Unknown tasks of one request that are looked up in the store.
+pub const TASK_LOOKUPS: usize = 16;
+/// How long a request waits for that.
+pub const TASK_LOOKUP_WAIT: Duration = Duration::from_millis(250);
+/// How long a worker's request waits for another node to note it.
+pub const VISIT_WAIT: Duration = Duration::from_secs(1);
+
 /// Most rows of one table.
 pub const TABLE_ROWS: usize = 100_000;
 /// Bytes of all rows of one table, keys included.

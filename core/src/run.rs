@@ -50,6 +50,7 @@ mod step;
 mod tests;
 mod turn;
 pub mod view;
+mod workers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -134,6 +135,8 @@ pub struct Run {
     running: usize,
     /// Those of them that continue outside the node.
     outside: usize,
+    /// Those of them that are recorded as waiting for a worker.
+    queued: usize,
     /// Whether a crash was counted against one of its steps: its starts are eager from then on.
     is_suspect: bool,
     /// Bytes of all events so far, as the run's limit counts them.
@@ -178,6 +181,7 @@ impl Run {
             promised: 0,
             running: 0,
             outside: 0,
+            queued: 0,
             is_suspect: false,
             bytes: 0,
             slot: false,
@@ -190,7 +194,9 @@ impl Run {
     pub fn status(&self) -> RunStatus {
         match self.phase {
             Phase::Empty | Phase::Pending => RunStatus::Pending,
-            Phase::Running if self.running == 0 && self.rest() != Rest::Busy => RunStatus::Waiting,
+            Phase::Running if self.running == self.queued && self.rest() != Rest::Busy => {
+                RunStatus::Waiting
+            }
             Phase::Running | Phase::Failing | Phase::Cancelling => RunStatus::Running,
             Phase::Completed => RunStatus::Completed,
             Phase::Failed => RunStatus::Failed,
@@ -227,6 +233,7 @@ impl Run {
         {
             state.status = StepStatus::Waiting;
             state.held_up = Some(cause);
+            self.queued -= usize::from(state.queued.take().is_some());
             self.running -= 1;
         }
     }
@@ -276,7 +283,7 @@ impl Run {
     }
 
     /// The calls that are running, in the order of their steps.
-    fn running_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
+    pub fn running_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
         let running = self.steps_that_are(StepStatus::Running);
         running.filter(|(step, _)| !self.groups.contains_key(step))
     }

@@ -85,6 +85,9 @@ pub const UNAVAILABLE: &str = "tool_unavailable: ";
 /// How it continues when that is because of an open breaker.
 pub const BREAKER: &str = "the breaker of ";
 
+/// What the error of an attempt contains that its worker has given back.
+pub const RELEASED: &str = "released by its worker";
+
 /// The kinds of failure of a call; they decide over retries and the breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ErrorKind {

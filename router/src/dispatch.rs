@@ -6,6 +6,7 @@ use crane_cluster::gateway::envelope::{self, Reply};
 use crane_core::{NodeName, RunId, limits};
 use futures_util::future::BoxFuture;
 
+use crate::door::{Door, calls};
 use crate::error::RouteError;
 use crate::home_node::HomeNode;
 use crate::protocol::{FindRequest, ListRequest, Request, Unanswered};
@@ -14,16 +15,29 @@ use crate::wire::{self, PeerRequest};
 
 /// Answers the requests of other nodes. Clones share it.
 #[derive(Clone, Debug)]
-pub struct Dispatcher(Routing);
+pub struct Dispatcher(Routing, Option<Door>);
 
 impl Dispatcher {
     pub(crate) fn new(routing: Routing) -> Self {
-        Self(routing)
+        Self(routing, None)
+    }
+
+    /// The same, which also responds to the calls for workers.
+    pub(crate) fn with(self, door: Door) -> Self {
+        Self(self.0, Some(door))
     }
 }
 
 impl Dispatch for Dispatcher {
     fn dispatch(&self, message: envelope::Request) -> BoxFuture<'static, Reply> {
+        if let Some(door) = self
+            .1
+            .as_ref()
+            .filter(|_| calls::is_work(&message))
+            .cloned()
+        {
+            return Box::pin(async move { door.respond(&message.body).await });
+        }
         let routing = self.0.clone();
         Box::pin(async move {
             let asked = match wire::decode(&message) {

@@ -22,6 +22,7 @@ mod alone;
 mod attempts;
 mod cluster_view;
 mod dispatch;
+mod door;
 mod error;
 mod forwarder;
 mod home_node;
@@ -43,6 +44,7 @@ mod wire;
 
 pub use cluster_view::{ClusterView, Peer, Place};
 pub use dispatch::Dispatcher;
+pub use door::{Door, Worked};
 pub use error::{ErrorKind, RouteError};
 pub use protocol::{ListedRun, Outline, RunPage, RunValue, StepQuery, Stop, Wait};
 pub use router::{Accepted, Router, WaitPage, WaitPosition, WaitQuery};

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use crate::alone::Alone;
 use crate::cluster_view::ClusterView;
 use crate::dispatch::Dispatcher;
+use crate::door::Door;
 use crate::error::{ErrorKind, RouteError};
 use crate::home_node::HomeNode;
 use crate::local::Local;
@@ -43,6 +44,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct Router {
     runtime: Runtime,
     routing: Routing,
+    door: Door,
     /// Whether all runs stay on this node, so that their events need not be polled for.
     is_alone: bool,
     /// The runtime's actors reach runs through it as long as there is a router.
@@ -97,6 +99,7 @@ impl Router {
         let port: Arc<dyn Runs> = Arc::new(routing.clone());
         runtime.connect(&port);
         Self {
+            door: Door::new(runtime.desk(), routing.clone()),
             runtime,
             routing,
             is_alone,
@@ -104,9 +107,14 @@ impl Router {
         }
     }
 
+    /// Carries out the requests of workers.
+    pub fn door(&self) -> &Door {
+        &self.door
+    }
+
     /// Answers the requests of other nodes; `None` for a node alone.
     pub fn dispatcher(&self) -> Option<Dispatcher> {
-        (!self.is_alone).then(|| Dispatcher::new(self.routing.clone()))
+        (!self.is_alone).then(|| Dispatcher::new(self.routing.clone()).with(self.door.clone()))
     }
 
     /// Whether another node accepts new runs, so that this one can pass them on while it drains.

@@ -19,6 +19,9 @@ pub(crate) use request::{PeerRequest, decode, encode, encode_find, encode_forget
 pub(crate) use response::{decode_found, decode_listing, decode_response};
 pub(crate) use response::{encode_found, encode_listing, encode_response};
 
+/// The kind of the calls that a door makes for workers; they have a form of their own.
+pub(crate) const WORK: u16 = 48;
+
 /// The only version so far.
 const VERSION: u8 = 1;
 

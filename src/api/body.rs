@@ -76,6 +76,32 @@ pub(super) async fn read_options<T: DeserializeOwned + Default>(
     serde_json::from_value(document).map_err(|error| refuse(error.to_string()))
 }
 
+/// Reads a body in JSON straight into a type, so that the values in it stay text; `None` if it is empty.
+pub(super) async fn read_as<T: DeserializeOwned>(
+    request: Request,
+    limit: usize,
+) -> Result<Option<T>, ApiError> {
+    let (parts, body) = request.into_parts();
+    if body.is_end_stream() {
+        return Ok(None);
+    }
+    grammar(&parts.headers, &[Grammar::Json])?;
+    let bytes = collect(&parts.headers, body, limit).await?;
+    serde_json::from_slice(&bytes)
+        .map(Some)
+        .map_err(|error| match error.is_data() {
+            true => ApiError::invalid(&[Finding {
+                path: String::new(),
+                message: error
+                    .to_string()
+                    .chars()
+                    .take(crane_core::limits::ERROR_BYTES)
+                    .collect(),
+            }]),
+            false => bad(format!("cannot read the body as JSON: {error}")),
+        })
+}
+
 /// Reads a body of at most `limit` bytes as it is.
 pub(super) async fn collect(
     headers: &HeaderMap,

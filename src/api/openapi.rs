@@ -68,6 +68,7 @@ pub(super) fn under_base<S>(
         (name = "runs", description = "Submit, read and change runs"),
         (name = "plans", description = "Plans that are stored under a name, to start runs with them"),
         (name = "tools", description = "The tools that steps can call, and their circuit breakers"),
+        (name = "workers", description = "Declare your own tools, and carry out their tasks"),
         (name = "health", description = "Health checks"),
         (name = "operating", description = "Metrics, the supervision tree, and commands for operators"),
         (name = "documents", description = "Descriptions of the API and of plans"),
@@ -143,7 +144,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         possible.push("401");
         operation.insert("security".to_owned(), json!([{ "token": roles }]));
     }
-    if ["/runs", "/waits", "/plans", "/tools", "/answer"]
+    if ["/runs", "/waits", "/plans", "/tools", "/work", "/answer"]
         .iter()
         .any(|part| path.contains(part))
     {

@@ -29,7 +29,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 /// The tool that a path names.
-struct Named(String);
+pub(super) struct Named(pub(super) String);
 
 impl FromRequestParts<Api> for Named {
     type Rejection = ApiError;
@@ -42,11 +42,9 @@ impl FromRequestParts<Api> for Named {
     }
 }
 
-fn find(api: &Api, name: &str) -> Result<ToolView, ApiError> {
-    let mut tools = api.node.runtime().tools().into_iter();
-    tools
-        .find(|tool| tool.spec.name.as_str() == name)
-        .ok_or_else(|| ApiError::tool_not_found(name))
+pub(super) fn find(api: &Api, name: &str) -> Result<ToolView, ApiError> {
+    let tool = api.node.runtime().tool(name);
+    tool.ok_or_else(|| ApiError::tool_not_found(name))
 }
 
 /// Lists the tools and the state of their breakers.

@@ -116,6 +116,33 @@ pub(super) fn of(cluster: &Cluster) -> Status {
     }
 }
 
+impl Cluster {
+    /// The URLs of the nodes that are up, this one first.
+    pub fn urls(&self) -> Vec<String> {
+        let (own, known) = (
+            self.0.gossip.info(),
+            self.0.gossip.members().borrow().clone(),
+        );
+        let alive = known
+            .members
+            .iter()
+            .filter(|member| member.liveness == Liveness::Alive);
+        let all = std::iter::once(&own).chain(alive.map(|member| &*member.info));
+        all.filter(|info| info.phase == Phase::Up)
+            .map(url)
+            .collect()
+    }
+}
+
+/// A node that listens on all interfaces is reached at the host of its gateway.
+fn url(info: &NodeInfo) -> String {
+    let host = info.rpc.rsplit_once(':').map_or("", |(host, _)| host);
+    let reached = format!("//{host}:");
+    info.http
+        .replace("//0.0.0.0:", &reached)
+        .replace("//[::]:", &reached)
+}
+
 fn generation(mode: Mode, info: &NodeInfo, gossiped: Generation) -> Option<Generation> {
     match mode {
         Mode::Shared => info.lease,

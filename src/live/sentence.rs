@@ -54,9 +54,15 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
                 )
             }
         }
-        Event::StepTaken { until } => {
+        Event::StepTaken { until, worker, .. } => {
             let limit = duration(until.since(record.at));
-            format!("continues outside the node, for at most {limit}")
+            match worker {
+                Some(worker) => format!(
+                    "taken by {}, for at most {limit}",
+                    one_line(worker, ERROR_CHARS)
+                ),
+                None => format!("continues outside the node, for at most {limit}"),
+            }
         }
         Event::StepAttemptLost { .. } => {
             let lost = paint.warn("lost");
@@ -81,6 +87,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
                 WaitKind::Signal => format!(" for the signal {text}"),
                 WaitKind::Approval => format!(" for a yes or no: {text}"),
                 WaitKind::Ask => format!(" for an answer: {text}"),
+                WaitKind::NoWorker => " for a worker that serves its tool".to_owned(),
                 WaitKind::Retry => " for its next attempt".to_owned(),
                 WaitKind::Breaker | WaitKind::Rate | WaitKind::AllBusy => {
                     " for its tool".to_owned()

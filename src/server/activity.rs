@@ -57,6 +57,19 @@ impl InProgress {
     }
 }
 
+/// The connection of a request, as an extension of it, for a handler that has to notice when its client leaves.
+#[derive(Clone, Debug)]
+pub struct ClientWatch(pub(super) Arc<Activity>);
+
+impl ClientWatch {
+    /// As long as the returned value lives, the handler is dropped when the client closes its side.
+    pub fn begin(&self) -> impl Send + use<> {
+        let mut watched = self.0.begin();
+        watched.streams();
+        watched
+    }
+}
+
 impl Drop for InProgress {
     fn drop(&mut self) {
         if self.is_stream {

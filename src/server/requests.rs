@@ -18,7 +18,7 @@ use pin_project_lite::pin_project;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tower::Service as _;
 
-use super::activity::{Activity, InProgress};
+use super::activity::{Activity, ClientWatch, InProgress};
 
 /// What requests may send.
 #[derive(Clone, Copy, Debug)]
@@ -50,10 +50,13 @@ impl hyper::service::Service<Request<Incoming>> for Requests {
             *refusal.status_mut() = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
             return Either::Right(std::future::ready(Ok(refusal)));
         }
-        let request = request.map(|incoming| match incoming.is_end_stream() {
+        let mut request = request.map(|incoming| match incoming.is_end_stream() {
             true => Body::empty(),
             false => Body::new(Received::new(incoming, self.limits)),
         });
+        request
+            .extensions_mut()
+            .insert(ClientWatch(self.activity.clone()));
         Either::Left(Answering {
             // A router is always ready.
             route: self.router.clone().call(request),

@@ -163,7 +163,7 @@ impl Append {
                 round: run.round,
                 created_at: run.created_at,
                 completed_at: run.completed_at,
-                wake_at: run.wake_at(),
+                wake_at: run.restore_at(),
                 waits: run.count_waits(),
             },
             labels,

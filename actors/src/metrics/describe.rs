@@ -4,6 +4,10 @@ use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
 
 /// Counters with their help.
 const COUNTERS: &[(&str, &str)] = &[
+    (
+        "crane_tasks_total",
+        "Tasks of workers, by tool and outcome.",
+    ),
     ("crane_runs_submitted_total", "Runs accepted."),
     (
         "crane_runs_reopened_total",
@@ -68,6 +72,22 @@ const COUNTERS: &[(&str, &str)] = &[
 /// Gauges with their help.
 const GAUGES: &[(&str, &str)] = &[
     (
+        "crane_workers",
+        "Sessions of workers in the cluster, by state: idle, busy, closing.",
+    ),
+    (
+        "crane_worker_slots",
+        "Slots of workers, by tool and state: free, or busy with tasks of this node.",
+    ),
+    (
+        "crane_tasks_waiting",
+        "Tasks that no worker has taken, by tool.",
+    ),
+    (
+        "crane_tasks_oldest_seconds",
+        "How long the oldest of these tasks has waited, by tool; 0 without any.",
+    ),
+    (
         "crane_runs_active",
         "Unfinished runs by status: pending, running, waiting.",
     ),
@@ -105,6 +125,10 @@ const GAUGES: &[(&str, &str)] = &[
 
 /// Histograms, all in seconds, with their help.
 const HISTOGRAMS: &[(&str, &str)] = &[
+    (
+        "crane_task_wait_seconds",
+        "Time a task waited until a worker took it, by tool.",
+    ),
     (
         "crane_run_duration_seconds",
         "Time from acceptance to the end of a run.",

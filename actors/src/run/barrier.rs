@@ -96,6 +96,7 @@ impl RunState {
         self.run.saved(seq);
         let mut waiting = None;
         while let Some(batch) = self.saving.pop_front_if(|batch| batch.seq <= seq) {
+            self.follow_tasks(&batch.records);
             self.publish(batch.records);
             waiting = batch.waiting;
         }

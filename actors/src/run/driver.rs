@@ -50,7 +50,10 @@ impl RunState {
     /// Takes turns as long as there is something to decide and nothing waits for the disk.
     pub(super) async fn proceed(&mut self) -> Result<(), ActorProcessingErr> {
         self.describe();
-        while !self.is_waiting() && !self.queue.is_empty() && !self.stopping {
+        while !self.is_waiting()
+            && !self.stopping
+            && (!self.queue.is_empty() || self.record_tasks())
+        {
             if self.term.is_over() {
                 self.leave();
                 return Ok(());
@@ -98,11 +101,10 @@ impl RunState {
         }
         replies.retain(|(reply, _)| !matches!(reply, Reply::None));
         self.hold(turn.records);
-        let loads = turn
-            .effects
-            .iter()
-            .any(|effect| matches!(effect, Effect::Load(_)));
-        if turn.eager || !self.is_saved() && (loads || !self.are_patient(&replies)) {
+        let needs_disk = turn.effects.iter().any(|effect| {
+            matches!(effect, Effect::Load(_)) || !turn.eager && self.is_offer(effect)
+        });
+        if turn.eager || !self.is_saved() && (needs_disk || !self.are_patient(&replies)) {
             let effects = turn.effects;
             self.wait_for_disk(Waiting { effects, replies });
             return Ok(());
@@ -176,7 +178,7 @@ impl RunState {
             .into_iter()
             .find_map(|(reply, _)| match reply {
                 Reply::Accepted(sender) => Some(sender),
-                Reply::None | Reply::Verdict(_) => None,
+                Reply::None | Reply::Verdict(_) | Reply::Durable(_) => None,
             });
         if let Some(sender) = created {
             let refusal = match error {
@@ -200,6 +202,7 @@ impl RunState {
         for (reply, verdict) in replies {
             match reply {
                 Reply::None => {}
+                Reply::Durable(sender) => drop(sender.send(verdict.map_err(ChangeError::Rejected))),
                 // The caller may have gone; that cancels nothing.
                 Reply::Verdict(sender) => {
                     let answer = verdict.map(|()| self.run.clone());
@@ -250,6 +253,8 @@ impl RunState {
                 step,
                 attempt,
                 until,
+                worker: None,
+                lease: None,
             };
             self.queue.push_back(Queued::silent(input));
             return;
@@ -316,11 +321,12 @@ impl RunState {
         }
         let now = self.services.clock.now();
         let sleeps = match self.run.rest() {
+            _ if self.run.is_full_elsewhere(&self.services.limits) => true,
             Rest::Busy => !self.has_slot,
             Rest::Until(at) => at.since(now) >= limits::PASSIVATE_AFTER,
             Rest::UntilTold => true,
         };
-        if sleeps {
+        if sleeps && !self.lingers() {
             let me = self.me.actor().get_id();
             self.shard.send(ShardMsg::Idle(me));
         }

@@ -16,6 +16,7 @@ use crate::queued::Queued;
 use crate::shards::ShardMsg;
 use crate::step::{StepWorker, Work};
 use crate::tool::Followers;
+use crate::workers::sweeper::Sweeper;
 
 impl Running {
     fn kill(&mut self) {
@@ -46,11 +47,22 @@ impl RunState {
     }
 
     async fn start_step(&mut self, start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
+        let tool = self.services.tools.get(start.tool.as_str());
+        let declared = match self.services.board.tool(&start.tool) {
+            None if tool.is_none() => Box::pin(self.stored_tool(&start.tool)).await,
+            declared => declared,
+        };
+        if let Some(declared) = declared {
+            self.has_tasks = true;
+            Sweeper::new(&self.services, &self.shards)
+                .offer(&self.run, &self.term, start, declared);
+            return Ok(());
+        }
         let (step, attempt) = (start.step, start.attempt);
         let since = tokio::time::Instant::now();
         let work = Box::new(Work {
             term: self.term.if_leased(),
-            tool: self.services.tools.get(start.tool.as_str()),
+            tool,
             run: self.run.id,
             start,
             trace_id: self.run.accepted.as_ref().and_then(|a| a.trace_id.clone()),

@@ -119,6 +119,7 @@ impl Runtime {
         let waits = self.services.store.waits().await?;
         let now = self.services.clock.now();
         self.services.metrics.show_waits(&waits, now);
+        self.services.board.lock().show_metrics(now);
         for tool in self.services.tools.current().entries() {
             tool.metrics.show(tool.gates.load(now));
         }

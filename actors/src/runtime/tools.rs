@@ -20,6 +20,8 @@ use crate::tool::{Followers, Origin, Outcome, Tool};
 use crate::tools::call::{self, Call};
 use crate::tools::entry::{Patience, ToolEntry, ToolMsg};
 use crate::tools::{self, EndpointView, rows};
+use crate::workers::declaration::ToolRecord;
+use crate::workers::messages::Staffing;
 
 /// A tool as operators see it.
 #[derive(Clone, Debug)]
@@ -36,6 +38,8 @@ pub struct ToolView {
     pub endpoints: Vec<(Arc<str>, EndpointView)>,
     /// What concerns the calls that reach no endpoint.
     pub own: EndpointView,
+    /// Its declaration and its workers, unless it is built in.
+    pub declared: Option<(Arc<ToolRecord>, Staffing)>,
 }
 
 /// How a dry run of a tool ended.
@@ -54,6 +58,11 @@ impl Runtime {
         tools.entries().map(|tool| self.view(tool)).collect()
     }
 
+    /// The tool of this name.
+    pub fn tool(&self, name: &str) -> Option<ToolView> {
+        self.services.tools.get(name).map(|tool| self.view(&tool))
+    }
+
     fn view(&self, tool: &ToolEntry) -> ToolView {
         let now = self.services.clock.now();
         let own = tool.gates.view(&None, now);
@@ -68,11 +77,18 @@ impl Runtime {
             }
         }
         let load = tool.gates.load(now);
+        let (board, name) = (&self.services.board, &tool.spec().name);
+        let declared = board
+            .tool(name)
+            .map(|tool| (tool.record.clone(), board.lock().staffing(name, now)));
         ToolView {
             spec: tool.spec().clone(),
             breaker,
             running: load.running,
-            waiting: load.waiting,
+            waiting: declared
+                .as_ref()
+                .map_or(load.waiting, |(_, staffing)| staffing.waiting),
+            declared,
             endpoints,
             own,
         }

@@ -14,9 +14,10 @@ use super::{Hold, ShardState, Slot};
 use crate::error::{ChangeError, LoadError};
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
-use crate::queued::Queued;
+use crate::queued::{Queued, Reply};
 use crate::run::{RunActor, RunArgs, RunMsg};
 use crate::shards::ShardMsg;
+use crate::workers::sweeper::Sweeper;
 
 impl ShardState {
     /// Spawns the actor of a run.
@@ -68,7 +69,8 @@ impl ShardState {
                     false => None,
                 };
                 let goes_on = matches!(queued.input, Input::Retry(_) | Input::StepReported { .. });
-                if permit.is_none() && goes_on {
+                // The result of a worker is recorded without a slot.
+                if permit.is_none() && goes_on && !matches!(queued.reply, Reply::Durable(_)) {
                     queued.reply.refuse(ChangeError::TooMany {
                         limit: self.services.limits.active_runs,
                     });
@@ -128,6 +130,9 @@ impl ShardState {
             self.services.hub.look_again(id);
         }
         let mut inputs = std::mem::take(&mut hold.buffer);
+        for input in Sweeper::new(&self.services, &self.shards).adopt(&run, hold.term()) {
+            inputs.push_front(Queued::silent(input));
+        }
         if run.status().is_ended() && inputs.is_empty() {
             self.leave(hold);
             return Ok(());

@@ -19,6 +19,7 @@ use crate::run::{self, Ending, Refused};
 use crate::services::Services;
 use crate::shards::ShardMsg;
 use crate::term::ShardTerm;
+use crate::workers::token::TaskId;
 
 impl ShardState {
     /// An actor stopped without a failure: its run has ended or sleeps, its shard closes, or it could not
@@ -210,6 +211,16 @@ async fn fail(
     term.note(&written);
     written?;
     services.metrics.count(&turn.records, run.created_at);
+    for record in &turn.records {
+        if let Some((step, attempt)) = record.step {
+            let task = TaskId {
+                run: id,
+                step,
+                attempt,
+            };
+            services.board.lock().follow(task, &record.event);
+        }
+    }
     services.hub.publish(id, turn.records);
     Ok(())
 }

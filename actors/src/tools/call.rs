@@ -264,7 +264,7 @@ fn pause(error: &ToolError) -> Duration {
     asked.max(limits::SHORTEST_PAUSE)
 }
 
-fn describe(entry: &ToolEntry, input: &Value) -> String {
+pub(crate) fn describe(entry: &ToolEntry, input: &Value) -> String {
     let findings = entry.schema().findings(input).into_iter();
     let sentences: Vec<String> = findings.map(|(_, sentence)| sentence).collect();
     sentences.join("; ")

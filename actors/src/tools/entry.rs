@@ -139,9 +139,20 @@ impl Patience {
 
 impl ToolEntry {
     pub(super) fn new(spec: ToolSpec, schema: Schema, tool: Arc<dyn Tool>) -> Self {
+        let name = spec.name.clone();
+        Self::labeled(spec, schema, tool, name.as_str())
+    }
+
+    /// An entry whose metrics have this label.
+    pub(crate) fn labeled(
+        spec: ToolSpec,
+        schema: Schema,
+        tool: Arc<dyn Tool>,
+        label: &str,
+    ) -> Self {
         let spec = Arc::new(spec);
         Self {
-            metrics: ToolMetrics::new(spec.name.as_str(), spec.concurrency),
+            metrics: ToolMetrics::new(label, spec.concurrency),
             gates: Gates::new(spec.clone()),
             actor: RwLock::new(None),
             retired: AtomicBool::new(false),
@@ -259,7 +270,7 @@ impl ToolEntry {
     }
 
     /// Decides about one call. A `queued` one has waited for its turn; others may not overtake it.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         self: &Arc<Self>,
         endpoint: &Endpoint,
         clock: &Clock,

@@ -150,6 +150,14 @@ impl Registry {
         result
     }
 
+    /// Adds or replaces a declared tool. No step relies on its being pure: the start of a task is always durable.
+    pub(crate) fn replace(&self, entry: Arc<ToolEntry>) {
+        self.change(|tools| {
+            tools.insert(entry.spec().name.to_string(), entry);
+            true
+        });
+    }
+
     /// Removes a tool. Returns whether there was one of that name.
     pub(crate) fn remove(&self, tool: &str) -> bool {
         self.change(|tools| match tools.remove(tool) {

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::time::Timestamp;
 
 /// When a breaker opens and how it closes again.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
 pub struct BreakerPolicy {
     /// Length of the sliding window in which calls are counted.
     pub window: Duration,

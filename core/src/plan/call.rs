@@ -37,6 +37,7 @@ impl Reader<'_> {
             start_within: duration(fields, "start_within", &self.place, findings),
             retry: retry::read(given(fields, "retry"), once, most, &place, findings),
             delivery,
+            sets_delivery: given(fields, "delivery").is_some(),
             pure: self.pure(fields, once, findings),
             ..Step::new(id, Action::Call(tool))
         }

@@ -212,6 +212,8 @@ pub struct Step {
     pub retry: RetryPolicy,
     /// Whether an attempt of unknown outcome may be repeated.
     pub delivery: Delivery,
+    /// Whether the plan sets that; otherwise the declaration of a worker's tool decides.
+    pub sets_delivery: bool,
     /// Whether a repeat changes nothing and costs nothing; `None` when neither the step nor a known
     /// tool declares it. Never true with [`Delivery::AtMostOnce`].
     pub pure: Option<bool>,

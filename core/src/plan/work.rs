@@ -55,6 +55,7 @@ impl Step {
             start_within: None,
             retry: RetryPolicy::default(),
             delivery: Delivery::default(),
+            sets_delivery: false,
             pure: None,
             on_error: OnError::default(),
             reasoning: None,

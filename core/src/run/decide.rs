@@ -61,14 +61,9 @@ impl Run {
                 Input::StepReported { step, attempt, .. },
             ) => return Err(Rejected::Stale { step, attempt }),
 
-            (
-                Empty | Pending | Running | Failing | Cancelling | Completed | Failed | Cancelled,
-                Input::StepTaken {
-                    step,
-                    attempt,
-                    until,
-                },
-            ) => self.taken(step, attempt, until, decision)?,
+            (_, input @ (Input::StepTaken { .. } | Input::StepQueued { .. })) => {
+                self.moved(input, decision)?
+            }
 
             // It looks at each phase.
             (_, Input::Signal(signal)) => self.arrived(*signal, limits, decision)?,

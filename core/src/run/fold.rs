@@ -135,6 +135,7 @@ impl Run {
                 let between = step.waiting && step.current;
                 self.phase == Phase::Running && !step.is_call && (step.running || between)
             }
+            Event::StepWaiting { .. } if step.is_call => open && step.running,
             Event::StepWaiting { .. } => {
                 self.phase == Phase::Running && !step.is_call && step.released && step.next
             }
@@ -169,11 +170,9 @@ impl Run {
                 self.timers.insert((*retry_at, step));
                 self.change(step, |state| state.wait(error, at, *retry_at, *duration_us));
             }
-            Event::StepTaken { until } => {
-                self.running += 1;
-                self.outside += 1;
-                self.deadlines.insert((*until, step));
-                self.change(step, |state| state.until = Some(*until));
+            Event::StepTaken { until, lease, .. } => self.give_out(step, *until, lease.clone()),
+            Event::StepWaiting { kind, .. } if self.definition(step).is_some_and(Step::is_call) => {
+                self.enqueue(step, *kind)
             }
             Event::StepAttemptLost { suspected } => {
                 self.is_suspect |= *suspected;
@@ -310,6 +309,7 @@ impl Run {
             StepStatus::Running => {
                 self.running -= 1;
                 self.outside -= usize::from(until.is_some());
+                self.queued -= usize::from(state.queued.take().is_some());
             }
             StepStatus::Waiting => {
                 self.asking.remove(&step);

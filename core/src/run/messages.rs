@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::RunStatus;
 use super::link::{LinkRef, LinkTarget};
-use crate::event::{Accepted, Fact, Record};
+use crate::event::{Accepted, Fact, Record, TaskLease, WaitKind};
 use crate::expr::SecretRef;
 use crate::ids::{Address, Attempt, Round, StepIndex, ToolName};
 use crate::json::Json;
@@ -48,6 +48,19 @@ pub enum Input {
         attempt: Attempt,
         /// The time.
         until: Timestamp,
+        /// The label of the worker that has taken it.
+        worker: Option<Arc<str>>,
+        /// On which terms a worker holds it.
+        lease: Option<Arc<TaskLease>>,
+    },
+    /// An attempt has been waiting for a worker for a while.
+    StepQueued {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// Why.
+        kind: WaitKind,
     },
     /// Somebody has sent something to the run, or to a step that asked for it.
     Signal(Box<Signal>),
@@ -154,6 +167,10 @@ pub enum Outcome {
     Aborted,
     /// Cut off, without an outcome, because its node is being stopped.
     Interrupted,
+    /// Its worker has been silent for too long.
+    Lost,
+    /// Its worker has given it back.
+    Released,
 }
 
 /// Something to do once the events it follows from are durable.

@@ -76,7 +76,7 @@ impl Run {
     fn lose_running(&self, alone: bool, now: Timestamp, limits: &Limits, decision: &mut Decision) {
         let lost: Vec<(StepIndex, &Step, &StepState)> = self
             .running_calls()
-            .filter(|(_, state)| state.until.is_none())
+            .filter(|(_, state)| state.until.is_none() && state.queued.is_none())
             .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
             .collect();
         let once = |definition: &Step| definition.delivery == Delivery::AtMostOnce;
@@ -106,7 +106,7 @@ impl Run {
         let Some((poison, _, state)) = lost.iter().find(is_poisonous).filter(|_| !failing) else {
             return;
         };
-        let error = self.poison(*poison, state, decision);
+        let error = self.poison(*poison, CRASHED, state, decision);
         let mut ended: Vec<StepIndex> = vec![*poison];
         ended.extend(lost.iter().filter(|lost| once(lost.1)).map(|lost| lost.0));
         self.cancel_active(|step| !ended.contains(&step), decision);

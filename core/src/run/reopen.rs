@@ -25,7 +25,7 @@ impl Run {
     /// cancelled. A retry has to name them.
     pub fn unknown_outcomes(&self) -> impl Iterator<Item = Address> {
         self.calls_without_answer()
-            .filter(|(_, step)| step.delivery == Delivery::AtMostOnce)
+            .filter(|(step, _)| self.delivery(*step) == Delivery::AtMostOnce)
             .filter_map(|(step, _)| self.address(step))
     }
 

@@ -14,7 +14,7 @@ use crate::limits::{ERROR_BYTES, LONGEST_DURATION, Limits};
 use crate::plan::{Delivery, Repeat, Step};
 use crate::retry;
 use crate::time::Timestamp;
-use crate::tool::{ErrorKind, ToolError};
+use crate::tool::{ErrorKind, RELEASED, ToolError};
 
 impl Run {
     /// Whether this very attempt is running.
@@ -63,7 +63,7 @@ impl Run {
                         duration_us,
                     },
                     None => Event::StepFailed {
-                        error: for_good(definition, error),
+                        error: for_good(self.delivery(step), error),
                         duration_us,
                     },
                 };
@@ -73,28 +73,15 @@ impl Run {
                 false => self.refused(step, definition, state, error, now),
                 true => cancelled(step, attempt),
             }),
-            Outcome::Aborted => self.lost(step, definition, state, limits, decision),
+            Outcome::Aborted => self.lost(step, CRASHED, state, limits, decision),
+            Outcome::Lost => self.lost(step, SILENT, state, limits, decision),
+            Outcome::Released => {
+                decision.note(self.interrupted(step, RELEASED, attempt, now, duration_us))
+            }
             Outcome::Interrupted => {
-                decision.note(self.interrupted(step, definition, attempt, now, duration_us))
+                decision.note(self.interrupted(step, STOPPED, attempt, now, duration_us))
             }
         }
-    }
-
-    /// The attempt continues outside the node.
-    pub(super) fn taken(
-        &self,
-        step: StepIndex,
-        attempt: Attempt,
-        until: Timestamp,
-        decision: &mut Decision,
-    ) -> Result<(), Rejected> {
-        self.check_current(step, attempt)?;
-        decision.note(match self.phase {
-            // It was to be aborted, and its report would come to nothing.
-            Phase::Cancelling => cancelled(step, attempt),
-            _ => Event::StepTaken { until }.of(step, attempt),
-        });
-        Ok(())
     }
 
     /// Ends what has taken too long, and lets those continue whose time has come, of all steps for which no
@@ -207,7 +194,7 @@ impl Run {
     ) -> Option<Duration> {
         let failed = state.failed_attempts + 1;
         let again = !self.part_of(step).is_stopped
-            && definition.delivery == Delivery::AtLeastOnce
+            && self.delivery(step) == Delivery::AtLeastOnce
             && error.kind.is_retryable()
             && failed < definition.retry.max_attempts;
         if !again {
@@ -226,21 +213,21 @@ impl Run {
         xxhash_rust::xxh3::xxh3_64_with_seed(definition.id.as_str().as_bytes(), seed)
     }
 
-    /// The attempt of one step ended with its actor; the rest of the run lives.
+    /// The attempt of one step ended with its actor or worker; the rest of the run lives.
     fn lost(
         &self,
         step: StepIndex,
-        definition: &Step,
+        how: &str,
         state: &StepState,
         limits: &Limits,
         decision: &mut Decision,
     ) {
         let attempt = state.attempt;
         decision.note(Event::StepAttemptLost { suspected: true }.of(step, attempt));
-        if definition.delivery == Delivery::AtMostOnce {
-            decision.note(unknown(step, attempt, CRASHED));
+        if self.delivery(step) == Delivery::AtMostOnce {
+            decision.note(unknown(step, attempt, how));
         } else if !self.part_of(step).is_stopped && is_poison(state, limits) {
-            let error = self.poison(step, state, decision);
+            let error = self.poison(step, how, state, decision);
             self.end_at_once(FailureReason::Poisoned, error, Some(step), decision);
         }
     }
@@ -269,23 +256,26 @@ impl Run {
         event.of(step, state.attempt)
     }
 
-    /// The attempt was cut off because its node is stopped: nobody's failure, so that neither the
+    /// The attempt was cut off because its node or worker stops: nobody's failure, so that neither the
     /// step's tries nor its losses count it, and the next attempt is due at once.
     fn interrupted(
         &self,
         step: StepIndex,
-        definition: &Step,
+        how: &str,
         attempt: Attempt,
         now: Timestamp,
         duration_us: u64,
     ) -> Fact {
-        match definition.delivery {
-            Delivery::AtMostOnce => unknown(step, attempt, "cut off by the stop of its node"),
+        match self.delivery(step) {
+            Delivery::AtMostOnce => unknown(step, attempt, how),
             Delivery::AtLeastOnce if self.part_of(step).is_stopped => cancelled(step, attempt),
             Delivery::AtLeastOnce => Event::StepAttemptFailed {
                 error: ToolError::new(
                     ErrorKind::Interrupted,
-                    "the node was stopped before the attempt had ended",
+                    match how {
+                        STOPPED => "the node was stopped before the attempt had ended",
+                        how => how,
+                    },
                 ),
                 retry_at: now,
                 duration_us,
@@ -298,10 +288,15 @@ impl Run {
     pub(super) fn poison(
         &self,
         step: StepIndex,
+        how: &str,
         state: &StepState,
         decision: &mut Decision,
     ) -> Arc<str> {
-        let message = format!("lost {} attempts to crashes", state.lost_attempts + 1);
+        let lost = state.lost_attempts + 1;
+        let message = match how {
+            SILENT => format!("poisoned: lost {lost} attempts in a row with their workers"),
+            _ => format!("lost {lost} attempts to crashes"),
+        };
         let text = self.blame(step, &message);
         let event = Event::StepFailed {
             error: ToolError::new(ErrorKind::OutcomeUnknown, message),
@@ -331,7 +326,11 @@ impl Run {
                     &serde_json::json!({ "status": "failed", "error": error }),
                 ))
             }
-            Outcome::Refused(_) | Outcome::Aborted | Outcome::Interrupted => None,
+            Outcome::Refused(_)
+            | Outcome::Aborted
+            | Outcome::Interrupted
+            | Outcome::Lost
+            | Outcome::Released => None,
         }
     }
 
@@ -355,6 +354,8 @@ pub(super) fn is_poison(state: &StepState, limits: &Limits) -> bool {
 
 /// How an attempt ended that nobody could stop.
 pub(super) const CRASHED: &str = "lost to a crash";
+const SILENT: &str = "lost with its worker";
+const STOPPED: &str = "cut off by the stop of its node";
 
 /// The failure of a step that must not be repeated, by an attempt that ended without an outcome.
 pub(super) fn unknown(step: StepIndex, attempt: Attempt, how: &str) -> Fact {
@@ -386,8 +387,8 @@ fn of_tool(error: ToolError) -> ToolError {
 
 /// The error as it is kept when no attempt follows. Of a call that must not be repeated, and that
 /// may have had its effect, that is what users must know first.
-fn for_good(definition: &Step, error: ToolError) -> ToolError {
-    let kind = match (definition.delivery, error.kind) {
+fn for_good(delivery: Delivery, error: ToolError) -> ToolError {
+    let kind = match (delivery, error.kind) {
         (Delivery::AtMostOnce, ErrorKind::Timeout | ErrorKind::Panic | ErrorKind::Disconnected) => {
             ErrorKind::OutcomeUnknown
         }

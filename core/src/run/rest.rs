@@ -19,13 +19,13 @@ impl Run {
     /// What the run waits for.
     pub fn rest(&self) -> Rest {
         // What continues outside the node needs no actor here.
-        let is_outside = self.running == self.outside;
+        let is_outside = self.running == self.outside + self.queued;
         let is_settled = self.ready.is_empty() && self.unsettled.is_empty();
         match self.phase {
             Phase::Running if is_outside && is_settled && self.part(PartIndex(0)).open > 0 => {
                 self.wake_at().map_or(Rest::UntilTold, Rest::Until)
             }
-            Phase::Failing if is_outside && self.outside > 0 => {
+            Phase::Failing if is_outside && self.running > 0 => {
                 self.wake_at().map_or(Rest::UntilTold, Rest::Until)
             }
             Phase::Empty | Phase::Pending | Phase::Running | Phase::Failing | Phase::Cancelling => {

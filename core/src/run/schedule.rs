@@ -61,10 +61,8 @@ impl Run {
     }
 
     fn decide_start(&self, step: StepIndex, limits: &Limits, decision: &mut Decision) {
-        let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
-            return;
-        };
-        let Action::Call(tool) = &definition.action else {
+        let is_call = self.definition(step).is_some_and(Step::is_call);
+        let Some(state) = self.step(step).filter(|_| is_call) else {
             return;
         };
         let attempt = state.attempt.next();
@@ -74,24 +72,9 @@ impl Run {
                     input: input.clone(),
                 };
                 decision.note(event.of(step, attempt));
-                let is_poll = definition.repeat.is_some();
-                decision.effects.push(Effect::StartStep(Box::new(StartStep {
-                    step,
-                    address: self
-                        .address(step)
-                        .unwrap_or_else(|| Address::from(&definition.id)),
-                    turn: is_poll.then_some(state.turns_before + state.turns + 1),
-                    attempt,
-                    round: state.key_round.unwrap_or(self.round),
-                    tool: tool.clone(),
-                    secrets: self.secrets(step, &input),
-                    links: self.links(step, &input),
-                    input,
-                    timeout: definition.timeout,
-                    start_within: definition.start_within,
-                    refused_since: state.refused_since,
-                    delivery: definition.delivery,
-                })));
+                decision
+                    .effects
+                    .extend(self.start_of(step, attempt, input).map(Effect::StartStep));
             }
             Start::Skip => decision.note(Event::StepSkipped.of(step, Attempt(0))),
             Start::Fail(error) => decision.note(not_started(step, error)),
@@ -101,6 +84,37 @@ impl Run {
                 self.end_at_once(FailureReason::Limit, text, Some(step), decision);
             }
         }
+    }
+
+    /// What the call of an attempt is made with.
+    pub(super) fn start_of(
+        &self,
+        step: StepIndex,
+        attempt: Attempt,
+        input: Json,
+    ) -> Option<Box<StartStep>> {
+        let (definition, state) = (self.definition(step)?, self.step(step)?);
+        let Action::Call(tool) = &definition.action else {
+            return None;
+        };
+        let is_poll = definition.repeat.is_some();
+        Some(Box::new(StartStep {
+            step,
+            address: self
+                .address(step)
+                .unwrap_or_else(|| Address::from(&definition.id)),
+            turn: is_poll.then_some(state.turns_before + state.turns + 1),
+            attempt,
+            round: state.key_round.unwrap_or(self.round),
+            tool: tool.clone(),
+            secrets: self.secrets(step, &input),
+            links: self.links(step, &input),
+            input,
+            timeout: definition.timeout,
+            start_within: definition.start_within,
+            refused_since: state.refused_since,
+            delivery: definition.delivery,
+        }))
     }
 
     fn consider(&self, step: StepIndex, limits: &Limits) -> Start {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::event::WaitKind;
+use crate::event::{TaskLease, WaitKind};
 use crate::ids::{Attempt, Round};
 use crate::json::Json;
 use crate::names::named;
@@ -94,6 +94,10 @@ pub struct StepState {
     pub refused_since: Option<Timestamp>,
     /// Why its tool has not taken the call yet; only readers get to know that.
     pub held_up: Option<WaitKind>,
+    /// Why no worker had taken its running attempt, once that is recorded.
+    pub queued: Option<WaitKind>,
+    /// On which terms a worker has taken its last attempt, once that is recorded.
+    pub lease: Option<Arc<TaskLease>>,
     /// When the step ends or continues without a call: an attempt outside the node or a group has taken
     /// too long, a wait is over, the next turn begins.
     pub until: Option<Timestamp>,
@@ -123,6 +127,7 @@ impl StepState {
         self.status = StepStatus::Running;
         self.attempt = attempt;
         self.input = Some(input.clone());
+        self.lease = None;
         self.error = None;
         self.started_at = self.started_at.or(Some(at));
         self.attempted_at = at;
@@ -148,6 +153,7 @@ impl StepState {
             ErrorKind::Interrupted => self.refused_since = None,
             _ => {
                 self.failed_attempts += 1;
+                self.lost_attempts = 0;
                 self.refused_since = None;
             }
         }

@@ -127,6 +127,7 @@ impl Run {
             | Input::Planned(Err(_))
             | Input::StepReported { .. }
             | Input::StepTaken { .. }
+            | Input::StepQueued { .. }
             | Input::Signal(_)
             | Input::Loaded(_)
             | Input::TimerFired

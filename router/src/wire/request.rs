@@ -18,7 +18,7 @@ use super::bodies::{
 use super::{NotUnderstood, VERSION, versioned};
 use crate::protocol::{After, By, FindRequest, Form, ListRequest, NewRun, Request, Wait};
 
-/// The kinds of request; 1 is ownership's.
+/// The kinds of request; 1 is ownership's, and [`super::WORK`] is taken.
 mod kind {
     use crane_cluster::gateway::envelope::WAITS;
 

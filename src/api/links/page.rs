@@ -173,7 +173,8 @@ fn question(kind: WaitKind, text: Option<&str>) -> String {
         | WaitKind::Retry
         | WaitKind::Breaker
         | WaitKind::Rate
-        | WaitKind::AllBusy => text.to_owned(),
+        | WaitKind::AllBusy
+        | WaitKind::NoWorker => text.to_owned(),
     }
 }
 

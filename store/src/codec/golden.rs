@@ -136,6 +136,8 @@ fn events() -> Vec<(String, Fact)> {
         Event::RunCancelled.into(),
         of(Event::StepTaken {
             until: Timestamp(1_700_000_000_000_001),
+            worker: None,
+            lease: None,
         }),
         of(Event::StepsAdded {
             numbers: Numbers {

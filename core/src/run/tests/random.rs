@@ -252,6 +252,8 @@ impl World {
             step,
             attempt,
             until,
+            worker: None,
+            lease: None,
         })
     }
 

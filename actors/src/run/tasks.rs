@@ -1,0 +1,102 @@
+//! The steps of a run that workers carry out. They have no step actor: their tasks are on the node's board.
+
+use std::sync::Arc;
+
+use crane_core::run::{Effect, Input, Outcome};
+use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::{Event, Record, ToolName, limits};
+use tokio::time::Instant;
+
+use super::{RunMsg, RunState};
+use crate::mailbox::Mail;
+use crate::queued::Queued;
+use crate::workers::catalog;
+use crate::workers::declaration::DeclaredTool;
+use crate::workers::sweeper::Sweeper;
+use crate::workers::token::TaskId;
+
+impl RunState {
+    /// The declaration of a tool that this node does not know: another node may have stored it just now.
+    pub(super) async fn stored_tool(&self, tool: &ToolName) -> Option<Arc<DeclaredTool>> {
+        catalog::restore(&self.services, Some(tool)).await.ok()?;
+        self.services.board.tool(tool).filter(|_| self.is_saved())
+    }
+
+    /// Whether an effect offers a task. Its start must be durable first, also if it is pure: the name of a task
+    /// must never stand for two attempts.
+    pub(super) fn is_offer(&self, effect: &Effect) -> bool {
+        matches!(effect, Effect::StartStep(start) if self.services.board.tool(&start.tool).is_some())
+    }
+
+    /// Lets the board follow durable events.
+    pub(super) fn follow_tasks(&mut self, records: &[Record]) {
+        if !self.has_tasks {
+            return;
+        }
+        let (run, mut board) = (self.run.id, self.services.board.lock());
+        let mut may_give_up = false;
+        for record in records {
+            if let Some((step, attempt)) = record.step {
+                board.follow(TaskId { run, step, attempt }, &record.event);
+            }
+            match record.event {
+                Event::StepFailed { .. }
+                | Event::StepWaiting { .. }
+                | Event::RunCancelRequested => may_give_up = true,
+                Event::StepCompleted { .. } => self.worked_at = Some(Instant::now()),
+                _ => {}
+            }
+        }
+        drop(board);
+        if may_give_up {
+            self.withdraw_tasks();
+        }
+    }
+
+    /// Ends the tasks that no worker has taken where nothing new may begin.
+    pub(super) fn withdraw_tasks(&mut self) {
+        let mut board = self.services.board.lock();
+        let tasks = board.tasks_of(self.run.id);
+        let unwanted = tasks.filter(|task| task.is_waiting() && self.run.is_given_up(task.id.step));
+        for id in unwanted.map(|task| task.id).collect::<Vec<_>>() {
+            board.change(id, |task| task.is_ending = true);
+            let error = ToolError::new(ErrorKind::Unavailable, "no worker has taken the task");
+            self.queue.push_back(Queued::silent(Input::StepReported {
+                step: id.step,
+                attempt: id.attempt,
+                outcome: Outcome::Refused(error),
+                duration_us: 0,
+            }));
+        }
+    }
+
+    /// In a shard that closes, records where the tasks are, so that the next owner continues with them. Returns
+    /// whether there is something to record.
+    pub(super) fn record_tasks(&mut self) -> bool {
+        let is_open = matches!(
+            self.run.phase,
+            crane_core::run::Phase::Running | crane_core::run::Phase::Failing
+        );
+        if !self.has_tasks || !self.term.is_closing() || !is_open {
+            return false;
+        }
+        let inputs = Sweeper::new(&self.services, &self.shards).unrecorded(&self.run);
+        self.queue.extend(inputs.into_iter().map(Queued::silent));
+        !self.queue.is_empty()
+    }
+
+    /// Whether the actor stays though it could sleep: while results keep coming and slots are free, a large run is
+    /// not loaded again for each.
+    pub(super) fn lingers(&mut self) -> bool {
+        let is_recent = self
+            .worked_at
+            .is_some_and(|at| at.elapsed() < limits::PASSIVATE_AFTER);
+        let lingers = is_recent && self.has_slot && self.services.slots.available_permits() > 0;
+        if lingers && !std::mem::replace(&mut self.is_lingering, true) {
+            self.me
+                .actor()
+                .send_after(limits::QUICK_TASK, || Mail::uncounted(RunMsg::Lingered));
+        }
+        lingers
+    }
+}

@@ -1,0 +1,246 @@
+//! Which tasks a question gets: first those that never arrived, then the oldest of its tools that fit.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use crane_core::event::TaskLease;
+use crane_core::{Timestamp, limits};
+use tokio::sync::futures::OwnedNotified;
+
+use super::task::{Holder, Task};
+use super::{Board, Chore};
+use crate::clock::Clock;
+use crate::metrics::tasks::TaskOutcome;
+use crate::tools::entry::CallPermit;
+use crate::workers::declaration::DeclaredTool;
+use crate::workers::messages::{Claimed, QuestionId, SessionId};
+use crate::workers::token::{TaskId, TaskSeal};
+
+/// What this node has for a question.
+#[derive(Debug)]
+pub(crate) enum Offer {
+    /// A task, or one to stop.
+    Ready,
+    /// Nothing until one of these resolves.
+    Later(Vec<Pin<Box<OwnedNotified>>>),
+    /// The question has ended.
+    Over,
+}
+
+impl Board {
+    /// Whether a claim would get something.
+    pub(crate) fn has_offer(&mut self, id: &SessionId) -> bool {
+        let Some(session) = self.sessions.get(id) else {
+            return false;
+        };
+        session.stops.values().any(|(_, was_sent)| !was_sent)
+            || session.slots > 0
+                && (self.next_missing(id).is_some() || self.next_waiting(id).is_some())
+    }
+
+    pub(crate) fn offer(&mut self, question: &QuestionId) -> Offer {
+        let is_ready = self.has_offer(&question.session);
+        let session = self.sessions.get(&question.session);
+        let Some(session) = session.filter(|session| session.is_open(question)) else {
+            return Offer::Over;
+        };
+        if is_ready {
+            return Offer::Ready;
+        }
+        let tools = session.tools.iter().filter(|_| session.slots > 0);
+        let queues = tools.filter_map(|tool| Some(&self.queues.get(&tool.name)?.offers));
+        let subscribed = queues.chain([&session.changed]).map(|notify| {
+            let mut notified = Box::pin(notify.clone().notified_owned());
+            // Under the lock, so that no change is missed.
+            notified.as_mut().enable();
+            notified
+        });
+        Offer::Later(subscribed.collect())
+    }
+
+    /// Gives tasks to a question that has `taken` some from other nodes. Also returns those of them that must be
+    /// recorded before they leave.
+    pub(crate) fn claim(
+        &mut self,
+        question: &QuestionId,
+        taken: usize,
+        seal: &TaskSeal,
+        clock: &Clock,
+    ) -> (Claimed, Vec<TaskId>) {
+        let (mut claimed, mut unrecorded) = (Claimed::default(), Vec::new());
+        let session = self.sessions.get_mut(&question.session);
+        let Some(session) = session.filter(|session| session.is_open(question)) else {
+            return (claimed, unrecorded);
+        };
+        for (token, (reason, was_sent)) in &mut session.stops {
+            if !std::mem::replace(was_sent, true) {
+                claimed.stop.push((token.clone(), *reason));
+            }
+        }
+        let most = session
+            .slots
+            .min(limits::ANSWER_TASKS)
+            .saturating_sub(taken);
+        let (now, mut bytes) = (clock.now(), 0);
+        while claimed.tasks.len() < most && bytes < limits::ANSWER_INPUT_BYTES {
+            let again = self.give_again(&question.session, now);
+            let next = again.or_else(|| self.give_next(&question.session, clock, now));
+            let Some(task) = next.and_then(|id| self.tasks.get_mut(&id)) else {
+                break;
+            };
+            task.token
+                .get_or_insert_with(|| seal.token(task.id, &task.tool));
+            unrecorded.extend((task.is_held_once() && !task.is_recorded).then_some(task.id));
+            if let Some(given) = task.given(now) {
+                bytes += given.input.as_ref().map_or(0, |input| input.size());
+                claimed.tasks.push(given);
+            }
+        }
+        if let Some(session) = self.sessions.get_mut(&question.session) {
+            session.slots -= claimed.tasks.len();
+            // What is left is for the next question.
+            for queue in session
+                .tools
+                .iter()
+                .filter_map(|tool| self.queues.get(&tool.name))
+            {
+                queue.offer();
+            }
+        }
+        (claimed, unrecorded)
+    }
+
+    /// The place of a task that can be given again among the missing ones of a session.
+    fn next_missing(&self, session: &SessionId) -> Option<usize> {
+        let may_leave = |task: &Task| {
+            task.session() == Some(session)
+                && task.content.is_some()
+                && !task.is_ending
+                && may_leave(task)
+        };
+        let mut missing = self.sessions.get(session)?.missing.iter();
+        missing.position(|id| self.task(*id).is_some_and(may_leave))
+    }
+
+    fn give_again(&mut self, session: &SessionId, now: Timestamp) -> Option<TaskId> {
+        let place = self.next_missing(session)?;
+        let id = self.sessions.get_mut(session)?.missing.remove(place);
+        let task = self.tasks.get_mut(&id)?;
+        self.queues
+            .get(&task.tool)?
+            .metrics
+            .count(TaskOutcome::GivenAgain);
+        // Its timeout runs from this taking.
+        let permit = task.holder.as_mut()?.permit.take();
+        let was_recorded = task.is_recorded;
+        self.hand_to(id, session, permit, now);
+        self.chores
+            .extend(was_recorded.then_some(Chore::Record(id)));
+        Some(id)
+    }
+
+    /// The oldest task that a session can take.
+    fn next_waiting(&mut self, session: &SessionId) -> Option<TaskId> {
+        let firsts = self
+            .sessions
+            .get(session)?
+            .tools
+            .iter()
+            .filter_map(|served| {
+                let queue = self
+                    .queues
+                    .get(&served.name)
+                    .filter(|queue| !queue.is_blocked)?;
+                let tool = queue.declared()?;
+                let hash = served.schema.as_ref();
+                if hash.is_some_and(|hash| tool.schema(hash).is_none()) {
+                    return None;
+                }
+                queue.waiting.iter().find(|(_, id)| {
+                    self.tasks.get_mut(id).is_some_and(|task| {
+                        may_leave(task)
+                            && hash.is_none_or(|hash| fits(task, tool, hash, &mut self.chores))
+                    })
+                })
+            });
+        firsts.min().map(|(_, id)| *id)
+    }
+
+    fn give_next(&mut self, session: &SessionId, clock: &Clock, now: Timestamp) -> Option<TaskId> {
+        loop {
+            let id = self.next_waiting(session)?;
+            let task = self.tasks.get(&id)?;
+            let queue = self.queues.get_mut(&task.tool)?;
+            match queue.declared()?.entry.admit(&None, clock, true) {
+                Ok(permit) => {
+                    queue.metrics.waited.record(now.since(task.since));
+                    self.hand_to(id, session, Some(permit), now);
+                    return Some(id);
+                }
+                Err(_) => queue.is_blocked = true,
+            }
+        }
+    }
+
+    /// Makes a session the holder of a task.
+    pub(super) fn hand_to(
+        &mut self,
+        id: TaskId,
+        to: &SessionId,
+        permit: Option<CallPermit>,
+        now: Timestamp,
+    ) -> Option<()> {
+        let (task, session) = (self.tasks.get(&id)?, self.sessions.get(to)?);
+        let declared = &self
+            .queues
+            .get(&task.tool)?
+            .tool
+            .as_ref()?
+            .record
+            .declaration;
+        let holder = Holder {
+            worker: session.worker.clone(),
+            lease: Arc::new(TaskLease {
+                session: (!session.is_anonymous).then(|| to.clone()),
+                taken_at: now,
+                length: declared.lease,
+                is_once: task.is_once.unwrap_or(!declared.idempotent),
+            }),
+            until: now.after(task.timeout.unwrap_or(declared.timeout)),
+            known_at: now,
+            permit,
+        };
+        self.change(id, |task| {
+            (task.holder, task.is_recorded) = (Some(holder), false);
+            task.look_at(now.after(limits::QUICK_TASK));
+        })
+    }
+}
+
+/// Whether this node may start the task's call now.
+fn may_leave(task: &Task) -> bool {
+    !task.is_leaving && !task.term.is_closing() && task.term.may_call()
+}
+
+/// Whether the input of a task fits a schema. A large one does not until the sweeper has checked it.
+fn fits(
+    task: &mut Task,
+    tool: &Arc<DeclaredTool>,
+    hash: &Arc<str>,
+    chores: &mut Vec<Chore>,
+) -> bool {
+    let Some(content) = &mut task.content else {
+        return false;
+    };
+    if let Some((_, fits)) = content.fits.iter().find(|(known, _)| known == hash) {
+        return *fits;
+    }
+    let is_small = content.input.size() <= limits::TASK_INPUT_BYTES;
+    let fits = is_small
+        && tool
+            .schema(hash)
+            .is_some_and(|schema| schema.accepts(&content.input.to_value()));
+    chores.extend((!is_small).then(|| Chore::Fit(task.id, tool.clone(), hash.clone())));
+    content.fits.push((hash.clone(), fits));
+    fits
+}

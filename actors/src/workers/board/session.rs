@@ -1,0 +1,246 @@
+//! Sessions: what each request of a worker changes.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::{NodeName, Timestamp, limits};
+use tokio::sync::Notify;
+
+use super::Board;
+use crate::workers::messages::{QuestionId, ServedTool, SessionId, StopReason, TaskToken, Visit};
+use crate::workers::token::{TaskId, TaskSeal};
+
+/// One start of a worker process.
+#[derive(Debug, Default)]
+pub(super) struct Session {
+    pub(super) worker: Option<Arc<str>>,
+    /// `None` for a session that this node only knows from the journal.
+    pub(super) door: Option<NodeName>,
+    pub(super) is_anonymous: bool,
+    pub(super) is_closing: bool,
+    pub(super) tools: Vec<ServedTool>,
+    /// The shortest lease of its tools and tasks.
+    pub(super) lease: Duration,
+    pub(super) slots: usize,
+    /// How many tasks of other nodes it holds.
+    pub(super) held_elsewhere: usize,
+    pub(super) since: Timestamp,
+    pub(super) seen_at: Timestamp,
+    /// The number of its last question.
+    pub(super) number: i64,
+    /// Until when that is open at most; `None` once it has ended.
+    pub(super) open_until: Option<Timestamp>,
+    /// When it has ended.
+    answered_at: Timestamp,
+    /// When the connection of that question was closed.
+    pub(super) cut_at: Option<Timestamp>,
+    /// Its tasks of this node.
+    pub(super) held: BTreeSet<TaskId>,
+    /// Those that its last question did not name.
+    pub(super) missing: Vec<TaskId>,
+    /// Tasks that it has to stop, each with whether a question has got that. They stay as long as it names them,
+    /// since answers may be lost.
+    pub(super) stops: HashMap<TaskToken, (StopReason, bool)>,
+    /// Wakes its question.
+    pub(super) changed: Arc<Notify>,
+}
+
+impl Session {
+    pub(super) fn stop(&mut self, token: &TaskToken, reason: StopReason) {
+        self.stops.entry(token.clone()).or_insert((reason, false));
+        self.changed.notify_waiters();
+    }
+
+    pub(super) fn is_open(&self, question: &QuestionId) -> bool {
+        self.number == question.number && self.open_until.is_some()
+    }
+
+    /// Whether its worker seems to be there.
+    pub(super) fn is_alive(&self, now: Timestamp) -> bool {
+        let is_asking = self.open_until.is_some_and(|until| now <= until);
+        let is_done = self.is_closing && self.held.is_empty() && self.held_elsewhere == 0;
+        let is_between =
+            now.since(self.open_until.unwrap_or(self.answered_at)) < limits::QUICK_TASK;
+        let is_recent = !self.is_anonymous && (is_between || now.since(self.seen_at) < self.lease);
+        self.cut_at.is_none() && !is_done && (is_asking || is_recent)
+    }
+
+    /// Notes a request. Returns false for a question that a later one has overtaken.
+    fn note(&mut self, visit: &Visit, now: Timestamp) -> bool {
+        if self.door.is_none() {
+            (self.since, self.door) = (now, Some(visit.door.clone()));
+        }
+        self.seen_at = now;
+        self.is_anonymous = visit.is_anonymous;
+        if let Some(wait) = visit.wait {
+            let number = visit.number.unwrap_or(now.0.max(self.number + 1));
+            if number <= self.number {
+                return false;
+            }
+            (self.number, self.open_until, self.cut_at) = (number, Some(now.after(wait)), None);
+            self.door = Some(visit.door.clone());
+            self.slots = 1;
+        }
+        if let Some(tools) = &visit.tools {
+            // Beside a question, an empty list is what a client sends that has nothing to change.
+            if visit.wait.is_some() || !tools.is_empty() {
+                self.tools.clone_from(tools);
+            }
+        }
+        self.worker = visit.worker.clone().or(self.worker.take());
+        if visit.is_closing {
+            (self.is_closing, self.open_until) = (true, None);
+        }
+        self.slots = match self.is_closing {
+            true => 0,
+            false => visit.slots.unwrap_or(self.slots),
+        };
+        self.changed.notify_waiters();
+        true
+    }
+}
+
+impl Board {
+    pub(crate) fn has_room_for(&self, session: &SessionId) -> bool {
+        self.sessions.len() < limits::WORKER_SESSIONS || self.sessions.contains_key(session)
+    }
+
+    /// Lets all open questions look at the queues again.
+    pub(crate) fn wake_sessions(&self) {
+        for session in self.sessions.values() {
+            session.changed.notify_waiters();
+        }
+    }
+
+    /// Notes a request of a worker. Returns the number of its session's question, the session's lease, and the tasks
+    /// that it holds of which nothing is known here.
+    pub(crate) fn visit(
+        &mut self,
+        visit: &Visit,
+        seal: &TaskSeal,
+        now: Timestamp,
+    ) -> (i64, Duration, Vec<(TaskId, TaskToken)>) {
+        let session = self.sessions.entry(visit.session.clone()).or_default();
+        let is_current = session.note(visit, now);
+        let served = session
+            .tools
+            .iter()
+            .filter_map(|tool| self.queues.get(&tool.name)?.tool.as_ref());
+        let held = session
+            .held
+            .iter()
+            .filter_map(|id| self.tasks.get(id)?.holder.as_ref());
+        let leases = served.map(|tool| tool.record.declaration.lease);
+        let leases = leases.chain(held.map(|holder| holder.lease.length));
+        session.lease = leases.fold(limits::TASK_LEASE, Duration::min);
+        let (number, lease) = (session.number, session.lease);
+        match is_current && (visit.wait.is_some() || visit.holding.is_some()) {
+            true => (number, lease, self.compare(visit, seal, now)),
+            false => (number, lease, Vec::new()),
+        }
+    }
+
+    /// Compares what a worker holds with what it was given.
+    fn compare(
+        &mut self,
+        visit: &Visit,
+        seal: &TaskSeal,
+        now: Timestamp,
+    ) -> Vec<(TaskId, TaskToken)> {
+        let ending: HashSet<_> = visit
+            .ending
+            .iter()
+            .filter_map(|token| TaskId::of(token))
+            .collect();
+        let holding = visit.holding.iter().flatten();
+        let holding = holding.filter_map(|token| Some((TaskId::of(token)?, token)));
+        let holding: HashMap<_, _> = holding.filter(|(id, _)| !ending.contains(id)).collect();
+        let mut unknown = Vec::new();
+        for (&id, &token) in &holding {
+            match self.tasks.get_mut(&id) {
+                None => unknown.push((id, token.clone())),
+                // An earlier owner gave it out, perhaps without a record.
+                Some(task) if task.token.is_none() && seal.open(token).is_some() => {
+                    task.token = Some(token.clone());
+                    if task.is_waiting() {
+                        self.hand_to(id, &visit.session, None, now);
+                    }
+                }
+                Some(_) => {}
+            }
+        }
+        unknown.retain(|(id, _)| !self.is_acknowledged(*id));
+        let session = self.sessions.entry(visit.session.clone()).or_default();
+        unknown.retain(|(_, token)| !session.stops.contains_key(token));
+        session.held_elsewhere = unknown.len();
+        // Any other request may have been sent while an answer was on its way.
+        if visit.wait.is_none() {
+            return unknown;
+        }
+        session.stops.retain(|token, (_, was_sent)| {
+            TaskId::of(token)
+                .is_some_and(|id| holding.contains_key(&id) || !*was_sent && !ending.contains(&id))
+        });
+        let missing = session
+            .held
+            .iter()
+            .filter(|id| !holding.contains_key(id) && !ending.contains(id));
+        session.missing = missing.copied().collect();
+        let (missing, slots, is_closing) =
+            (session.missing.clone(), session.slots, session.is_closing);
+        for id in missing.into_iter().skip(slots) {
+            self.take_back(id, is_closing, now);
+        }
+        unknown
+    }
+
+    /// A worker that closes and holds nothing is gone. Tasks that were on their way to it get the short lease.
+    pub(crate) fn close(&mut self, visit: &Visit, now: Timestamp) {
+        if let Some(session) = self.sessions.get_mut(&visit.session) {
+            let holds_more = visit
+                .holding
+                .iter()
+                .flatten()
+                .any(|token| !visit.ending.contains(token));
+            session.cut_at = (!holds_more).then_some(now);
+        }
+    }
+
+    /// Puts a task that never arrived into its queue again. One that is at most once stays with its session until
+    /// that closes: the question that does not name it may be an old one that was delayed.
+    fn take_back(&mut self, id: TaskId, is_closing: bool, now: Timestamp) {
+        self.change(id, |task| {
+            if !task.is_ending && (is_closing || !task.is_held_once()) {
+                (task.holder, task.is_recorded, task.due) = (None, false, now);
+            }
+        });
+    }
+
+    /// A question has ended; `is_cut` if its connection was closed before the answer.
+    pub(crate) fn leave(&mut self, question: &QuestionId, is_cut: bool, now: Timestamp) {
+        let session = self.sessions.get_mut(&question.session);
+        if let Some(session) = session.filter(|session| session.is_open(question)) {
+            session.open_until = None;
+            session.cut_at = is_cut.then_some(now);
+            session.changed.notify_waiters();
+            session.answered_at = now;
+        }
+    }
+
+    /// Adds tasks that a session has to stop, and returns all of them.
+    pub(crate) fn stops(
+        &mut self,
+        session: &SessionId,
+        more: &[(TaskToken, StopReason)],
+    ) -> Vec<(TaskToken, StopReason)> {
+        let session = self.sessions.entry(session.clone()).or_default();
+        for (token, reason) in more {
+            session.stop(token, *reason);
+        }
+        let stops = session.stops.iter();
+        stops
+            .map(|(token, (reason, _))| (token.clone(), *reason))
+            .collect()
+    }
+}

@@ -1,0 +1,207 @@
+//! One task: an attempt of a step that a worker is to carry out.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::breaker::CallOutcome;
+use crane_core::event::TaskLease;
+use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::{Address, Event, Json, Timestamp, ToolName, limits};
+
+use crate::metrics::tasks::TaskOutcome;
+use crate::secrets::GivenSecret;
+use crate::term::ShardTerm;
+use crate::tools::entry::CallPermit;
+use crate::tools::gate::Verdict;
+use crate::workers::messages::{GivenTask, SessionId, StopReason, TaskToken};
+use crate::workers::token::TaskId;
+
+/// An attempt that waits for a worker, or that one holds.
+#[derive(Debug)]
+pub(crate) struct Task {
+    pub(crate) id: TaskId,
+    pub(crate) term: Arc<ShardTerm>,
+    pub(crate) tool: ToolName,
+    /// `None` while its input is being read or filled in.
+    pub(crate) content: Option<TaskContent>,
+    /// When the attempt started.
+    pub(crate) since: Timestamp,
+    /// What the step sets; `None` means what the tool declares when a worker takes the task.
+    pub(crate) timeout: Option<Duration>,
+    /// The same for whether it is at most once.
+    pub(crate) is_once: Option<bool>,
+    pub(crate) start_within: Option<Duration>,
+    /// Its name, once this node has needed it.
+    pub(crate) token: Option<TaskToken>,
+    pub(crate) holder: Option<Holder>,
+    /// When the sweeper looks at it.
+    pub(crate) due: Timestamp,
+    /// Whether the journal shows that it waits, or who holds it.
+    pub(crate) is_recorded: bool,
+    /// Whether an outcome is on its way to the journal.
+    pub(crate) is_ending: bool,
+    /// Whether its shard is about to be closed.
+    pub(crate) is_leaving: bool,
+}
+
+/// What a worker needs to carry a task out.
+pub(crate) struct TaskContent {
+    pub(crate) step: Address,
+    pub(crate) key: String,
+    pub(crate) trace_id: Option<Arc<str>>,
+    /// With secrets and links; a large one without those is a reference.
+    pub(crate) input: Json,
+    /// The links in it, to hide them in the output.
+    pub(crate) links: Vec<GivenSecret>,
+    /// Whether it fits the schemas that were asked for, by hash.
+    pub(crate) fits: Vec<(Arc<str>, bool)>,
+}
+
+impl std::fmt::Debug for TaskContent {
+    /// Without the input, which may contain secrets.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.key)
+    }
+}
+
+/// The worker that holds a task.
+#[derive(Debug)]
+pub(crate) struct Holder {
+    pub(crate) worker: Option<Arc<str>>,
+    pub(crate) lease: Arc<TaskLease>,
+    /// When the task has taken too long.
+    pub(crate) until: Timestamp,
+    /// When this node gave the task out, or took its run over. The lease begins then at the earliest.
+    pub(crate) known_at: Timestamp,
+    pub(crate) permit: Option<CallPermit>,
+}
+
+impl Task {
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.holder.is_none() && !self.is_ending
+    }
+
+    /// Whether it is in the queue of its tool.
+    pub(super) fn is_offered(&self) -> bool {
+        self.is_waiting() && self.content.is_some() && !self.is_leaving
+    }
+
+    pub(super) fn session(&self) -> Option<&SessionId> {
+        self.holder.as_ref()?.lease.session.as_ref()
+    }
+
+    /// Whether it was given out at most once.
+    pub(crate) fn is_held_once(&self) -> bool {
+        self.holder
+            .as_ref()
+            .is_some_and(|holder| holder.lease.is_once)
+    }
+
+    /// How long a worker has had it, in microseconds.
+    pub(crate) fn duration_us(&self, now: Timestamp) -> u64 {
+        let taken_at = self
+            .holder
+            .as_ref()
+            .map_or(now, |holder| holder.lease.taken_at);
+        u64::try_from(now.since(taken_at).as_micros()).unwrap_or(u64::MAX)
+    }
+
+    /// When it has waited, or has been held, for longer than its step allows.
+    pub(crate) fn deadline(&self) -> Option<Timestamp> {
+        match &self.holder {
+            Some(holder) => Some(holder.until),
+            // A free worker gets its chance also with `0s`.
+            None => Some(self.since.after(self.start_within?.max(limits::TASK_SWEEP))),
+        }
+    }
+
+    /// Lets the sweeper look at it at this time, or at its deadline.
+    pub(crate) fn look_at(&mut self, at: Timestamp) {
+        self.due = self.deadline().map_or(at, |deadline| deadline.min(at));
+    }
+
+    /// The task as its holder gets it.
+    pub(super) fn given(&self, now: Timestamp) -> Option<GivenTask> {
+        let content = self.content.as_ref()?;
+        let input_bytes = content.input.size();
+        Some(GivenTask {
+            task: self.token.clone()?,
+            tool: self.tool.clone(),
+            input: (input_bytes <= limits::TASK_INPUT_BYTES).then(|| content.input.clone()),
+            input_bytes,
+            run: self.id.run,
+            step: content.step.clone(),
+            attempt: self.id.attempt,
+            key: content.key.clone(),
+            timeout: self.holder.as_ref()?.until.since(now),
+            trace_id: content.trace_id.clone(),
+        })
+    }
+}
+
+/// How an event has ended an attempt.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AttemptEnd<'a> {
+    pub(crate) outcome: TaskOutcome,
+    pub(super) error: Option<&'a ToolError>,
+}
+
+impl<'a> AttemptEnd<'a> {
+    /// `None` for an event after which the attempt continues.
+    pub(crate) fn of(event: &'a Event) -> Option<Self> {
+        let (outcome, error) = match event {
+            Event::StepCompleted { .. } | Event::StepRepeats { .. } => {
+                (TaskOutcome::Completed, None)
+            }
+            Event::StepAttemptLost { .. } => (TaskOutcome::Lost, None),
+            Event::StepCancelled { .. } => (TaskOutcome::Cancelled, None),
+            Event::StepAttemptFailed { error, .. } | Event::StepFailed { error, .. } => {
+                let is_unknown = error.kind == ErrorKind::OutcomeUnknown;
+                let outcome = match error.kind {
+                    ErrorKind::Interrupted => TaskOutcome::Released,
+                    _ if is_unknown && error.message.contains(crane_core::tool::RELEASED) => {
+                        TaskOutcome::Released
+                    }
+                    ErrorKind::Timeout | ErrorKind::OutcomeUnknown | ErrorKind::Unavailable => {
+                        TaskOutcome::TimedOut
+                    }
+                    _ => TaskOutcome::Failed,
+                };
+                (outcome, Some(error))
+            }
+            _ => return None,
+        };
+        Some(Self { outcome, error })
+    }
+
+    /// Why the worker has to stop; `None` if it has ended the attempt itself.
+    pub(crate) fn stop(self) -> Option<StopReason> {
+        self.outcome.stop()
+    }
+}
+
+impl TaskOutcome {
+    /// As [`AttemptEnd::stop`].
+    pub(crate) fn stop(self) -> Option<StopReason> {
+        match self {
+            Self::Completed | Self::Failed | Self::Released | Self::GivenAgain => None,
+            Self::TimedOut => Some(StopReason::Timeout),
+            Self::Cancelled => Some(StopReason::RunCancelled),
+            Self::Lost | Self::Stale => Some(StopReason::Stale),
+        }
+    }
+}
+
+/// What the failure of a task means for the breaker of its tool.
+pub(super) fn verdict(error: &ToolError) -> Verdict {
+    if !error.kind.is_retryable() && error.kind != ErrorKind::OutcomeUnknown {
+        return CallOutcome::Ignored.into();
+    }
+    Verdict {
+        outcome: CallOutcome::Failure {
+            retry_after: error.retry_after,
+        },
+        pause: None,
+        error: Some(error.message.clone()),
+    }
+}

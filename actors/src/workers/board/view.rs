@@ -1,0 +1,115 @@
+//! The board as readers see it: why steps wait, which workers there are, metrics.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crane_core::event::WaitKind;
+use crane_core::{Run, Timestamp, ToolName};
+
+use super::Board;
+use super::session::Session;
+use crate::metrics::tasks::{self, TaskLoad};
+use crate::workers::declaration::ToolRecord;
+use crate::workers::messages::{SessionView, Staffing};
+
+impl Board {
+    /// The declarations, also the deleted ones.
+    pub(crate) fn records(&self) -> Vec<Arc<ToolRecord>> {
+        let tools = self.queues.values().filter_map(|queue| queue.tool.as_ref());
+        tools.map(|tool| tool.record.clone()).collect()
+    }
+
+    fn serving(&self, tool: &ToolName, now: Timestamp) -> impl Iterator<Item = &Session> {
+        let alive = self
+            .sessions
+            .values()
+            .filter(move |session| session.is_alive(now) && !session.is_closing);
+        alive.filter(move |session| session.tools.iter().any(|served| served.name == *tool))
+    }
+
+    /// What the tasks of a tool wait for.
+    pub(super) fn reason(&self, name: &ToolName, now: Timestamp) -> WaitKind {
+        let tool = self.queues.get(name).and_then(|queue| queue.declared());
+        match tool.map(|tool| tool.entry.waits_for(&None, now)) {
+            Some(kind) if kind == WaitKind::Breaker || self.serving(name, now).next().is_some() => {
+                kind
+            }
+            Some(_) | None => WaitKind::NoWorker,
+        }
+    }
+
+    /// Shows which steps of a run wait for workers now, and why.
+    pub(crate) fn show(&self, run: &mut Run, now: Timestamp) {
+        for task in self.tasks_of(run.id) {
+            let step = task.id.step;
+            match &task.holder {
+                _ if run
+                    .step(step)
+                    .is_none_or(|state| state.attempt != task.id.attempt) => {}
+                Some(_) => run.show_taken(step),
+                None => run.show_waiting(step, self.reason(&task.tool, now)),
+            }
+        }
+    }
+
+    pub(crate) fn staffing(&self, tool: &ToolName, now: Timestamp) -> Staffing {
+        Staffing {
+            workers: self.serving(tool, now).count(),
+            slots: self.serving(tool, now).map(|session| session.slots).sum(),
+            waiting: self.queues.get(tool).map_or(0, |queue| queue.waiting.len()),
+        }
+    }
+
+    /// The sessions that are alive, the oldest first.
+    pub(crate) fn sessions(&self, now: Timestamp) -> Vec<SessionView> {
+        let alive = self
+            .sessions
+            .iter()
+            .filter(|(_, session)| session.is_alive(now));
+        let views = alive.filter_map(|(id, session)| {
+            let holding = session.held.len() + session.held_elsewhere;
+            Some(SessionView {
+                session: (!session.is_anonymous).then(|| id.clone()),
+                worker: session.worker.clone(),
+                door: session.door.clone()?,
+                state: match holding {
+                    _ if session.is_closing => "closing",
+                    0 => "idle",
+                    _ => "busy",
+                },
+                tools: session.tools.iter().map(|tool| tool.name.clone()).collect(),
+                slots: session.slots,
+                holding,
+                since: session.since,
+                seen_at: session.seen_at,
+            })
+        });
+        let mut views: Vec<_> = views.collect();
+        views.sort_by_key(|view| view.since);
+        views
+    }
+
+    /// Brings the recorder of metrics up to date.
+    pub(crate) fn show_metrics(&self, now: Timestamp) {
+        let mut loads: BTreeMap<_, TaskLoad> = BTreeMap::new();
+        for queue in self.queues.values() {
+            let load = loads.entry(queue.metrics.label.clone()).or_default();
+            load.busy += queue.held;
+            load.waiting += queue.waiting.len();
+            let oldest = queue.waiting.first().map_or(now, |(since, _)| *since);
+            load.oldest = load.oldest.max(now.since(oldest));
+        }
+        let sessions = self.sessions(now);
+        for session in &sessions {
+            for queue in session
+                .tools
+                .iter()
+                .filter_map(|tool| self.queues.get(tool))
+            {
+                loads.entry(queue.metrics.label.clone()).or_default().free += session.slots;
+            }
+        }
+        let states: Vec<_> = sessions.iter().map(|session| session.state).collect();
+        tasks::show(&loads, &states);
+    }
+}

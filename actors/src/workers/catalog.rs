@@ -1,0 +1,242 @@
+//! Declarations in the store, and from there into the registry.
+//!
+//! A tool has the row `NAME/` and a row `NAME/HASH` for each of its schemas, in a shared table. One write changes
+//! them all, if the first is still as it was read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crane_core::plan::Finding;
+use crane_core::{Json, ToolName, limits};
+use crane_store::{Error, RowQuery, RowWrite, Table, Write};
+use serde_json::Value;
+
+use super::declaration::{Declaration, DeclareError, DeclaredTool, ToolRecord};
+use crate::services::Services;
+use crate::tool::Tool as _;
+use crate::tools::entry::ToolEntry;
+use crate::tools::schema::Schema;
+
+const TABLE: &str = "crane.tools";
+
+/// Names that stay free for tools of Crane.
+const RESERVED: [&str; 2] = ["llm", "agent"];
+
+/// Declares a tool; the same declaration again writes nothing.
+pub(super) async fn declare(
+    services: &Services,
+    name: &ToolName,
+    declaration: &Declaration,
+    schema: &Value,
+) -> Result<Option<ToolRecord>, DeclareError> {
+    check_name(services, name)?;
+    check_schema("input_schema", schema, limits::ROW_BYTES)?;
+    if let Some(schema) = &declaration.output_schema {
+        check_schema("output_schema", schema, limits::ROW_BYTES / 2)?;
+    }
+    let records = services.board.lock().records();
+    let others = records
+        .iter()
+        .filter(|record| !record.is_deleted && record.name != *name);
+    if others.count() >= limits::DECLARED_TOOLS {
+        return Err(DeclareError::TooMany);
+    }
+    let mut sorted = schema.clone();
+    sorted.sort_all_objects();
+    let hash: Arc<str> = format!("{:032x}", Json::from_value(&sorted).fingerprint()).into();
+    let next = |stored: Option<&ToolRecord>| {
+        let older = stored.iter().flat_map(|stored| &stored.schemas);
+        let older = older.filter(|(known, _)| *known != hash).cloned();
+        let schemas = std::iter::once((hash.clone(), schema.clone())).chain(older);
+        let mut record = ToolRecord {
+            name: name.clone(),
+            revision: stored.map_or(0, |stored| stored.revision),
+            is_deleted: false,
+            declaration: declaration.clone(),
+            schemas: schemas.take(limits::KEPT_SCHEMAS).collect(),
+        };
+        if stored == Some(&record) {
+            return None;
+        }
+        record.revision = next_revision(services, &record);
+        Some(record)
+    };
+    Ok(change(services, name, next).await?)
+}
+
+/// Deletes a tool; `None` if it was never declared.
+pub(super) async fn delete(
+    services: &Services,
+    name: &ToolName,
+) -> Result<Option<ToolRecord>, DeclareError> {
+    check_name(services, name)?;
+    let next = |stored: Option<&ToolRecord>| {
+        stored
+            .filter(|stored| !stored.is_deleted)
+            .map(|stored| ToolRecord {
+                revision: next_revision(services, stored),
+                is_deleted: true,
+                ..stored.clone()
+            })
+    };
+    Ok(change(services, name, next).await?)
+}
+
+/// Accepts the record of another node if it is newer than the stored one.
+pub(super) async fn merge(services: &Services, record: &ToolRecord) -> Result<(), Error> {
+    let next = |stored: Option<&ToolRecord>| {
+        let is_newer = stored.is_none_or(|stored| stored.revision < record.revision);
+        is_newer.then(|| record.clone())
+    };
+    change(services, &record.name, next).await.map(drop)
+}
+
+/// Brings a stored declaration into use, or all of them.
+pub(crate) async fn restore(services: &Services, name: Option<&ToolName>) -> Result<(), Error> {
+    for record in records(&read(services, name).await?)? {
+        install(services, record);
+    }
+    Ok(())
+}
+
+/// By the time of day, so that nodes without a common store agree on the later change.
+fn next_revision(services: &Services, record: &ToolRecord) -> i64 {
+    services.clock.now().0.max(record.revision + 1)
+}
+
+fn check_name(services: &Services, name: &ToolName) -> Result<(), DeclareError> {
+    let is_built_in =
+        services.tools.get(name.as_str()).is_some() && services.board.tool(name).is_none();
+    match is_built_in || RESERVED.contains(&name.as_str()) {
+        true => Err(DeclareError::Reserved(name.clone())),
+        false => Ok(()),
+    }
+}
+
+fn check_schema(path: &str, schema: &Value, limit: usize) -> Result<(), DeclareError> {
+    let invalid = |message| {
+        DeclareError::Invalid(Finding {
+            path: path.to_owned(),
+            message,
+        })
+    };
+    let size = Json::from_value(schema).size();
+    if size > limit {
+        return Err(invalid(format!(
+            "is {size} bytes of JSON: the limit is {limit} bytes"
+        )));
+    }
+    let compiled = Schema::compile(schema).map(drop);
+    compiled.map_err(|detail| invalid(format!("is not a valid JSON Schema: {detail}")))
+}
+
+/// Stores what `next` makes of the stored record, if anything, and returns the record that is in use then.
+async fn change(
+    services: &Services,
+    name: &ToolName,
+    next: impl Fn(Option<&ToolRecord>) -> Option<ToolRecord>,
+) -> Result<Option<ToolRecord>, Error> {
+    let head = format!("{name}/");
+    for _ in 0..limits::DECLARE_TRIES {
+        let before = read(services, Some(name)).await?;
+        let mut current = records(&before)?.pop();
+        if let Some(record) = next(current.as_ref()) {
+            let mut rows: BTreeMap<_, _> = before.keys().map(|key| (key.clone(), None)).collect();
+            let mut bare = record.clone();
+            for (hash, schema) in &mut bare.schemas {
+                rows.insert(
+                    format!("{head}{hash}"),
+                    Some(Json::from_value(&schema.take())),
+                );
+            }
+            let bare = serde_json::to_value(bare).unwrap_or_default();
+            rows.insert(head.clone(), Some(Json::from_value(&bare)));
+            let write = RowWrite {
+                expected: [(head.clone(), before.get(&head).cloned())].into(),
+                ..RowWrite::new(Table::shared(TABLE), rows)
+            };
+            match crane_store::commit(services.store.as_ref(), Write::Rows(write)).await {
+                Err(Error::RowChanged { .. }) => continue,
+                written => written?,
+            }
+            current = Some(record);
+        }
+        return Ok(current.inspect(|record| install(services, record.clone())));
+    }
+    Err(Error::Unavailable(
+        format!("others keep changing the declaration of {name}").into(),
+    ))
+}
+
+async fn read(
+    services: &Services,
+    name: Option<&ToolName>,
+) -> Result<BTreeMap<String, Json>, Error> {
+    let query = RowQuery {
+        prefix: name.map_or_else(String::new, |name| format!("{name}/")),
+        ..RowQuery::shared(TABLE)
+    };
+    let rows = services.store.rows(query).await?.into_iter();
+    Ok(rows.map(|row| (row.key, row.value)).collect())
+}
+
+fn records(rows: &BTreeMap<String, Json>) -> Result<Vec<ToolRecord>, Error> {
+    let record = |(key, row): (&String, &Json)| {
+        let unknown = || Error::Schema(format!("the stored tool {key} has an unknown form"));
+        let mut record: ToolRecord = serde_json::from_str(row.as_str()).map_err(|_| unknown())?;
+        for (hash, schema) in &mut record.schemas {
+            *schema = rows
+                .get(&format!("{key}{hash}"))
+                .ok_or_else(unknown)?
+                .to_value();
+        }
+        Ok(record)
+    };
+    rows.iter()
+        .filter(|(key, _)| key.ends_with('/'))
+        .map(record)
+        .collect()
+}
+
+/// Brings a record into use, unless the same or a newer one is.
+fn install(services: &Services, record: ToolRecord) {
+    let (name, spec) = (record.name.clone(), record.spec());
+    let (Ok(()), Ok(newest)) = (
+        check_name(services, &name),
+        Schema::compile(&spec.input_schema),
+    ) else {
+        tracing::warn!(tool = %name, "a declaration is ignored: this version refuses its name or its schema");
+        return;
+    };
+    let compile =
+        |(hash, schema): &(Arc<str>, Value)| Some((hash.clone(), Schema::compile(schema).ok()?));
+    let schemas = record.schemas.iter().filter_map(compile).collect();
+    let record = Arc::new(record);
+    services.board.begin_use();
+    // Under one lock, so that board and registry get changes in the same order.
+    let mut board = services.board.lock();
+    let queue = board.queue(&name);
+    if queue
+        .tool
+        .as_ref()
+        .is_some_and(|known| known.record.revision >= record.revision)
+    {
+        return;
+    }
+    let entry = Arc::new(ToolEntry::labeled(
+        spec,
+        newest,
+        record.clone(),
+        &queue.metrics.label,
+    ));
+    match record.is_deleted {
+        true => drop(services.tools.remove(name.as_str())),
+        false => services.tools.replace(entry.clone()),
+    }
+    queue.tool = Some(Arc::new(DeclaredTool {
+        record,
+        entry,
+        schemas,
+    }));
+    board.wake_sessions();
+}

@@ -1,0 +1,230 @@
+//! The handle through which the requests of workers reach the board, from this node and from others.
+
+use std::sync::Arc;
+
+use crane_core::{Json, ToolName, limits};
+use crane_store::Error;
+use futures_util::future::{join_all, select_all};
+use serde_json::Value;
+use tokio::sync::oneshot;
+
+use super::board::Offer;
+use super::catalog;
+use super::declaration::{Declaration, DeclareError, ToolRecord};
+use super::messages::{
+    Acknowledgment, Claimed, QuestionId, SessionView, StopReason, TaskEnd, TaskProgress, TaskToken,
+    Visit, Visited,
+};
+use super::sweeper::Sweeper;
+use super::token::{TaskId, TaskSeal};
+use crate::background::background;
+use crate::hub::StepProgress;
+
+/// What one node does for workers. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Desk(pub(crate) Sweeper);
+
+impl Desk {
+    /// Declares a tool with the schema of its input; that is durable when this returns.
+    ///
+    /// # Errors
+    /// A reserved name, an invalid schema, too many tools, or the store fails.
+    pub async fn declare(
+        &self,
+        name: &ToolName,
+        declaration: &Declaration,
+        schema: &Value,
+    ) -> Result<Option<ToolRecord>, DeclareError> {
+        catalog::declare(&self.0.services, name, declaration, schema).await
+    }
+
+    /// Deletes a tool; `None` if it was never declared. Steps that need it wait until it is declared again.
+    ///
+    /// # Errors
+    /// A built-in tool, or the store fails.
+    pub async fn delete(&self, name: &ToolName) -> Result<Option<ToolRecord>, DeclareError> {
+        catalog::delete(&self.0.services, name).await
+    }
+
+    /// Accepts a declaration from another node, unless a newer one is known.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn merge(&self, record: &ToolRecord) -> Result<(), Error> {
+        catalog::merge(&self.0.services, record).await
+    }
+
+    /// All declarations, also the deleted ones.
+    pub fn records(&self) -> Vec<Arc<ToolRecord>> {
+        self.0.services.board.lock().records()
+    }
+
+    /// The sessions of all workers that are alive, whichever node they ask.
+    pub fn sessions(&self) -> Vec<SessionView> {
+        self.0
+            .services
+            .board
+            .lock()
+            .sessions(self.0.services.clock.now())
+    }
+
+    async fn seal(&self) -> Result<TaskSeal, Error> {
+        let services = &self.0.services;
+        services
+            .links
+            .mac_for(services.store.as_ref(), "task ")
+            .await
+            .map(TaskSeal)
+    }
+
+    /// Notes a request of a worker; `None` if the node has as many sessions as it may.
+    ///
+    /// # Errors
+    /// When the key of the store cannot be read.
+    pub async fn visit(&self, visit: &Visit) -> Result<Option<Visited>, Error> {
+        let (services, seal) = (&self.0.services, self.seal().await?);
+        services.board.begin_use();
+        let (number, lease, unknown) = {
+            let (mut board, now) = (services.board.lock(), services.clock.now());
+            if !board.has_room_for(&visit.session) {
+                return Ok(None);
+            }
+            let noted = board.visit(visit, &seal, now);
+            if visit.is_closing {
+                board.close(visit, now);
+            }
+            noted
+        };
+        let progress = visit.progress.iter();
+        let progress =
+            progress.filter_map(|(token, data)| self.0.progress(seal.open(token)?, data));
+        let progress: Vec<_> = progress.collect();
+        self.publish(&progress);
+        let ended = self.ended(unknown, &seal).await;
+        let mut board = services.board.lock();
+        Ok(Some(Visited {
+            number,
+            heartbeat: lease / limits::HEARTBEATS,
+            stop: board.stops(&visit.session, &ended),
+            has_offer: board.has_offer(&visit.session),
+            progress,
+        }))
+    }
+
+    /// Those of the tasks that have ended without their worker, as far as the store shows that quickly.
+    async fn ended(
+        &self,
+        tasks: Vec<(TaskId, TaskToken)>,
+        seal: &TaskSeal,
+    ) -> Vec<(TaskToken, StopReason)> {
+        let services = &self.0.services;
+        let own = tasks.into_iter().filter(|(id, token)| {
+            !services.is_elsewhere(id.run.shard()) && seal.open(token).is_some()
+        });
+        let reads: Vec<_> = own
+            .take(limits::TASK_LOOKUPS)
+            .map(|(id, token)| async move {
+                let read = tokio::time::timeout(limits::TASK_LOOKUP_WAIT, self.0.stored_end(id));
+                Some((token, read.await.ok()?.ok()??.stop()?))
+            })
+            .collect();
+        join_all(reads).await.into_iter().flatten().collect()
+    }
+
+    /// Sends progress to those who follow its runs at this node.
+    pub fn publish(&self, progress: &[TaskProgress]) {
+        for item in progress {
+            self.0.services.progress.send(item.run, || StepProgress {
+                step: item.step.clone(),
+                attempt: item.attempt,
+                data: item.data.clone(),
+            });
+        }
+    }
+
+    /// Waits until this node has something for a question; false when the question has ended.
+    pub async fn watch(&self, question: &QuestionId) -> bool {
+        loop {
+            let offer = self.0.services.board.lock().offer(question);
+            match offer {
+                Offer::Ready => return true,
+                Offer::Over => return false,
+                Offer::Later(changes) => drop(select_all(changes).await),
+            }
+        }
+    }
+
+    /// Takes what this node has for a question that has `taken` so many tasks from others. Tasks that do not reach
+    /// the worker are given to its next question.
+    ///
+    /// # Errors
+    /// As [`Desk::visit`].
+    pub async fn claim(&self, question: &QuestionId, taken: usize) -> Result<Claimed, Error> {
+        let (services, seal) = (&self.0.services, self.seal().await?);
+        let (mut claimed, unrecorded) =
+            services
+                .board
+                .lock()
+                .claim(question, taken, &seal, &services.clock);
+        let records: Vec<_> = unrecorded.iter().map(|id| self.0.record(*id)).collect();
+        for (id, is_durable) in unrecorded.into_iter().zip(join_all(records).await) {
+            if !is_durable {
+                claimed
+                    .tasks
+                    .retain(|task| TaskId::of(&task.task) != Some(id));
+            }
+        }
+        Ok(claimed)
+    }
+
+    /// Ends a question; `is_cut` if its connection was closed before the answer.
+    pub fn leave(&self, question: &QuestionId, is_cut: bool) {
+        let services = &self.0.services;
+        services
+            .board
+            .lock()
+            .leave(question, is_cut, services.clock.now());
+    }
+
+    /// Ends tasks; one acknowledgment for each, in order. Dropping the future takes nothing back.
+    ///
+    /// # Errors
+    /// As [`Desk::visit`].
+    pub async fn report(
+        &self,
+        ends: Vec<(TaskToken, TaskEnd)>,
+    ) -> Result<Vec<Acknowledgment>, Error> {
+        let (sweeper, seal, count) = (self.0.clone(), self.seal().await?, ends.len());
+        let (sender, answer) = oneshot::channel();
+        background(async move {
+            let (sweeper, seal) = (&sweeper, &seal);
+            let each = ends.into_iter().map(|(token, end)| async move {
+                match seal.open(&token) {
+                    Some(id) => sweeper.accept(id, &token, end).await,
+                    None => Acknowledgment::Unknown,
+                }
+            });
+            let each: Vec<_> = each.collect();
+            let _ = sender.send(join_all(each).await);
+        });
+        Ok(answer
+            .await
+            .unwrap_or_else(|_| vec![Acknowledgment::NotNow; count]))
+    }
+
+    /// The input of a task.
+    ///
+    /// # Errors
+    /// Why this node does not have it.
+    pub async fn input(&self, token: &str) -> Result<Json, Acknowledgment> {
+        let seal = self.seal().await.map_err(|_| Acknowledgment::NotNow)?;
+        let id = seal.open(token).ok_or(Acknowledgment::Unknown)?;
+        if let Some(input) = self.0.input(id).await {
+            return Ok(input);
+        }
+        Err(match self.0.stored_end(id).await {
+            Ok(Some(_)) => Acknowledgment::Stale,
+            Ok(None) | Err(_) => Acknowledgment::NotNow,
+        })
+    }
+}

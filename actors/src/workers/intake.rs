@@ -1,0 +1,287 @@
+//! How tasks come onto the board: from a step that starts, and from a run that was loaded.
+
+use std::sync::Arc;
+
+use crane_core::plan::{Action, Delivery};
+use crane_core::run::{Input, Outcome, Phase, StartStep};
+use crane_core::tool::ToolError;
+use crane_core::{Json, Run, StepIndex, StepStatus, limits};
+use serde_json::Value;
+
+use super::board::Chore;
+use super::board::task::{Holder, Task, TaskContent};
+use super::declaration::DeclaredTool;
+use super::sweeper::Sweeper;
+use super::token::TaskId;
+use crate::background::background;
+use crate::metrics::Refusal;
+use crate::secrets::GivenSecret;
+use crate::services::Services;
+use crate::term::ShardTerm;
+use crate::tool::Origin;
+use crate::tools::call;
+
+impl Sweeper {
+    /// Offers an attempt whose start is durable to the workers of its tool.
+    pub(crate) fn offer(
+        &self,
+        run: &Run,
+        term: &Arc<ShardTerm>,
+        start: Box<StartStep>,
+        tool: Arc<DeclaredTool>,
+    ) {
+        let services = &self.services;
+        let Some(mut task) = task_of(run, term, start.step) else {
+            return;
+        };
+        if task.id.attempt != start.attempt {
+            return;
+        }
+        let (id, mut content) = (task.id, content_of(run, &start));
+        if services.slots.available_permits() == 0 {
+            task.due = task.since;
+        }
+        if start.secrets.is_empty() && start.links.is_empty() {
+            let checked = check(services, &tool, &start.input.to_value(), &mut content);
+            task.content = checked.is_ok().then_some(content);
+            services.board.lock().insert(task);
+            if let Err(error) = checked {
+                self.begin(Chore::End(id, Outcome::Failed(error)));
+            }
+            return;
+        }
+        services.board.lock().insert(task);
+        let this = self.clone();
+        background(async move {
+            let filled = fill(&this.services, id, &start, &mut content).await;
+            let checked =
+                filled.and_then(|input| check(&this.services, &tool, &input, &mut content));
+            this.prepared(id, checked.map(|()| content));
+        });
+    }
+
+    /// The input of a task is ready, or cannot be made. A worker that holds the task has it already.
+    fn prepared(&self, id: TaskId, content: Result<TaskContent, ToolError>) {
+        self.services.board.lock().change(id, |task| match content {
+            Ok(content) => task.content = Some(content),
+            Err(error) if task.is_waiting() => self.begin(Chore::End(id, Outcome::Failed(error))),
+            Err(_) => {}
+        });
+    }
+
+    /// Makes the board agree with a run that was loaded. Returns the inputs that keep its tasks from being taken
+    /// for lost attempts.
+    pub(crate) fn adopt(&self, run: &Run, term: &Arc<ShardTerm>) -> Vec<Input> {
+        let services = &self.services;
+        let calls = run
+            .running_calls()
+            .filter(|_| run.phase != Phase::Cancelling);
+        let kept: Vec<_> = calls
+            .filter_map(|(step, _)| surviving(services, run, term, step))
+            .collect();
+        if kept.is_empty() && !services.board.is_used() {
+            return Vec::new();
+        }
+        services.board.begin_use();
+        let mut board = services.board.lock();
+        let is_over = |task: &&Task| {
+            let state = run
+                .step(task.id.step)
+                .filter(|state| state.attempt == task.id.attempt);
+            task.term.is_over() || state.is_none_or(|state| state.status != StepStatus::Running)
+        };
+        let over: Vec<_> = board
+            .tasks_of(run.id)
+            .filter(is_over)
+            .map(|task| task.id)
+            .collect();
+        for id in over {
+            board.remove(id);
+        }
+        let mut new = Vec::new();
+        for mut task in kept {
+            if board.task(task.id).is_none() {
+                if let (Some(holder), Some(tool)) =
+                    (&mut task.holder, &board.queue(&task.tool).tool)
+                {
+                    holder.permit = tool.entry.admit(&None, &services.clock, true).ok();
+                }
+                new.push(task.id);
+                board.insert(task);
+            }
+        }
+        drop(board);
+        if !new.is_empty() {
+            background(self.clone().prepare_again(run.clone(), new));
+        }
+        self.unrecorded(run)
+    }
+
+    /// The inputs that record what the journal lacks about the tasks of a run.
+    pub(crate) fn unrecorded(&self, run: &Run) -> Vec<Input> {
+        let (board, now) = (self.services.board.lock(), self.services.clock.now());
+        let is_unknown = |task: &&Task| {
+            run.step(task.id.step).is_some_and(|state| {
+                let is_running =
+                    state.status == StepStatus::Running && state.attempt == task.id.attempt;
+                is_running && state.lease.is_none() && state.queued.is_none()
+            })
+        };
+        let tasks = board.tasks_of(run.id).filter(is_unknown);
+        tasks.map(|task| board.state_of(task, now)).collect()
+    }
+
+    /// Makes the inputs of tasks that were found in the journal.
+    async fn prepare_again(self, mut run: Run, tasks: Vec<TaskId>) {
+        for id in tasks {
+            while self.services.board.lock().task(id).is_some() && !self.services.is_stopping() {
+                let missing = match run.running_attempt(id.step) {
+                    Ok(None) => break,
+                    Ok(Some(start)) => {
+                        let mut content = content_of(&run, &start);
+                        let filled = match start.secrets.is_empty() && start.links.is_empty() {
+                            true => Ok(()),
+                            false => fill(&self.services, id, &start, &mut content)
+                                .await
+                                .map(drop),
+                        };
+                        self.prepared(id, filled.map(|()| content));
+                        break;
+                    }
+                    Err(missing) => missing,
+                };
+                match self.services.payloads.load(&missing).await {
+                    Ok(payloads) => run.lend(payloads),
+                    Err(error) if error.is_damage() => {
+                        self.prepared(id, Err(ToolError::permanent("the stored input is damaged")));
+                        break;
+                    }
+                    Err(_) => tokio::time::sleep(limits::RELOAD_PAUSE).await,
+                }
+            }
+        }
+    }
+}
+
+/// The task of the running attempt of a step, without its content.
+fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task>> {
+    let (definition, state) = (run.definition(step)?, run.step(step)?);
+    let (Action::Call(tool), StepStatus::Running) = (&definition.action, state.status) else {
+        return None;
+    };
+    let mut task = Box::new(Task {
+        id: TaskId {
+            run: run.id,
+            step,
+            attempt: state.attempt,
+        },
+        term: term.clone(),
+        tool: tool.clone(),
+        content: None,
+        since: state.attempted_at,
+        timeout: definition.timeout,
+        is_once: definition
+            .sets_delivery
+            .then_some(definition.delivery == Delivery::AtMostOnce),
+        start_within: definition.start_within,
+        token: None,
+        holder: None,
+        due: state.attempted_at,
+        is_recorded: state.lease.is_some() || state.queued.is_some(),
+        is_ending: false,
+        is_leaving: false,
+    });
+    task.look_at(task.since.after(limits::QUICK_TASK));
+    Some(task)
+}
+
+/// The task of a running attempt that outlives its node: the journal shows where it is, or it is at most once and
+/// so cannot have left without a record.
+fn surviving(
+    services: &Services,
+    run: &Run,
+    term: &Arc<ShardTerm>,
+    step: StepIndex,
+) -> Option<Box<Task>> {
+    let (mut task, state) = (task_of(run, term, step)?, run.step(step)?);
+    task.holder = state
+        .lease
+        .clone()
+        .zip(state.until)
+        .map(|(lease, until)| Holder {
+            worker: None,
+            lease,
+            until,
+            known_at: services.clock.now(),
+            permit: None,
+        });
+    let is_once =
+        |tool: Arc<DeclaredTool>| task.is_once.unwrap_or(!tool.record.declaration.idempotent);
+    (task.is_recorded || services.board.tool(&task.tool).is_some_and(is_once)).then_some(task)
+}
+
+fn content_of(run: &Run, start: &StartStep) -> TaskContent {
+    let origin = Origin {
+        run: run.id,
+        step: start.address.clone(),
+        turn: start.turn,
+        index: start.step,
+        round: start.round,
+        attempt: start.attempt,
+    };
+    // A large input does not stay in memory while its task waits.
+    let stored = run.step(start.step).and_then(|state| state.input.as_ref());
+    let large = stored.filter(|input| input.size() > limits::TASK_INPUT_BYTES);
+    TaskContent {
+        key: origin.idempotency_key(),
+        step: origin.step,
+        trace_id: run
+            .accepted
+            .as_ref()
+            .and_then(|accepted| accepted.trace_id.clone()),
+        input: large.unwrap_or(&start.input).clone(),
+        links: Vec::new(),
+        fits: Vec::new(),
+    }
+}
+
+/// Puts secrets and links into the input, and returns its value.
+async fn fill(
+    services: &Services,
+    id: TaskId,
+    start: &StartStep,
+    content: &mut TaskContent,
+) -> Result<Value, ToolError> {
+    let links = services
+        .links
+        .give(services.store.as_ref(), id.run, &start.input, &start.links)
+        .await?;
+    let filled = services
+        .secrets
+        .fill(&start.tool, &start.input, &start.secrets, &links)
+        .await?;
+    content.input = Json::from_value(&filled.value);
+    content.links = links
+        .into_iter()
+        .map(|link| GivenSecret::new("link", link.url))
+        .collect();
+    Ok(filled.value)
+}
+
+/// Checks an input against the newest declaration.
+fn check(
+    services: &Services,
+    tool: &DeclaredTool,
+    input: &Value,
+    content: &mut TaskContent,
+) -> Result<(), ToolError> {
+    if !tool.entry.schema().accepts(input) {
+        tool.entry.metrics.refused(Refusal::InvalidInput);
+        let error = ToolError::invalid_input(call::describe(&tool.entry, input));
+        return Err(services.secrets.mask_error(error));
+    }
+    content
+        .fits
+        .extend(tool.schemas.first().map(|(hash, _)| (hash.clone(), true)));
+    Ok(())
+}

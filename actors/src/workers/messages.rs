@@ -1,0 +1,212 @@
+//! What the node that a worker asks exchanges with the owners of runs. Nodes send these as JSON, so they only grow.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::{Address, Attempt, Json, NodeName, RunId, Timestamp, ToolName};
+use serde::{Deserialize, Serialize};
+
+pub use super::token::parts_of;
+
+/// The id of a session, unique in the cluster.
+pub type SessionId = Arc<str>;
+
+/// The sealed name of a task.
+pub type TaskToken = Arc<str>;
+
+/// A tool that a worker serves.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServedTool {
+    /// Its name.
+    pub name: ToolName,
+    /// The hash of the schema that inputs must fit; `None` for any input.
+    pub schema: Option<Arc<str>>,
+}
+
+/// A request of a worker without its results, as every node gets it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Visit {
+    /// The session.
+    pub session: SessionId,
+    /// Whether the worker has named no session, so that this one ends with the request.
+    pub is_anonymous: bool,
+    /// The label of the worker.
+    pub worker: Option<Arc<str>>,
+    /// The node that it asks.
+    pub door: NodeName,
+    /// How long it waits for tasks, if the request is a question.
+    pub wait: Option<Duration>,
+    /// The number of that question; later ones have higher numbers. The door chooses it.
+    pub number: Option<i64>,
+    /// What it serves; `None` changes nothing.
+    pub tools: Option<Vec<ServedTool>>,
+    /// Its free slots.
+    pub slots: Option<usize>,
+    /// The tasks whose results are not acknowledged, if it names them.
+    pub holding: Option<Vec<TaskToken>>,
+    /// The tasks that this request ends.
+    pub ending: Vec<TaskToken>,
+    /// What its tasks report while they run.
+    pub progress: Vec<(TaskToken, Json)>,
+    /// Whether it takes no task any more.
+    pub is_closing: bool,
+}
+
+/// A node's response to a [`Visit`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Visited {
+    /// The number of the session's last question.
+    pub number: i64,
+    /// How often the session has to send a request while it holds tasks.
+    pub heartbeat: Duration,
+    /// Whether a claim would get something.
+    pub has_offer: bool,
+    /// The tasks that the worker has to stop.
+    pub stop: Vec<(TaskToken, StopReason)>,
+    /// The progress of this node's tasks, for followers at other nodes.
+    pub progress: Vec<TaskProgress>,
+}
+
+/// What a task reports while it runs, without secrets.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TaskProgress {
+    pub(super) run: RunId,
+    pub(super) step: Address,
+    pub(super) attempt: Attempt,
+    pub(super) data: serde_json::Value,
+}
+
+/// One question of a session.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct QuestionId {
+    /// The session.
+    pub session: SessionId,
+    /// As [`Visit::number`].
+    pub number: i64,
+}
+
+/// What a question gets from one node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Claimed {
+    /// Its new tasks.
+    pub tasks: Vec<GivenTask>,
+    /// Tasks to stop that no question has got before.
+    pub stop: Vec<(TaskToken, StopReason)>,
+}
+
+/// A task on its way to a worker.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GivenTask {
+    /// Its name.
+    pub task: TaskToken,
+    /// The tool to call.
+    pub tool: ToolName,
+    /// The input; `None` if it is too large to be sent along.
+    pub input: Option<Json>,
+    /// The length of the input.
+    pub input_bytes: usize,
+    /// The run.
+    pub run: RunId,
+    /// The step.
+    pub step: Address,
+    /// The attempt.
+    pub attempt: Attempt,
+    /// The idempotency key.
+    pub key: String,
+    /// How long it may take from now.
+    pub timeout: Duration,
+    /// The W3C trace id of the run.
+    pub trace_id: Option<Arc<str>>,
+}
+
+/// Why a worker has to stop a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StopReason {
+    /// Its run was cancelled, or has given the step up.
+    RunCancelled,
+    /// It has taken too long.
+    Timeout,
+    /// Its attempt is over for another reason, such as the end of its lease.
+    #[serde(other)]
+    Stale,
+}
+
+impl StopReason {
+    /// The reason as workers read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::RunCancelled => "run_cancelled",
+            Self::Timeout => "timeout",
+            Self::Stale => "stale",
+        }
+    }
+}
+
+/// How a worker ends a task.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskEnd {
+    /// With this output.
+    Output(Json),
+    /// With an error.
+    Error {
+        /// Whether another attempt would fail, too.
+        is_permanent: bool,
+        /// What went wrong.
+        message: Arc<str>,
+        /// How long to wait at least before another attempt.
+        retry_after: Option<Duration>,
+    },
+    /// It gives the task back.
+    Release,
+}
+
+/// A node's response to a [`TaskEnd`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Acknowledgment {
+    /// The result is durable, now or since an earlier request.
+    Durable,
+    /// The attempt has ended in another way.
+    Stale,
+    /// The node's store has not sealed this task.
+    Unknown,
+    /// The node does not have the run, or cannot write at the moment.
+    #[serde(other)]
+    NotNow,
+}
+
+/// A session as operators see it.
+#[derive(Clone, Debug)]
+pub struct SessionView {
+    /// Its id; `None` for a question without a session.
+    pub session: Option<SessionId>,
+    /// The label of its worker.
+    pub worker: Option<Arc<str>>,
+    /// The node that it asks.
+    pub door: NodeName,
+    /// `idle`, `busy` or `closing`.
+    pub state: &'static str,
+    /// What it serves.
+    pub tools: Vec<ToolName>,
+    /// Its free slots.
+    pub slots: usize,
+    /// How many tasks it holds.
+    pub holding: usize,
+    /// When this node first got a request of it.
+    pub since: Timestamp,
+    /// When it got the last one.
+    pub seen_at: Timestamp,
+}
+
+/// The workers and tasks of a declared tool.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Staffing {
+    /// Sessions that serve it.
+    pub workers: usize,
+    /// Their free slots.
+    pub slots: usize,
+    /// Tasks of this node that no worker has taken.
+    pub waiting: usize,
+}

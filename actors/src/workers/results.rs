@@ -1,0 +1,134 @@
+//! What workers send about their tasks: results and progress. The store is read only for tasks that are not on the
+//! board.
+
+use crane_core::run::Outcome;
+use crane_core::tool::ToolError;
+use crane_core::{Json, ToolName, limits};
+use serde_json::Value;
+
+use super::board::task::AttemptEnd;
+use super::messages::{Acknowledgment, TaskEnd, TaskProgress};
+use super::sweeper::Sweeper;
+use super::token::{TaskId, parts_of};
+use crate::error::ChangeError;
+use crate::metrics::tasks::TaskOutcome;
+
+impl Sweeper {
+    /// Ends a task as its worker reports. The future must not be dropped.
+    pub(super) async fn accept(&self, id: TaskId, token: &str, end: TaskEnd) -> Acknowledgment {
+        let is_release = matches!(end, TaskEnd::Release);
+        let (is_known, is_repeated) = {
+            let board = self.services.board.lock();
+            (board.task(id).is_some(), board.is_acknowledged(id))
+        };
+        if is_repeated {
+            return Acknowledgment::Durable;
+        }
+        let mut stored = match is_known {
+            true => Ok(None),
+            false => self.stored_end(id).await,
+        };
+        if let Ok(None) = stored {
+            stored = match self.end(id, self.outcome(id, end)).await {
+                Ok(()) => return Acknowledgment::Durable,
+                Err(ChangeError::Rejected(_)) => self.stored_end(id).await,
+                Err(_) => return Acknowledgment::NotNow,
+            };
+        }
+        match stored {
+            Ok(Some(TaskOutcome::Completed | TaskOutcome::Failed)) => Acknowledgment::Durable,
+            Ok(Some(TaskOutcome::Released)) if is_release => Acknowledgment::Durable,
+            Ok(_) => {
+                tracing::info!(run_id = %id.run, attempt = %id.attempt, "a result came after the end of its attempt");
+                if let Some((_, tool)) = parts_of(token) {
+                    let mut board = self.services.board.lock();
+                    board
+                        .queue(&ToolName::new(tool))
+                        .metrics
+                        .count(TaskOutcome::Stale);
+                }
+                Acknowledgment::Stale
+            }
+            Err(_) => Acknowledgment::NotNow,
+        }
+    }
+
+    /// How an attempt has ended by the journal; `None` while it runs.
+    pub(super) async fn stored_end(
+        &self,
+        id: TaskId,
+    ) -> Result<Option<TaskOutcome>, crane_store::Error> {
+        let Some(image) = self.services.store.load(id.run).await? else {
+            return Ok(Some(TaskOutcome::Stale));
+        };
+        let records = crane_store::codec::decode(&image.events)?;
+        let mut own = records
+            .iter()
+            .filter(|record| record.step == Some((id.step, id.attempt)));
+        Ok(own
+            .find_map(|record| AttemptEnd::of(&record.event))
+            .map(|end| end.outcome))
+    }
+
+    fn outcome(&self, id: TaskId, end: TaskEnd) -> Outcome {
+        match end {
+            TaskEnd::Release => Outcome::Released,
+            TaskEnd::Output(output) => match self.masked(id, &output) {
+                Ok(output) => Outcome::Completed(Json::from_value(&output)),
+                Err(error) => Outcome::Failed(error),
+            },
+            TaskEnd::Error {
+                is_permanent,
+                message,
+                retry_after,
+            } => {
+                let error = match is_permanent {
+                    true => ToolError::permanent(message),
+                    false => ToolError::transient(message),
+                };
+                Outcome::Failed(self.services.secrets.mask_error(ToolError {
+                    retry_after,
+                    ..error
+                }))
+            }
+        }
+    }
+
+    /// The value of what a worker has sent, with secrets and links hidden.
+    fn masked(&self, id: TaskId, sent: &Json) -> Result<Value, ToolError> {
+        let value = serde_json::from_str(sent.as_str());
+        let value = value.map_err(|error| ToolError::permanent(format!("invalid output: {error}")));
+        let value = self.services.secrets.mask(value)?;
+        let board = self.services.board.lock();
+        let links = board
+            .task(id)
+            .and_then(|task| Some(task.content.as_ref()?.links.clone()));
+        drop(board);
+        Ok(links
+            .iter()
+            .flatten()
+            .fold(value, |value, link| link.hide_in(value)))
+    }
+
+    /// What followers get of the progress of a task; `None` if it is too large, or the task is not on the board.
+    pub(super) fn progress(&self, id: TaskId, data: &Json) -> Option<TaskProgress> {
+        if data.size() > limits::PROGRESS_BYTES {
+            return None;
+        }
+        let step = self
+            .services
+            .board
+            .lock()
+            .task(id)?
+            .content
+            .as_ref()?
+            .step
+            .clone();
+        Some(TaskProgress {
+            run: id.run,
+            step,
+            attempt: id.attempt,
+            data: self.masked(id, data).ok()?,
+        })
+    }
+}

@@ -1,0 +1,202 @@
+//! Carries to the runs what the board decides: that tasks wait, are taken, are lost or have taken too long.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use crane_core::limits;
+use crane_core::run::{Input, Outcome};
+use futures_util::future::join_all;
+use tokio::sync::oneshot;
+
+use super::board::{Board, Chore};
+use super::token::TaskId;
+use crate::background::background;
+use crate::error::ChangeError;
+use crate::queued::{Queued, Reply};
+use crate::services::Services;
+use crate::shards::{ShardMsg, Shards};
+use crate::term::ShardTerm;
+
+/// The way from the board to the runs of this node.
+#[derive(Clone, Debug)]
+pub(crate) struct Sweeper {
+    pub(crate) services: Arc<Services>,
+    pub(crate) shards: Arc<Shards>,
+}
+
+impl Sweeper {
+    pub(crate) fn new(services: &Arc<Services>, shards: &Arc<Shards>) -> Self {
+        Self {
+            services: services.clone(),
+            shards: shards.clone(),
+        }
+    }
+
+    /// Sweeps from when the board is first used until the node goes down.
+    pub(crate) fn start(&self) {
+        let used = self.services.board.used.clone();
+        let (services, shards) = (Arc::downgrade(&self.services), Arc::downgrade(&self.shards));
+        background(async move {
+            used.notified().await;
+            while let Some((services, shards)) = services.upgrade().zip(shards.upgrade())
+                && !services.is_stopping()
+            {
+                let sweep = AssertUnwindSafe(move || Self { services, shards }.sweep());
+                if std::panic::catch_unwind(sweep).is_err() {
+                    tracing::error!("the sweep of tasks panicked, and will be repeated");
+                }
+                tokio::time::sleep(limits::TASK_SWEEP).await;
+            }
+        });
+    }
+
+    fn sweep(&self) {
+        let is_full = self.services.slots.available_permits() == 0;
+        let chores = self
+            .services
+            .board
+            .lock()
+            .sweep(self.services.clock.now(), is_full);
+        for chore in chores {
+            self.begin(chore);
+        }
+    }
+
+    /// Does a chore in the background.
+    pub(crate) fn begin(&self, chore: Chore) {
+        let this = self.clone();
+        background(async move {
+            match chore {
+                Chore::Record(id) => drop(this.record(id).await),
+                Chore::End(id, outcome) => drop(this.end(id, outcome).await),
+                Chore::Fit(id, tool, hash) => {
+                    let input = this.input(id).await.zip(tool.schema(&hash));
+                    let fits = input.map(|(input, schema)| schema.accepts(&input.to_value()));
+                    this.services.board.lock().change(id, |task| {
+                        if let Some(content) = &mut task.content {
+                            content.fits.retain(|(known, _)| *known != hash);
+                            content.fits.extend(fits.map(|fits| (hash, fits)));
+                        }
+                    });
+                }
+            }
+        });
+    }
+
+    /// The whole input of a task on the board; `None` if it cannot be read now.
+    pub(super) async fn input(&self, id: TaskId) -> Option<crane_core::Json> {
+        let input = self
+            .services
+            .board
+            .lock()
+            .task(id)?
+            .content
+            .as_ref()?
+            .input
+            .clone();
+        let whole = self.services.payloads.whole(&input).await;
+        whole.inspect_err(|error| tracing::warn!(run_id = %id.run, %error, "the input of a task cannot be read")).ok()
+    }
+
+    /// Sends a run the input that `make` returns, and waits until its events are durable.
+    async fn deliver(
+        &self,
+        id: TaskId,
+        mut make: impl FnMut(&mut Board) -> Option<Input>,
+    ) -> Result<(), ChangeError> {
+        for _ in 0..limits::ENDED_ACTOR_TRIES {
+            let (sender, answer) = oneshot::channel();
+            {
+                // Under the lock, so that the run gets the states of a task in their order.
+                let mut board = self.services.board.lock();
+                let input = make(&mut board).ok_or(ChangeError::NotFound(id.run))?;
+                let queued = Queued {
+                    input,
+                    by: None,
+                    reply: Reply::Durable(sender),
+                };
+                self.shards
+                    .send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+            }
+            match answer.await {
+                Ok(verdict) => {
+                    if let Err(ChangeError::Rejected(_)) = verdict {
+                        // The attempt is over, and the actor that ended it may have died before it followed that.
+                        self.services.board.lock().remove(id);
+                    }
+                    return verdict;
+                }
+                // The run's actor ended before it got to it.
+                Err(_) => tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await,
+            }
+        }
+        Err(ChangeError::Lost(id.run))
+    }
+
+    /// Records that a task waits, or who holds it. Returns whether that is durable and still so.
+    pub(super) async fn record(&self, id: TaskId) -> bool {
+        let clock = &self.services.clock;
+        let lease = |task: &super::board::task::Task| {
+            task.holder.as_ref().map(|holder| holder.lease.clone())
+        };
+        let mut recorded = None;
+        let delivered = self.deliver(id, |board| {
+            let task = board.task(id)?;
+            recorded = lease(task);
+            Some(board.state_of(task, clock.now()))
+        });
+        let is_durable = delivered.await.is_ok();
+        let changed = self.services.board.lock().change(id, |task| {
+            let is_recorded = is_durable && lease(task) == recorded;
+            task.is_recorded |= is_recorded;
+            if !is_durable {
+                task.look_at(clock.now().after(limits::RELOAD_PAUSE));
+            }
+            is_recorded
+        });
+        changed == Some(true)
+    }
+
+    /// Ends an attempt; that is durable when this returns. The future must not be dropped.
+    pub(super) async fn end(&self, id: TaskId, outcome: Outcome) -> Result<(), ChangeError> {
+        let now = self.services.clock.now();
+        let delivered = self.deliver(id, |board| {
+            let duration_us = board.change(id, |task| {
+                task.is_ending = true;
+                task.duration_us(now)
+            });
+            let TaskId { step, attempt, .. } = id;
+            let (outcome, duration_us) = (outcome.clone(), duration_us.unwrap_or(0));
+            Some(Input::StepReported {
+                step,
+                attempt,
+                outcome,
+                duration_us,
+            })
+        });
+        delivered.await.inspect_err(|_| {
+            self.services
+                .board
+                .lock()
+                .change(id, |task| task.is_ending = false);
+        })
+    }
+
+    /// Gives out no more tasks of shards that are about to be closed, and records those that workers hold: their
+    /// runs may sleep, and a closing shard wakes none.
+    pub(crate) async fn hand_over(&self, terms: &[Arc<ShardTerm>]) {
+        let shards: std::collections::HashSet<_> = terms.iter().map(|term| term.shard()).collect();
+        let mut unrecorded = Vec::new();
+        {
+            let mut board = self.services.board.lock();
+            for id in board.find(|task| shards.contains(&task.term.shard())) {
+                board.change(id, |task| {
+                    task.is_leaving = true;
+                    unrecorded.extend((!task.is_recorded).then(|| self.record(id)));
+                });
+            }
+        }
+        // What is not recorded by then is lost, as in a crash.
+        let _ = tokio::time::timeout(limits::CUT_OFF, join_all(unrecorded)).await;
+    }
+}

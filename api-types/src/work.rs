@@ -1,0 +1,194 @@
+//! What workers send and receive.
+
+use crane_core::{Json, RunId, Timestamp};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Everything that a worker sends. With `wait` it is a question, and may be answered with tasks.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WorkRequest {
+    /// A label for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker: Option<String>,
+    /// A random id, new at each start of the process. Without it, the lease of a task is its timeout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session: Option<String>,
+    /// The tools that it serves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tools: Option<Vec<WorkTool>>,
+    /// How many more tasks it can take; 1 for a question without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slots: Option<usize>,
+    /// How long to wait for tasks, such as `20s`; at most 60s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<String>,
+    /// Every task whose result is not acknowledged yet. What a question does not name is given again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holding: Option<Vec<String>>,
+    /// The results of tasks. A successful answer acknowledges all that it does not refuse.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub results: Vec<TaskResult>,
+    /// What running tasks report to those who follow their runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub progress: Vec<ProgressReport>,
+    /// Tasks that it gives back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub release: Vec<String>,
+    /// Whether the session takes no task any more.
+    #[serde(default)]
+    pub closing: bool,
+}
+
+/// A tool that a worker serves.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(
+    untagged,
+    expecting = "a tool must be a name, or an object with name and schema"
+)]
+pub enum WorkTool {
+    /// Its name: the worker gets any input.
+    Name(String),
+    /// The worker gets only inputs that fit its own declaration.
+    Versioned(VersionedTool),
+}
+
+/// A tool as one worker has declared it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct VersionedTool {
+    /// Its name.
+    pub name: String,
+    /// The `schema` in the answer to that declaration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<String>,
+}
+
+/// How a task has ended: with an output or with an error.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TaskResult {
+    /// The task.
+    pub task: String,
+    /// Its output; null if it is missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub output: Option<Json>,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<TaskError>,
+}
+
+/// Why a task failed.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TaskError {
+    /// Whether another attempt may succeed; `transient` by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<TaskErrorKind>,
+    /// What went wrong, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// How long to wait at least before another attempt, such as `5s`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_after: Option<String>,
+}
+
+/// `transient`: the step's retry policy applies. `permanent`: the step fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskErrorKind {
+    /// The step's retry policy applies.
+    Transient,
+    /// The step fails.
+    Permanent,
+}
+
+/// What a running task reports. It is stored nowhere.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ProgressReport {
+    /// The task.
+    pub task: String,
+    /// Any JSON; more than 64 KiB are dropped.
+    #[schema(value_type = Value)]
+    pub data: Json,
+}
+
+/// The answer to a worker.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct WorkResponse {
+    /// Its new tasks.
+    pub tasks: Vec<Task>,
+    /// Tasks to stop, with the reason `run_cancelled`, `timeout` or `stale`. They need no result.
+    pub stop: Vec<TaskNotice>,
+    /// Tasks whose results do not count, with the reason `stale`.
+    pub refused: Vec<TaskNotice>,
+    /// How often it has to send a request while it holds tasks.
+    pub heartbeat_ms: u64,
+    /// The URLs of the nodes of the cluster, any of which takes any request; empty for a node alone.
+    pub nodes: Vec<String>,
+}
+
+/// An attempt of a step for a worker to carry out.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Task {
+    /// Its opaque name.
+    pub task: String,
+    /// The tool to call.
+    pub tool: String,
+    /// The input; missing if it is above 512 KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub input: Option<Json>,
+    /// The length of an input that has to be read with `GET /work/{task}/input`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input_bytes: Option<usize>,
+    /// The run.
+    #[schema(value_type = String, format = "uuid")]
+    pub run_id: RunId,
+    /// The address of the step.
+    pub step: String,
+    /// The attempt, from 1.
+    pub attempt: u32,
+    /// The idempotency key: the same for all attempts of the step.
+    pub key: String,
+    /// How long it may take from now.
+    pub timeout_ms: u64,
+    /// The W3C trace id of the run.
+    pub trace_id: Option<String>,
+}
+
+/// A task that does not count any more.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct TaskNotice {
+    /// The task.
+    pub task: String,
+    /// Why. Later versions may add reasons.
+    pub reason: String,
+}
+
+/// One start of a worker process.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct WorkerSession {
+    /// Its id; null for a question without a session.
+    pub session: Option<String>,
+    /// Its label.
+    pub worker: Option<String>,
+    /// The node that it asks.
+    pub node: String,
+    /// `idle`, `busy` or `closing`.
+    pub state: String,
+    /// The tools that it serves.
+    pub tools: Vec<String>,
+    /// How many more tasks it can take.
+    pub slots: usize,
+    /// How many tasks it holds.
+    pub holding: usize,
+    /// When the answering node got its first request.
+    #[schema(value_type = String, format = DateTime)]
+    pub since: Timestamp,
+    /// When it got the last one.
+    #[schema(value_type = String, format = DateTime)]
+    pub last_seen: Timestamp,
+}

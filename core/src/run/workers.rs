@@ -1,0 +1,177 @@
+//! Attempts that workers carry out, as far as the journal knows of them.
+//!
+//! ```text
+//!   step_started ──┬──────────────────────────────────┬──> the outcome      a quick task has no other event
+//!                  ├──> step_waiting ──┬──────────────┤                     no worker has taken it for a while
+//!                  └───────────────────┴> step_taken ─┘                     long, or at most once
+//! ```
+//!
+//! After either event the attempt needs no actor, and it outlives its node.
+
+use std::sync::Arc;
+
+use super::messages::{Decision, Input, Rejected, StartStep};
+use super::report::cancelled;
+use super::{Phase, Run, StepStatus};
+use crate::event::{Event, TaskLease, WaitKind};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::Limits;
+use crate::payload::Payload;
+use crate::plan::Delivery;
+use crate::time::Timestamp;
+
+impl Run {
+    /// An attempt waits for a worker, or continues outside the node. What is known already has no event.
+    pub(super) fn moved(&self, input: Input, decision: &mut Decision) -> Result<(), Rejected> {
+        let (step, attempt, is_known, event) = match input {
+            Input::StepTaken {
+                step,
+                attempt,
+                until,
+                worker,
+                lease,
+            } => {
+                let is_known =
+                    lease.is_some() && self.step(step).is_some_and(|state| state.lease == lease);
+                (
+                    step,
+                    attempt,
+                    is_known,
+                    Event::StepTaken {
+                        until,
+                        worker,
+                        lease,
+                    },
+                )
+            }
+            Input::StepQueued {
+                step,
+                attempt,
+                kind,
+            } => {
+                let is_known = self.step(step).is_some_and(|state| state.queued.is_some());
+                let (text, until) = (None, None);
+                (
+                    step,
+                    attempt,
+                    is_known,
+                    Event::StepWaiting { kind, text, until },
+                )
+            }
+            _ => return Ok(()),
+        };
+        self.check_current(step, attempt)?;
+        match self.phase {
+            // It was to be aborted, and its report would come to nothing.
+            Phase::Cancelling => decision.note(cancelled(step, attempt)),
+            _ if is_known => {}
+            _ => decision.note(event.of(step, attempt)),
+        }
+        Ok(())
+    }
+
+    /// The fold of an attempt that waits for a worker.
+    pub(super) fn enqueue(&mut self, step: StepIndex, kind: WaitKind) {
+        self.running += 1;
+        self.queued += 1;
+        self.change(step, |state| {
+            state.queued = Some(kind);
+            state.lease = None;
+        });
+    }
+
+    /// The fold of an attempt that continues outside the node.
+    pub(super) fn give_out(
+        &mut self,
+        step: StepIndex,
+        until: Timestamp,
+        lease: Option<Arc<TaskLease>>,
+    ) {
+        self.running += 1;
+        self.outside += 1;
+        self.deadlines.insert((until, step));
+        self.change(step, |state| {
+            (state.until, state.lease) = (Some(until), lease)
+        });
+    }
+
+    /// The running attempt of a step as it was started. Only for a copy of the run that takes no turns.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first: see [`Run::lend`].
+    pub fn running_attempt(
+        &mut self,
+        step: StepIndex,
+    ) -> Result<Option<Box<StartStep>>, Vec<Json>> {
+        let start = self.step(step).and_then(|state| {
+            let input = self.payloads.value(state.input.as_ref()?)?;
+            self.start_of(step, state.attempt, input.clone())
+        });
+        let missing = self.payloads.take_missing(self.seq.next());
+        if missing.is_empty() {
+            Ok(start)
+        } else {
+            Err(missing)
+        }
+    }
+
+    /// Gives such a copy the payloads that it has asked for.
+    pub fn lend(&mut self, payloads: Vec<Payload>) {
+        self.payloads.loaded(payloads, self.seq.next());
+    }
+
+    /// Whether the last attempt of a step may be repeated: by its plan, or by the declaration of its tool at the
+    /// time when a worker took it.
+    pub(super) fn delivery(&self, step: StepIndex) -> Delivery {
+        let lease = self.step(step).and_then(|state| state.lease.as_ref());
+        let planned = self.definition(step).map(|step| step.delivery);
+        match lease.is_some_and(|lease| lease.is_once) {
+            true => Delivery::AtMostOnce,
+            false => planned.unwrap_or_default(),
+        }
+    }
+
+    /// Whether nothing new may begin in the part of this step.
+    pub fn is_given_up(&self, step: StepIndex) -> bool {
+        self.part_of(step).is_stopped
+    }
+
+    /// Whether as many calls run as the run may have, and none of them on this node.
+    pub fn is_full_elsewhere(&self, limits: &Limits) -> bool {
+        self.phase == Phase::Running
+            && self.running >= limits.parallel_steps
+            && self.running == self.outside + self.queued
+            && self.unsettled.is_empty()
+    }
+
+    /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers,
+    /// since their queues are in memory.
+    pub fn restore_at(&self) -> Option<Timestamp> {
+        match self.queued {
+            0 => self.wake_at(),
+            _ => Some(self.created_at),
+        }
+    }
+
+    /// Shows an attempt that had to wait as running, since a worker has just taken it. Only for readers.
+    pub fn show_taken(&mut self, step: StepIndex) {
+        if let Some(state) = self.steps.get_mut(step.position())
+            && state.status == StepStatus::Running
+        {
+            self.queued -= usize::from(state.queued.take().is_some());
+        }
+    }
+
+    /// Shows the attempts that wait for workers as waiting, with the recorded reason. Only for readers.
+    pub fn show_queued(&mut self) {
+        if self.queued == 0 {
+            return;
+        }
+        let calls = self.running_calls();
+        let queued = calls.filter_map(|(step, state)| Some((step, state.queued?)));
+        for (step, kind) in queued.collect::<Vec<_>>() {
+            self.show_waiting(step, kind);
+        }
+    }
+}

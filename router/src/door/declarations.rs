@@ -1,0 +1,89 @@
+//! Declarations reach all nodes: at once those that can be called, and the others when nodes compare what they have.
+
+use std::sync::Arc;
+
+use crane_actors::workers::declaration::{Declaration, DeclareError, ToolRecord};
+use crane_core::{ToolName, limits};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::Door;
+use super::calls::WorkCall;
+use crate::error::{ErrorKind, RouteError};
+
+impl Door {
+    /// Declares a tool; that is durable when this returns. Returns the hash of its schema.
+    ///
+    /// # Errors
+    /// A reserved name, an invalid schema, too many tools, or the store fails.
+    pub async fn declare(
+        &self,
+        name: &ToolName,
+        declaration: &Declaration,
+        schema: &Value,
+    ) -> Result<Option<Arc<str>>, RouteError> {
+        let record = self.desk.declare(name, declaration, schema).await?;
+        let hash = record
+            .as_ref()
+            .and_then(|record| Some(record.schemas.first()?.0.clone()));
+        self.spread(record).await;
+        Ok(hash)
+    }
+
+    /// Deletes a declared tool; that is durable when this returns.
+    ///
+    /// # Errors
+    /// A built-in tool, or the store fails.
+    pub async fn delete(&self, name: &ToolName) -> Result<(), RouteError> {
+        self.spread(self.desk.delete(name).await?).await;
+        Ok(())
+    }
+
+    async fn spread(&self, record: Option<ToolRecord>) {
+        if let Some(record) = record {
+            self.call_all(&WorkCall::Merge(Box::new(record)), limits::DECLARATION_SYNC)
+                .await;
+        }
+    }
+
+    /// Gets the declarations that this node has missed: from each node that appears, and from all now and then. Runs
+    /// until it is dropped.
+    pub async fn keep_declarations(&self) {
+        let (mut compared, mut since) = (Vec::new(), Instant::now());
+        loop {
+            if since.elapsed() >= limits::DECLARATION_SYNC {
+                (compared, since) = (Vec::new(), Instant::now());
+            }
+            let peers = self.peers();
+            for node in peers.iter().filter(|node| !compared.contains(*node)) {
+                let known = self.desk.records().into_iter();
+                let call = WorkCall::Records(
+                    known
+                        .map(|record| (record.name.clone(), record.revision))
+                        .collect(),
+                );
+                let newer: Option<Vec<ToolRecord>> =
+                    self.call(node, &call, limits::DECLARATION_SYNC).await;
+                for record in newer.unwrap_or_default() {
+                    if let Err(error) = self.desk.merge(&record).await {
+                        tracing::warn!(tool = %record.name, %error, "a declaration of another node was not stored");
+                    }
+                }
+            }
+            compared = peers;
+            tokio::time::sleep(limits::DIAL_PAUSE).await;
+        }
+    }
+}
+
+impl From<DeclareError> for RouteError {
+    fn from(error: DeclareError) -> Self {
+        match error {
+            DeclareError::Invalid(finding) => Self::invalid(&[finding]),
+            DeclareError::Store(error) => error.into(),
+            DeclareError::Reserved(_) | DeclareError::TooMany => {
+                Self::new(ErrorKind::Conflict, error.to_string())
+            }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! What concerns single tasks goes to the nodes that have their runs, again and again while a shard moves.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crane_actors::workers::messages::{Acknowledgment, TaskEnd, TaskToken, parts_of};
+use crane_core::{Json, NodeName, limits};
+use futures_util::future::join_all;
+
+use super::Door;
+use super::calls::WorkCall;
+use crate::cluster_view::Place;
+use crate::error::{ErrorKind, RouteError};
+use crate::routing::Routing;
+
+impl Door {
+    /// The nodes that may have the run of a task.
+    fn candidates(&self, task: &str) -> Vec<NodeName> {
+        let place = match (parts_of(task), &self.routing) {
+            (None, _) => return vec![self.me().clone()],
+            // Each has a key of its own, and so recognizes its tasks.
+            (Some(_), Routing::Homes(home)) => return home.members(),
+            (Some((run, _)), Routing::Owners(owners)) => owners.cluster().place(run.shard()),
+        };
+        match place {
+            Place::Local(_) => vec![self.me().clone()],
+            Place::Remote { node, .. } => vec![node],
+            Place::Unowned => Vec::new(),
+        }
+    }
+
+    /// Ends tasks; that is durable when this returns. Returns those whose results do not count.
+    ///
+    /// # Errors
+    /// When one of them is not durable within `allowed`; repeating all of them is harmless.
+    pub async fn report(
+        &self,
+        mut ends: Vec<(TaskToken, TaskEnd)>,
+        allowed: Duration,
+    ) -> Result<Vec<TaskToken>, RouteError> {
+        let reported = async {
+            let mut refused = Vec::new();
+            loop {
+                let mut answers = self.report_once(&ends, allowed).await.into_iter();
+                ends.retain(|(task, _)| match answers.next() {
+                    Some(Acknowledgment::Durable) => false,
+                    Some(Acknowledgment::Stale | Acknowledgment::Unknown) => {
+                        refused.push(task.clone());
+                        false
+                    }
+                    Some(Acknowledgment::NotNow) | None => true,
+                });
+                if ends.is_empty() {
+                    return refused;
+                }
+                self.pause().await;
+            }
+        };
+        let message =
+            "a result cannot be stored at the moment; keep all results and send them again";
+        let reported = tokio::time::timeout(allowed, reported).await;
+        reported.map_err(|_| RouteError::new(ErrorKind::Unavailable, message))
+    }
+
+    /// Sends each node its results in one call.
+    async fn report_once(
+        &self,
+        ends: &[(TaskToken, TaskEnd)],
+        allowed: Duration,
+    ) -> Vec<Acknowledgment> {
+        let mut answers = vec![Acknowledgment::NotNow; ends.len()];
+        let mut by_node: BTreeMap<NodeName, Vec<usize>> = BTreeMap::new();
+        for (place, (task, _)) in ends.iter().enumerate() {
+            for node in self.candidates(task) {
+                answers[place] = Acknowledgment::Unknown;
+                by_node.entry(node).or_default().push(place);
+            }
+        }
+        let calls = by_node.into_iter().map(|(node, places)| async move {
+            let own = places.iter().map(|place| ends[*place].clone()).collect();
+            let given = match node == *self.me() {
+                true => self.desk.report(own).await.ok(),
+                false => self.call(&node, &WorkCall::Report(own), allowed).await,
+            };
+            (places, given.unwrap_or_default())
+        });
+        for (places, given) in join_all(calls).await {
+            let given = given
+                .into_iter()
+                .chain(std::iter::repeat(Acknowledgment::NotNow));
+            for (place, answer) in places.into_iter().zip(given) {
+                let is_open = matches!(
+                    answers[place],
+                    Acknowledgment::Unknown | Acknowledgment::NotNow
+                );
+                if is_open && answer != Acknowledgment::Unknown {
+                    answers[place] = answer;
+                }
+            }
+        }
+        answers
+    }
+
+    /// The input of a task; `None` if the task is unknown or has ended.
+    ///
+    /// # Errors
+    /// When no node can return it at the moment.
+    pub async fn input(&self, task: &str) -> Result<Option<Json>, RouteError> {
+        let read = async {
+            loop {
+                let nodes = self.candidates(task);
+                let mut is_unknown = !nodes.is_empty();
+                for node in nodes {
+                    let answer = match node == *self.me() {
+                        true => Some(self.desk.input(task).await),
+                        false => {
+                            self.call(&node, &WorkCall::Input(task.into()), limits::CALL_WAIT)
+                                .await
+                        }
+                    };
+                    match answer {
+                        Some(Ok(input)) => return Some(input),
+                        Some(Err(Acknowledgment::Stale | Acknowledgment::Durable)) => return None,
+                        Some(Err(Acknowledgment::Unknown)) => {}
+                        Some(Err(Acknowledgment::NotNow)) | None => is_unknown = false,
+                    }
+                }
+                if is_unknown {
+                    return None;
+                }
+                self.pause().await;
+            }
+        };
+        let read = tokio::time::timeout(limits::CALL_WAIT, read).await;
+        read.map_err(|_| {
+            RouteError::new(
+                ErrorKind::Unavailable,
+                "the input cannot be read at the moment; try again",
+            )
+        })
+    }
+
+    async fn pause(&self) {
+        self.routing.cluster().refresh();
+        tokio::time::sleep(limits::TASK_SWEEP).await;
+    }
+}

@@ -1,0 +1,222 @@
+//! Workers: one request for tasks, results and heartbeats; large inputs and outputs; who is there.
+
+mod declare;
+mod request;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use crane_actors::workers::messages::{GivenTask, StopReason, TaskEnd, parts_of};
+use crane_api_types::{
+    ErrorType, Role, Task, TaskNotice, WorkRequest, WorkResponse, WorkerSession,
+};
+use crane_core::{Json, ToolName, limits};
+use crane_router::Worked;
+use serde_json::json;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::error::{ApiError, shorten};
+use super::openapi::under_base;
+use super::state::Api;
+use super::tools::Named;
+use super::{answer, body};
+use crate::life::Phase;
+use crate::server::ClientWatch;
+use crate::token::Caller;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    declare::routes()
+        .routes(under_base(routes!(post_work)))
+        .routes(under_base(routes!(get_input)))
+        .routes(under_base(routes!(put_output)))
+        .routes(under_base(routes!(get_workers)))
+}
+
+/// Asks for tasks, and sends results, progress and heartbeats.
+#[utoipa::path(
+    post, path = "/work", tag = "workers", operation_id = "work",
+    request_body(content = WorkRequest, content_type = "application/json"),
+    responses(
+        (status = OK, body = WorkResponse, description = "The results that are not refused are saved"),
+        (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many workers have sessions"),
+    ),
+)]
+async fn post_work(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    mut request: Request,
+) -> Result<Response, ApiError> {
+    let client = request.extensions_mut().remove::<ClientWatch>();
+    let sent: Option<WorkRequest> = body::read_as(request, api.limits.request_bytes).await?;
+    let (visit, ends) = request::read(&api, &caller, sent.unwrap_or_default())?;
+    // It would be answered at once, again and again.
+    if visit.wait.is_some() && ends.is_empty() && api.life.phase() >= Phase::Draining {
+        return Err(ApiError::stopping());
+    }
+    let _watched = client
+        .filter(|_| visit.wait.is_some())
+        .map(|client| client.begin());
+    let stop = api.life.reached(Phase::Draining);
+    respond(
+        &api,
+        api.node.router().door().work(visit, ends, stop).await?,
+    )
+}
+
+/// Returns the input of a task that has not ended.
+#[utoipa::path(
+    get, path = "/work/{task}/input", tag = "workers", operation_id = "get_task_input",
+    params(("task" = String, Path, description = "The task")),
+    responses((status = OK, body = Object, description = "The input", content_type = "application/json")),
+)]
+async fn get_input(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(task): Named,
+) -> Result<Response, ApiError> {
+    permit_task(&caller, &task)?;
+    let input = api.node.router().door().input(&task).await?;
+    let input = input
+        .ok_or_else(|| ApiError::new(ErrorType::NotFound, "the task is unknown, or has ended"))?;
+    Ok(answer::respond(StatusCode::OK, input.as_str().to_owned()))
+}
+
+/// Completes a task. The body is its output, which may be as large as that of any step.
+#[utoipa::path(
+    put, path = "/work/{task}/output", tag = "workers", operation_id = "put_task_output",
+    params(("task" = String, Path, description = "The task")),
+    request_body(content = serde_json::Value, content_type = "application/json"),
+    responses(
+        (status = OK, body = WorkResponse, description = "The result is saved, unless `refused` names the task"),
+    ),
+)]
+async fn put_output(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(task): Named,
+    request: Request,
+) -> Result<Response, ApiError> {
+    permit_task(&caller, &task)?;
+    let unknown = || ApiError::new(ErrorType::NotFound, "unknown task");
+    let tool = api
+        .node
+        .runtime()
+        .tool(parts_of(&task).ok_or_else(unknown)?.1);
+    let lease = tool.and_then(|tool| Some(tool.declared?.0.declaration.lease));
+    let lease = lease
+        .unwrap_or(limits::SHORTEST_LEASE)
+        .min(limits::TASK_LEASE);
+    let output: Option<Json> = body::read_as(request, api.limits.payload_bytes).await?;
+    let output = output.ok_or_else(|| {
+        ApiError::new(
+            ErrorType::BadRequest,
+            "missing body; send the output as JSON",
+        )
+    })?;
+    let ends = vec![(task.into(), TaskEnd::Output(output))];
+    let refused = api
+        .node
+        .router()
+        .door()
+        .report(ends, limits::LONGEST_WAIT)
+        .await?;
+    respond(
+        &api,
+        Worked {
+            tasks: Vec::new(),
+            stop: Vec::new(),
+            refused,
+            heartbeat: lease / limits::HEARTBEATS,
+        },
+    )
+}
+
+/// Lists the sessions of the workers that are alive, whichever node they ask.
+#[utoipa::path(
+    get, path = "/workers", tag = "workers", operation_id = "list_workers",
+    responses((status = OK, body = Vec<WorkerSession>, description = "The sessions, the oldest first")),
+)]
+async fn get_workers(State(api): State<Api>) -> Result<Response, ApiError> {
+    let sessions = api.node.runtime().desk().sessions().into_iter();
+    let sessions = sessions.map(|view| WorkerSession {
+        session: view
+            .session
+            .and_then(|id| Some(id.split_once('/')?.1.to_owned())),
+        worker: view.worker.as_deref().map(str::to_owned),
+        node: view.door.to_string(),
+        state: view.state.to_owned(),
+        tools: view.tools.iter().map(ToolName::to_string).collect(),
+        slots: view.slots,
+        holding: view.holding,
+        since: view.since,
+        last_seen: view.seen_at,
+    });
+    answer::json(StatusCode::OK, &sessions.collect::<Vec<_>>())
+}
+
+/// Checks that the caller's token is valid for a tool.
+fn permit_tool(caller: &Caller, tool: &ToolName) -> Result<(), ApiError> {
+    if caller.may_serve(tool) {
+        return Ok(());
+    }
+    let tool = shorten(tool.as_str());
+    let detail =
+        format!("this token is not valid for the tool \"{tool}\"; add it to the token's tools");
+    Err(ApiError::new(ErrorType::Forbidden, detail)
+        .with(json!({ "needed": Role::Work, "tool": tool })))
+}
+
+/// The same for the tool of a task.
+fn permit_task(caller: &Caller, task: &str) -> Result<(), ApiError> {
+    let parts = caller.tools.as_ref().and_then(|_| parts_of(task));
+    parts.map_or(Ok(()), |(_, tool)| {
+        permit_tool(caller, &ToolName::new(tool))
+    })
+}
+
+fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
+    let notice = |(task, reason): (Arc<str>, StopReason)| TaskNotice {
+        task: task.to_string(),
+        reason: reason.as_str().to_owned(),
+    };
+    let refused = worked
+        .refused
+        .into_iter()
+        .map(|task| (task, StopReason::Stale));
+    let response = WorkResponse {
+        tasks: worked.tasks.into_iter().map(task).collect(),
+        stop: worked.stop.into_iter().map(notice).collect(),
+        refused: refused.map(notice).collect(),
+        heartbeat_ms: milliseconds(worked.heartbeat),
+        nodes: api
+            .node
+            .cluster()
+            .map(|cluster| cluster.urls())
+            .unwrap_or_default(),
+    };
+    answer::json(StatusCode::OK, &response)
+}
+
+fn task(given: GivenTask) -> Task {
+    Task {
+        task: given.task.to_string(),
+        tool: given.tool.to_string(),
+        input_bytes: given.input.is_none().then_some(given.input_bytes),
+        input: given.input,
+        run_id: given.run,
+        step: given.step.to_string(),
+        attempt: given.attempt.0,
+        key: given.key,
+        timeout_ms: milliseconds(given.timeout),
+        trace_id: given.trace_id.as_deref().map(str::to_owned),
+    }
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,178 @@
+//! From what a worker sends to what the router takes; all errors are reported together.
+
+use std::fmt::Debug;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_actors::workers::messages::{ServedTool, TaskEnd, TaskToken, Visit};
+use crane_api_types::{TaskErrorKind, TaskResult, WorkRequest, WorkTool};
+use crane_core::plan::{Finding, parse_duration};
+use crane_core::{Json, ToolName, limits};
+
+use super::{permit_task, permit_tool};
+use crate::api::error::ApiError;
+use crate::api::state::Api;
+use crate::token::Caller;
+
+/// Collects what is wrong with the fields of a request.
+#[derive(Debug, Default)]
+pub(super) struct FieldCheck(Vec<Finding>);
+
+impl FieldCheck {
+    pub(super) fn refuse(&mut self, path: &str, message: impl Into<String>) {
+        if self.0.len() < limits::FINDINGS {
+            self.0.push(Finding {
+                path: path.to_owned(),
+                message: message.into(),
+            });
+        }
+    }
+
+    pub(super) fn within<T: PartialOrd + Debug>(
+        &mut self,
+        path: &str,
+        value: Option<T>,
+        range: RangeInclusive<T>,
+    ) -> Option<T> {
+        let (least, most) = range.into_inner();
+        match &value {
+            Some(value) if *value < least => {
+                self.refuse(path, format!("must be at least {least:?}, not {value:?}"))
+            }
+            Some(value) if *value > most => {
+                self.refuse(path, format!("must be at most {most:?}, not {value:?}"))
+            }
+            Some(_) | None => {}
+        }
+        value
+    }
+
+    /// A duration that is at least `least`.
+    pub(super) fn duration(
+        &mut self,
+        path: &str,
+        text: Option<String>,
+        least: Duration,
+    ) -> Option<Duration> {
+        let parsed = parse_duration(&text?).map_err(|problem| self.refuse(path, problem));
+        self.within(path, parsed.ok(), least..=limits::LONGEST_DURATION)
+    }
+
+    fn name(&mut self, path: &str, name: Option<&str>) {
+        if name.is_some_and(|name| name.is_empty() || name.len() > limits::WORKER_NAME_BYTES) {
+            self.refuse(
+                path,
+                format!("must be 1 to {} bytes", limits::WORKER_NAME_BYTES),
+            );
+        }
+    }
+
+    pub(super) fn finish(self) -> Result<(), ApiError> {
+        match self.0.is_empty() {
+            true => Ok(()),
+            false => Err(ApiError::invalid(&self.0)),
+        }
+    }
+}
+
+/// The request without its results, and these.
+pub(super) fn read(
+    api: &Api,
+    caller: &Caller,
+    sent: WorkRequest,
+) -> Result<(Visit, Vec<(TaskToken, TaskEnd)>), ApiError> {
+    let mut check = FieldCheck::default();
+    check.name("worker", sent.worker.as_deref());
+    check.name("session", sent.session.as_deref());
+    check.within(
+        "tools",
+        sent.tools.as_ref().map(Vec::len),
+        0..=limits::DECLARED_TOOLS,
+    );
+    let wait = check.duration("wait", sent.wait, Duration::ZERO);
+    let results = sent.results.into_iter().enumerate();
+    let results = results.map(|(place, result)| end(place, result, &mut check));
+    let released = sent
+        .release
+        .into_iter()
+        .map(|task| (task.into(), TaskEnd::Release));
+    let ends: Vec<_> = results.chain(released).collect();
+    let visit = Visit {
+        is_anonymous: sent.session.is_none(),
+        // With the name of the token, so that another one cannot act for the session.
+        session: match sent.session {
+            Some(session) => {
+                format!("{}/{session}", caller.name.as_deref().unwrap_or_default()).into()
+            }
+            None => api.node.runtime().random_id().to_string().into(),
+        },
+        worker: sent.worker.map(Arc::from),
+        door: api.node.router().door().me().clone(),
+        wait: check.within("wait", wait, Duration::ZERO..=limits::LONGEST_WAIT),
+        number: None,
+        tools: sent
+            .tools
+            .map(|tools| tools.into_iter().map(served).collect()),
+        slots: sent.slots.map(|slots| slots.min(limits::HELD_TASKS)),
+        holding: sent
+            .holding
+            .map(|tasks| tasks.into_iter().map(Arc::from).collect()),
+        ending: ends.iter().map(|(task, _)| task.clone()).collect(),
+        progress: sent
+            .progress
+            .into_iter()
+            .map(|report| (report.task.into(), report.data))
+            .collect(),
+        is_closing: sent.closing,
+    };
+    for tool in visit.tools.iter().flatten() {
+        permit_tool(caller, &tool.name)?;
+        check.name("tools", Some(tool.name.as_str()));
+        check.name("tools", tool.schema.as_deref());
+    }
+    let reporting = visit.progress.iter().map(|(task, _)| task);
+    for task in visit
+        .ending
+        .iter()
+        .chain(reporting)
+        .chain(visit.holding.iter().flatten())
+    {
+        permit_task(caller, task)?;
+    }
+    check.finish().map(|()| (visit, ends))
+}
+
+fn served(tool: WorkTool) -> ServedTool {
+    let (name, schema) = match tool {
+        WorkTool::Name(name) => (name, None),
+        WorkTool::Versioned(tool) => (tool.name, tool.schema),
+    };
+    ServedTool {
+        name: ToolName::new(name),
+        schema: schema.map(Arc::from),
+    }
+}
+
+fn end(place: usize, result: TaskResult, check: &mut FieldCheck) -> (TaskToken, TaskEnd) {
+    let task = result.task.into();
+    let Some(error) = result.error else {
+        return (
+            task,
+            TaskEnd::Output(result.output.unwrap_or_else(Json::null)),
+        );
+    };
+    if result.output.is_some() {
+        check.refuse(
+            &format!("results[{place}]"),
+            "has both output and error; leave one out",
+        );
+    }
+    let path = format!("results[{place}].error.retry_after");
+    let end = TaskEnd::Error {
+        is_permanent: error.kind == Some(TaskErrorKind::Permanent),
+        message: error.message.as_deref().unwrap_or("the task failed").into(),
+        retry_after: check.duration(&path, error.retry_after, Duration::ZERO),
+    };
+    (task, end)
+}
