@@ -22,3 +22,4 @@ pub mod messages;
 pub(crate) mod results;
 pub(crate) mod sweeper;
 pub(crate) mod token;
+pub(crate) mod trial;

@@ -99,6 +99,28 @@ groups:
           command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
           runbook_url: "docs/operating.md#cranetooliscutoff"
 
+      - alert: CraneTasksHaveNoWorker
+        expr: >-
+          crane_tasks_waiting > 0
+          and on (job, tool) sum by (job, tool) (crane_worker_slots) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "no worker takes the tasks of {{ $labels.tool }} on {{ $labels.instance }}"
+          description: "Steps wait until a worker serves the tool."
+          command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
+          runbook_url: "docs/operating.md#cranetaskshavenoworker"
+
+      - alert: CraneTasksAreLost
+        expr: increase(crane_tasks_total{outcome="lost"}[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "workers keep losing tasks of {{ $labels.tool }} on {{ $labels.instance }}"
+          description: "Workers die, or are silent for longer than their lease."
+          command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
+          runbook_url: "docs/operating.md#cranetasksarelost"
+
       # What waits would take more than a minute, as fast as calls end at the moment.
       - alert: CraneToolIsSaturated
         expr: >-

@@ -347,3 +347,32 @@ tests:
                 The process ends again and again. The last lines of its log have the reason.
               command: "journalctl --unit crane --lines 50"
               runbook_url: "docs/operating.md#cranerestartsagainandagain"
+
+  - name: tasks without a worker and tasks that keep being lost, but not busy workers or one crash
+    interval: 1m
+    input_series:
+      - { series: 'crane_tasks_waiting{job="crane",instance="a",tool="bad"}', values: "5x20" }
+      - { series: 'crane_tasks_waiting{job="crane",instance="a",tool="good"}', values: "5x20" }
+      - { series: 'crane_worker_slots{job="crane",instance="a",tool="bad",state="busy"}', values: "0x20" }
+      - { series: 'crane_worker_slots{job="crane",instance="a",tool="good",state="busy"}', values: "8x20" }
+      - { series: 'crane_tasks_total{instance="a",tool="bad",outcome="lost"}', values: "0+1x20" }
+      - { series: 'crane_tasks_total{instance="a",tool="good",outcome="lost"}', values: "0x10 8x10" }
+    alert_rule_test:
+      - alertname: CraneTasksHaveNoWorker
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { instance: a, job: crane, tool: bad, severity: warning }
+            exp_annotations:
+              summary: "no worker takes the tasks of bad on a"
+              description: "Steps wait until a worker serves the tool."
+              command: "crane tools show bad --server http://a"
+              runbook_url: "docs/operating.md#cranetaskshavenoworker"
+      - alertname: CraneTasksAreLost
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { instance: a, tool: bad, outcome: lost, severity: warning }
+            exp_annotations:
+              summary: "workers keep losing tasks of bad on a"
+              description: "Workers die, or are silent for longer than their lease."
+              command: "crane tools show bad --server http://a"
+              runbook_url: "docs/operating.md#cranetasksarelost"

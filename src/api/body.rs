@@ -76,30 +76,19 @@ pub(super) async fn read_options<T: DeserializeOwned + Default>(
     serde_json::from_value(document).map_err(|error| refuse(error.to_string()))
 }
 
-/// Reads a body in JSON straight into a type, so that the values in it stay text; `None` if it is empty.
-pub(super) async fn read_as<T: DeserializeOwned>(
+/// Reads a body in JSON without building its value; `None` if it is empty.
+pub(super) async fn read_text(
     request: Request,
     limit: usize,
-) -> Result<Option<T>, ApiError> {
+) -> Result<Option<crane_core::Json>, ApiError> {
     let (parts, body) = request.into_parts();
     if body.is_end_stream() {
         return Ok(None);
     }
     grammar(&parts.headers, &[Grammar::Json])?;
-    let bytes = collect(&parts.headers, body, limit).await?;
-    serde_json::from_slice(&bytes)
-        .map(Some)
-        .map_err(|error| match error.is_data() {
-            true => ApiError::invalid(&[Finding {
-                path: String::new(),
-                message: error
-                    .to_string()
-                    .chars()
-                    .take(crane_core::limits::ERROR_BYTES)
-                    .collect(),
-            }]),
-            false => bad(format!("cannot read the body as JSON: {error}")),
-        })
+    let read = serde_json::from_slice(&collect(&parts.headers, body, limit).await?);
+    read.map(Some)
+        .map_err(|error| bad(format!("cannot read the body as JSON: {error}")))
 }
 
 /// Reads a body of at most `limit` bytes as it is.

@@ -16,6 +16,7 @@ mod signals;
 mod submitting;
 mod tools;
 mod waits;
+mod workers;
 
 use std::sync::Arc;
 

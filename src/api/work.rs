@@ -52,8 +52,8 @@ async fn post_work(
     mut request: Request,
 ) -> Result<Response, ApiError> {
     let client = request.extensions_mut().remove::<ClientWatch>();
-    let sent: Option<WorkRequest> = body::read_as(request, api.limits.request_bytes).await?;
-    let (visit, ends) = request::read(&api, &caller, sent.unwrap_or_default())?;
+    let sent: Option<Json> = body::read_text(request, api.limits.request_bytes).await?;
+    let (visit, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?)?;
     // It would be answered at once, again and again.
     if visit.wait.is_some() && ends.is_empty() && api.life.phase() >= Phase::Draining {
         return Err(ApiError::stopping());
@@ -111,7 +111,7 @@ async fn put_output(
     let lease = lease
         .unwrap_or(limits::SHORTEST_LEASE)
         .min(limits::TASK_LEASE);
-    let output: Option<Json> = body::read_as(request, api.limits.payload_bytes).await?;
+    let output: Option<Json> = body::read_text(request, api.limits.payload_bytes).await?;
     let output = output.ok_or_else(|| {
         ApiError::new(
             ErrorType::BadRequest,

@@ -14,6 +14,7 @@ mod operate;
 mod postgres;
 mod shared;
 mod tls;
+mod workers;
 
 use std::net::TcpListener;
 use std::thread;

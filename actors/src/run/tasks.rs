@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use crane_core::run::{Effect, Input, Outcome};
+use crane_core::run::{Effect, Input, Outcome, Phase};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Event, Record, ToolName, limits};
 use tokio::time::Instant;
 
 use super::{RunMsg, RunState};
 use crate::mailbox::Mail;
+use crate::metrics::tasks::TaskOutcome;
 use crate::queued::Queued;
+use crate::workers::board::task::AttemptEnd;
 use crate::workers::catalog;
 use crate::workers::declaration::DeclaredTool;
 use crate::workers::sweeper::Sweeper;
@@ -37,7 +39,13 @@ impl RunState {
         let mut may_give_up = false;
         for record in records {
             if let Some((step, attempt)) = record.step {
-                board.follow(TaskId { run, step, attempt }, &record.event);
+                let id = TaskId { run, step, attempt };
+                let is_timeout = AttemptEnd::of(&record.event)
+                    .is_some_and(|end| end.outcome == TaskOutcome::TimedOut);
+                if is_timeout && board.task(id).is_some_and(|task| task.holder.is_some()) {
+                    self.services.metrics.timeouts.increment(1);
+                }
+                board.follow(id, &record.event);
             }
             match record.event {
                 Event::StepFailed { .. }
@@ -73,10 +81,7 @@ impl RunState {
     /// In a shard that closes, records where the tasks are, so that the next owner continues with them. Returns
     /// whether there is something to record.
     pub(super) fn record_tasks(&mut self) -> bool {
-        let is_open = matches!(
-            self.run.phase,
-            crane_core::run::Phase::Running | crane_core::run::Phase::Failing
-        );
+        let is_open = matches!(self.run.phase, Phase::Running | Phase::Failing);
         if !self.has_tasks || !self.term.is_closing() || !is_open {
             return false;
         }

@@ -22,6 +22,7 @@ use crate::tools::entry::{Patience, ToolEntry, ToolMsg};
 use crate::tools::{self, EndpointView, rows};
 use crate::workers::declaration::ToolRecord;
 use crate::workers::messages::Staffing;
+use crate::workers::trial;
 
 /// A tool as operators see it.
 #[derive(Clone, Debug)]
@@ -137,6 +138,11 @@ impl Runtime {
     /// the text of a plan can refer to them.
     pub async fn try_tool(&self, tool: &str, input: Value) -> Option<Tried> {
         let tool = self.services.tools.get(tool)?;
+        if let Some(declared) = self.services.board.tool(&tool.spec().name) {
+            let (result, took) =
+                trial::try_out(&self.services, declared, input, || self.random_id()).await;
+            return Some(Tried { result, took });
+        }
         let services = self.services.clone();
         let (sender, answer) = oneshot::channel();
         // On a task of its own, so that a panic of the tool is an answer and not the caller's end.

@@ -28,7 +28,7 @@ use crate::metrics::CallEnd;
 use crate::metrics::tasks::{TaskMetrics, TaskOutcome};
 use crate::tools::gate::Verdict;
 pub(crate) use claim::Offer;
-pub(crate) use due::Chore;
+pub(crate) use due::{Chore, unavailable};
 use session::Session;
 use task::{AttemptEnd, Task};
 

@@ -94,9 +94,9 @@ impl Tool for ToolRecord {
         }
     }
 
-    /// Steps do not come here: their tasks go to the board.
+    /// Steps and dry runs do not come here: their tasks go to the board.
     fn call(&self, _: Value, _: CallContext) -> BoxFuture<'static, Result<Outcome, ToolError>> {
-        let error = ToolError::permanent("workers carry this tool out; call it from a step");
+        let error = ToolError::permanent("only workers carry this tool out");
         Box::pin(std::future::ready(Err(error)))
     }
 }

@@ -169,6 +169,8 @@ impl Desk {
         let records: Vec<_> = unrecorded.iter().map(|id| self.0.record(*id)).collect();
         for (id, is_durable) in unrecorded.into_iter().zip(join_all(records).await) {
             if !is_durable {
+                // The next question gets the task.
+                self.leave(question, false);
                 claimed
                     .tasks
                     .retain(|task| TaskId::of(&task.task) != Some(id));

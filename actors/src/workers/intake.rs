@@ -107,6 +107,7 @@ impl Sweeper {
                     holder.permit = tool.entry.admit(&None, &services.clock, true).ok();
                 }
                 new.push(task.id);
+                board.ask_holder(&task);
                 board.insert(task);
             }
         }
@@ -169,27 +170,18 @@ fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task
     let (Action::Call(tool), StepStatus::Running) = (&definition.action, state.status) else {
         return None;
     };
+    let id = TaskId {
+        run: run.id,
+        step,
+        attempt: state.attempt,
+    };
+    let is_once = definition.delivery == Delivery::AtMostOnce;
     let mut task = Box::new(Task {
-        id: TaskId {
-            run: run.id,
-            step,
-            attempt: state.attempt,
-        },
-        term: term.clone(),
-        tool: tool.clone(),
-        content: None,
-        since: state.attempted_at,
         timeout: definition.timeout,
-        is_once: definition
-            .sets_delivery
-            .then_some(definition.delivery == Delivery::AtMostOnce),
+        is_once: definition.sets_delivery.then_some(is_once),
         start_within: definition.start_within,
-        token: None,
-        holder: None,
-        due: state.attempted_at,
         is_recorded: state.lease.is_some() || state.queued.is_some(),
-        is_ending: false,
-        is_leaving: false,
+        ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)
     });
     task.look_at(task.since.after(limits::QUICK_TASK));
     Some(task)

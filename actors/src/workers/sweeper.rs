@@ -110,6 +110,10 @@ impl Sweeper {
                 // Under the lock, so that the run gets the states of a task in their order.
                 let mut board = self.services.board.lock();
                 let input = make(&mut board).ok_or(ChangeError::NotFound(id.run))?;
+                if board.task(id).is_some_and(|task| task.trial.is_some()) {
+                    super::trial::decide(&mut board, id, input);
+                    return Ok(());
+                }
                 let queued = Queued {
                     input,
                     by: None,

@@ -18,6 +18,10 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("delete", "/plans/{name}", Role::Admin),
     ("post", "/tools/{name}/test", Role::Submit),
     ("post", "/tools/{name}/breaker", Role::Operate),
+    ("put", "/tools/{name}", Role::Work),
+    ("delete", "/tools/{name}", Role::Admin),
+    ("post", "/work", Role::Work),
+    ("put", "/work/{task}/output", Role::Work),
     ("put", "/admin/log-level", Role::Admin),
     ("post", "/admin/drain", Role::Admin),
     ("delete", "/cluster/members/{name}", Role::Admin),
@@ -26,7 +30,9 @@ const CHANGES: &[(&str, &str, Role)] = &[
 /// The role that an operation needs; `None` if every caller may use it.
 fn needed(method: &str, path: &str) -> Option<Role> {
     let path = path.strip_prefix(BASE).unwrap_or(path);
-    if path.starts_with("/health") || ["/docs", "/me", "/answer/{token}"].contains(&path) {
+    if path.starts_with("/health")
+        || ["/docs", "/me", "/answer/{token}", "/work/{task}/input"].contains(&path)
+    {
         return None;
     }
     if method == "get" {
@@ -39,6 +45,9 @@ fn needed(method: &str, path: &str) -> Option<Role> {
 }
 
 fn allows(role: Role, needed: Role) -> bool {
+    if needed == Role::Work {
+        return matches!(role, Role::Work | Role::Admin);
+    }
     let order = [Role::Read, Role::Submit, Role::Operate, Role::Admin];
     let place = |role| order.iter().position(|one| *one == role);
     place(role) >= place(needed)
@@ -73,7 +82,7 @@ async fn each_operation_needs_its_role() {
     let path = format!("{BASE}/openapi.json");
     let document = ask(&bench, Role::Admin, "get", &path).await.json();
     for (route, item) in document["paths"].as_object().unwrap() {
-        let parameters = ["{id}", "{name}", "{address}", "{token}"];
+        let parameters = ["{id}", "{name}", "{address}", "{token}", "{task}"];
         let path = parameters
             .iter()
             .fold(route.clone(), |path, name| path.replace(name, "x"));

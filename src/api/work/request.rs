@@ -76,6 +76,23 @@ impl FieldCheck {
     }
 }
 
+/// Reads the fields of a body; outputs stay text, so that a strange one fails only its own task.
+pub(super) fn parse(body: Option<&Json>) -> Result<WorkRequest, ApiError> {
+    let text = body.map_or("{}", Json::as_str);
+    // Lists would do for objects otherwise.
+    let parsed = match text.starts_with('{') {
+        true => serde_json::from_str(text).map_err(|error| error.to_string()),
+        false => Err("must be an object".to_owned()),
+    };
+    parsed.map_err(|problem| {
+        let message = problem.chars().take(limits::ERROR_BYTES).collect();
+        ApiError::invalid(&[Finding {
+            path: String::new(),
+            message,
+        }])
+    })
+}
+
 /// The request without its results, and these.
 pub(super) fn read(
     api: &Api,

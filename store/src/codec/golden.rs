@@ -21,6 +21,9 @@ use crate::{Receipt, RowWrite, Summary, Table, codec};
 
 const GOLDEN: &str = include_str!("../../tests/golden/stored.txt");
 
+/// Lines of forms that have more fields by now: they are only read.
+const GROWN: [&str; 1] = ["step_taken"];
+
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -62,7 +65,9 @@ fn check<T: PartialEq + Debug>(
         return;
     };
     assert_eq!(&decode(&unhex(golden)), value, "{name} decodes otherwise");
-    assert_eq!(hex(&encode(value)), golden, "{name} is encoded otherwise");
+    if !GROWN.contains(&name) {
+        assert_eq!(hex(&encode(value)), golden, "{name} is encoded otherwise");
+    }
 }
 
 fn json(text: &str) -> Json {
@@ -193,7 +198,22 @@ fn events() -> Vec<(String, Fact)> {
         };
         named.push((format!("run_failed_{}", reason.as_str()), event.into()));
     }
+    named.push(("step_taken_by_worker".into(), of(taken_by_worker())));
     named
+}
+
+fn taken_by_worker() -> Event {
+    let lease = crane_core::event::TaskLease {
+        session: Some("shop/7f3a".into()),
+        taken_at: Timestamp(1_700_000_000_000_000),
+        length: Duration::from_secs(15),
+        is_once: true,
+    };
+    Event::StepTaken {
+        until: Timestamp(1_700_000_000_000_001),
+        worker: Some("orders".into()),
+        lease: Some(lease.into()),
+    }
 }
 
 fn summary(status: RunStatus) -> Summary {

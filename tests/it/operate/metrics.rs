@@ -24,6 +24,7 @@ const NAMES: &str = "
     tool_inflight tool_limit tool_waiting tool_oldest_call_seconds
     journal_append_seconds journal_batch_records journal_bytes_total checkpoint_seconds
     snapshot_bytes_total recovery_seconds recovered_runs_total store_errors_total storage_bytes
+    workers worker_slots tasks_waiting tasks_oldest_seconds task_wait_seconds tasks_total
     payload_bytes_total
     http_requests_total http_request_seconds event_stream_subscribers build_info";
 

@@ -108,7 +108,7 @@ impl Board {
             None => Input::StepQueued {
                 step,
                 attempt,
-                kind: self.reason(&task.tool, now),
+                kind: self.reason_of(task, now),
             },
         }
     }
@@ -149,7 +149,7 @@ fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Opt
 }
 
 /// The error of a task that has waited for as long as it may.
-fn unavailable(tool: &ToolName, reason: WaitKind) -> ToolError {
+pub(crate) fn unavailable(tool: &ToolName, reason: WaitKind) -> ToolError {
     let reason = match reason {
         WaitKind::NoWorker => format!("no worker serves {tool}"),
         WaitKind::Breaker => format!("{BREAKER}{tool} is open"),

@@ -217,6 +217,16 @@ impl Board {
         });
     }
 
+    /// Ends the question of a session that holds nothing, though the journal shows this task with it: the task never
+    /// arrived, and the next question gets it.
+    pub(crate) fn ask_holder(&mut self, task: &super::task::Task) {
+        let session = task.session().and_then(|id| self.sessions.get_mut(id));
+        if let Some(session) = session.filter(|session| session.held_elsewhere == 0) {
+            session.open_until = None;
+            session.changed.notify_waiters();
+        }
+    }
+
     /// A question has ended; `is_cut` if its connection was closed before the answer.
     pub(crate) fn leave(&mut self, question: &QuestionId, is_cut: bool, now: Timestamp) {
         let session = self.sessions.get_mut(&question.session);

@@ -42,7 +42,12 @@ pub(crate) struct Task {
     pub(crate) is_ending: bool,
     /// Whether its shard is about to be closed.
     pub(crate) is_leaving: bool,
+    /// Who waits for it, if it is a dry run.
+    pub(crate) trial: Option<tokio::sync::oneshot::Sender<Trial>>,
 }
+
+/// What a dry run returned, and how long it took.
+pub(crate) type Trial = (Result<serde_json::Value, ToolError>, Duration);
 
 /// What a worker needs to carry a task out.
 pub(crate) struct TaskContent {
@@ -77,6 +82,27 @@ pub(crate) struct Holder {
 }
 
 impl Task {
+    /// A task without content that has been waiting since then.
+    pub(crate) fn new(id: TaskId, term: Arc<ShardTerm>, tool: ToolName, since: Timestamp) -> Self {
+        Self {
+            id,
+            term,
+            tool,
+            content: None,
+            since,
+            timeout: None,
+            is_once: None,
+            start_within: None,
+            token: None,
+            holder: None,
+            due: since,
+            is_recorded: false,
+            is_ending: false,
+            is_leaving: false,
+            trial: None,
+        }
+    }
+
     pub(crate) fn is_waiting(&self) -> bool {
         self.holder.is_none() && !self.is_ending
     }

@@ -8,7 +8,8 @@ use crane_core::{Run, Timestamp, ToolName};
 
 use super::Board;
 use super::session::Session;
-use crate::metrics::tasks::{self, TaskLoad};
+use super::task::Task;
+use crate::metrics::tasks::{self, TaskLoad, TaskMetrics};
 use crate::workers::declaration::ToolRecord;
 use crate::workers::messages::{SessionView, Staffing};
 
@@ -28,13 +29,35 @@ impl Board {
     }
 
     /// What the tasks of a tool wait for.
-    pub(super) fn reason(&self, name: &ToolName, now: Timestamp) -> WaitKind {
+    pub(crate) fn reason(&self, name: &ToolName, now: Timestamp) -> WaitKind {
         let tool = self.queues.get(name).and_then(|queue| queue.declared());
         match tool.map(|tool| tool.entry.waits_for(&None, now)) {
             Some(kind) if kind == WaitKind::Breaker || self.serving(name, now).next().is_some() => {
                 kind
             }
             Some(_) | None => WaitKind::NoWorker,
+        }
+    }
+
+    /// The same for one task: workers whose schema it is known to miss do not count.
+    pub(super) fn reason_of(&self, task: &Task, now: Timestamp) -> WaitKind {
+        let tool = self
+            .queues
+            .get(&task.tool)
+            .and_then(|queue| queue.declared());
+        let may_fit = |hash: &Arc<str>| {
+            let mut known = task.content.iter().flat_map(|content| &content.fits);
+            tool.is_some_and(|tool| tool.schema(hash).is_some())
+                && known.all(|(other, fits)| *fits || other != hash)
+        };
+        let mut served = self
+            .serving(&task.tool, now)
+            .flat_map(|session| &session.tools);
+        let is_served = served
+            .any(|served| served.name == task.tool && served.schema.as_ref().is_none_or(may_fit));
+        match self.reason(&task.tool, now) {
+            WaitKind::AllBusy if !is_served => WaitKind::NoWorker,
+            reason => reason,
         }
     }
 
@@ -47,7 +70,7 @@ impl Board {
                     .step(step)
                     .is_none_or(|state| state.attempt != task.id.attempt) => {}
                 Some(_) => run.show_taken(step),
-                None => run.show_waiting(step, self.reason(&task.tool, now)),
+                None => run.show_waiting(step, self.reason_of(task, now)),
             }
         }
     }
@@ -91,7 +114,8 @@ impl Board {
 
     /// Brings the recorder of metrics up to date.
     pub(crate) fn show_metrics(&self, now: Timestamp) {
-        let mut loads: BTreeMap<_, TaskLoad> = BTreeMap::new();
+        // Every metric is there before the first tool is declared.
+        let mut loads = BTreeMap::from([(TaskMetrics::new("other").label, TaskLoad::default())]);
         for queue in self.queues.values() {
             let load = loads.entry(queue.metrics.label.clone()).or_default();
             load.busy += queue.held;

@@ -1,0 +1,102 @@
+//! The dry run of a declared tool: a task without a run, of which nothing is stored.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::event::WaitKind;
+use crane_core::run::{Input, Outcome};
+use crane_core::tool::ToolError;
+use crane_core::{Address, Attempt, Event, Json, RunId, StepIndex, limits};
+use serde_json::Value;
+use tokio::sync::oneshot;
+
+use super::board::task::{Task, TaskContent, Trial};
+use super::board::{Board, unavailable};
+use super::declaration::DeclaredTool;
+use super::token::TaskId;
+use crate::services::Services;
+use crate::tools::call;
+
+/// Lets a worker call the tool once. `new_id` returns ids that no run has.
+pub(crate) async fn try_out(
+    services: &Services,
+    tool: Arc<DeclaredTool>,
+    input: Value,
+    new_id: impl Fn() -> RunId,
+) -> Trial {
+    let refused = |error| (Err(error), Duration::ZERO);
+    let moved = || {
+        refused(ToolError::transient(
+            "the shards of this node are moving; try again",
+        ))
+    };
+    if !tool.entry.schema().accepts(&input) {
+        return refused(ToolError::invalid_input(call::describe(
+            &tool.entry,
+            &input,
+        )));
+    }
+    let (name, now) = (&tool.record.name, services.clock.now());
+    let reason = services.board.lock().reason(name, now);
+    if matches!(reason, WaitKind::NoWorker | WaitKind::Breaker) {
+        return refused(unavailable(name, reason));
+    }
+    // The result finds this node by the shard of the id.
+    let mut ids = (0..crane_core::ids::SHARD_COUNT).map(|_| new_id());
+    let Some((run, term)) = ids.find_map(|run| Some((run, services.terms.open(run.shard())?)))
+    else {
+        return moved();
+    };
+    let (sender, answer) = oneshot::channel();
+    let content = TaskContent {
+        step: Address::new("test"),
+        key: format!("{run}/test/1"),
+        trace_id: None,
+        input: Json::from_value(&input),
+        links: Vec::new(),
+        fits: Vec::new(),
+    };
+    let id = TaskId {
+        run,
+        step: StepIndex(0),
+        attempt: Attempt(1),
+    };
+    services.board.lock().insert(Box::new(Task {
+        content: Some(content),
+        start_within: Some(limits::CALL_WAIT),
+        trial: Some(sender),
+        ..Task::new(id, term, name.clone(), now)
+    }));
+    answer.await.unwrap_or_else(|_| moved())
+}
+
+/// Takes the place of the run for an input about a dry run.
+pub(super) fn decide(board: &mut Board, id: TaskId, input: Input) {
+    let Input::StepReported {
+        outcome,
+        duration_us,
+        ..
+    } = input
+    else {
+        return;
+    };
+    let (result, event) = match outcome {
+        Outcome::Completed(output) => (
+            Ok(output.to_value()),
+            Event::StepCompleted {
+                output,
+                duration_us,
+            },
+        ),
+        Outcome::Failed(error) => (Err(error.clone()), Event::StepFailed { error, duration_us }),
+        _ => (
+            Err(ToolError::transient("the worker has gone without a result")),
+            Event::StepAttemptLost { suspected: false },
+        ),
+    };
+    if let Some(Some(caller)) = board.change(id, |task| task.trial.take()) {
+        // The caller may have gone.
+        let _ = caller.send((result, Duration::from_micros(duration_us)));
+    }
+    board.follow(id, &event);
+}

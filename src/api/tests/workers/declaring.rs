@@ -1,0 +1,130 @@
+//! Declarations, their schemas, and who may make them.
+
+use super::*;
+use crate::token::{Caller, TokenHash};
+
+fn requiring(member: &str) -> Value {
+    json!({ "input_schema": { "type": "object", "required": [member] } })
+}
+
+#[tokio::test(start_paused = true)]
+async fn keeps_a_declaration_and_writes_it_once() {
+    let shop = Shop::open(requiring("x")).await.crash().await;
+    let shown = shop.get("/tools/t").await.json();
+    assert_eq!(
+        [&shown["workers"], &shown["slots"], &shown["waiting"]],
+        [0, 0, 0]
+    );
+    shop.post("/runs", &one("t", &json!({}))).await.invalid();
+    shop.store.fail_next_write("nothing may be written");
+    assert_eq!(shop.declare(requiring("x")).await, shown);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refuses_reserved_names_and_invalid_fields() {
+    let shop = Shop::open(json!({})).await;
+    for path in ["/tools/echo", "/tools/llm", "/tools/agent"] {
+        shop.ask("PUT", path, &json!({}))
+            .await
+            .refused(409, "conflict");
+    }
+    shop.ask("DELETE", "/tools/echo", &json!({}))
+        .await
+        .refused(409, "conflict");
+    let wrong = json!({ "timeout": "soon", "lease": "2s", "max_parallel": 0 });
+    assert_eq!(
+        shop.ask("PUT", "/tools/1", &wrong).await.invalid(),
+        ["name", "timeout", "lease", "max_parallel"]
+    );
+    let wrong = json!({ "input_schema": { "type": 7 } });
+    assert_eq!(
+        shop.ask("PUT", "/tools/u", &wrong).await.invalid(),
+        ["input_schema"]
+    );
+    assert_eq!(
+        shop.post("/work", &json!({ "wait": "2m" })).await.invalid(),
+        ["wait"]
+    );
+    shop.post("/work", &json!([])).await.invalid();
+}
+
+#[tokio::test(start_paused = true)]
+async fn lets_runs_wait_when_their_tool_is_deleted() {
+    let shop = Shop::open(json!({})).await;
+    let id = shop.start(json!({})).await;
+    assert_eq!(shop.ask("DELETE", "/tools/t", &json!({})).await.status, 204);
+    let shop = shop.crash().await;
+    shop.post("/runs", &one("t", &json!({}))).await.invalid();
+    assert_eq!(count(&shop.question(json!({ "wait": "2s" })).await), 0);
+    assert_eq!(shop.run(&id).await["waiting_for"]["kind"], "no_worker");
+    let (task, _) = tokio::join!(shop.take("s"), later(shop.declare(json!({}))));
+    assert!(shop.complete(&task).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn gives_a_worker_only_inputs_that_fit_its_schema() {
+    let shop = Shop::open(json!({})).await;
+    let old = shop.declare(requiring("old")).await["schema"].take();
+    let question = |session| json!({ "session": session, "tools": [{ "name": "t", "schema": old }], "slots": 9, "wait": "1s" });
+    for member in ["b", "c", "new"] {
+        shop.declare(requiring(member)).await;
+    }
+    let unfit = shop.start(json!({ "input": { "new": 1 } })).await;
+    for (session, size) in [("small", 1), ("large", 600_000)] {
+        let both = shop
+            .start(json!({ "input": { "new": 1, "old": "x".repeat(size) } }))
+            .await;
+        let answer = shop.question(question(session)).await;
+        assert_eq!(
+            (count(&answer), &answer["tasks"][0]["run_id"]),
+            (1, &json!(both))
+        );
+    }
+    assert_eq!(shop.run(&unfit).await["waiting_for"]["kind"], "no_worker");
+    shop.start(json!({ "input": { "new": 1, "old": 1 } })).await;
+    shop.declare(requiring("fifth")).await;
+    assert_eq!(count(&shop.question(question("forgotten")).await), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn tries_a_tool_with_a_worker_and_without_a_run() {
+    let (shop, input) = (
+        Shop::open(json!({ "idempotent": false })).await,
+        json!({ "x": 1 }),
+    );
+    let tried = shop.post("/tools/t/test", &input).await.json();
+    assert_eq!(tried["error"], "tool_unavailable: no worker serves t");
+    let worker = async { shop.complete(&shop.take("s").await).await };
+    let (is_done, tried) = tokio::join!(worker, later(shop.post("/tools/t/test", &input)));
+    assert!(is_done);
+    assert_eq!(tried.json()["output"], "done");
+    assert_eq!(shop.get("/runs").await.json(), json!([]));
+}
+
+#[tokio::test]
+async fn limits_a_token_to_its_tools() {
+    let mut config = Config::default();
+    let caller = Caller {
+        name: Some("shop".into()),
+        role: crane_api_types::Role::Work,
+        tools: Some([crane_core::ToolName::new("t")].into()),
+    };
+    config.api.tokens.add(TokenHash::of(b"key"), caller);
+    let bench = Bench::with(config).await;
+    for (tool, status) in [("t", 200), ("u", 403)] {
+        let task = format!("{}.0.1.{tool}.0", bench.api.node.runtime().random_id());
+        for (method, path, body) in [
+            ("PUT", format!("/tools/{tool}"), json!({})),
+            ("POST", "/work".to_owned(), json!({ "tools": [tool] })),
+            ("POST", "/work".to_owned(), json!({ "release": [task] })),
+            ("PUT", format!("/work/{task}/output"), json!(1)),
+        ] {
+            let mut request = post(&path, &body);
+            *request.method_mut() = method.parse().unwrap();
+            request
+                .headers_mut()
+                .insert("authorization", "Bearer key".parse().unwrap());
+            assert_eq!(bench.call(request).await.status, status, "{path} {body}");
+        }
+    }
+}
