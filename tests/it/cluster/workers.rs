@@ -3,13 +3,13 @@
 mod worker;
 
 use super::postgres::Server;
-use super::shared::{run_of, store_in, three};
+use super::shared::{run_of, store, store_in};
 use super::*;
 use crate::program::serving::request;
 use worker::Worker;
 
 const JSON: &str = "content-type: application/json\r\n";
-const RUNS: usize = 50;
+const RUNS: usize = 20;
 const TASKS: usize = 1_000;
 const LEASE: Duration = Duration::from_secs(6);
 
@@ -49,11 +49,13 @@ fn events(node: &Node, runs: &[String], kind: &str) -> usize {
     runs.iter().map(of).sum()
 }
 
-/// A worker at the first node that holds all tasks of the runs that `submit` starts.
-fn loaded(nodes: &[Node], submit: impl Fn(&Value) -> String) -> (Worker, Vec<String>) {
-    declare(&nodes[0]);
-    let runs: Vec<_> = (0..RUNS).map(|_| submit(&fan(TASKS / RUNS))).collect();
-    let mut worker = Worker::at(&nodes[0]);
+/// A worker at this node that holds all tasks of new runs.
+fn loaded(node: &Node) -> (Worker, Vec<String>) {
+    declare(node);
+    let runs: Vec<_> = (0..RUNS)
+        .map(|_| node.serving.submit(&fan(TASKS / RUNS)))
+        .collect();
+    let mut worker = Worker::at(node);
     eventually("the worker has all tasks", || {
         worker.ask(false) && worker.holding.len() == TASKS
     });
@@ -66,9 +68,7 @@ fn recorded(node: &Node, runs: &[String]) {
     });
 }
 
-/// Lets the tasks continue for longer than a lease after all shards have owners.
-#[allow(clippy::disallowed_methods, reason = "time is real here")]
-fn outlast(node: &Node, gone: &[&str]) {
+fn moved(node: &Node, gone: &[&str]) {
     eventually("the shards have moved", || {
         let cluster = node.cluster();
         let mut shards = cluster["shards"].as_array().unwrap().iter();
@@ -78,6 +78,12 @@ fn outlast(node: &Node, gone: &[&str]) {
                 .is_some_and(|owner| !gone.contains(&owner))
         })
     });
+}
+
+/// Lets the tasks continue for longer than a lease after all shards have owners.
+#[allow(clippy::disallowed_methods, reason = "time is real here")]
+fn outlast(node: &Node, gone: &[&str]) {
+    moved(node, gone);
     let moved = Instant::now();
     eventually("a lease has passed", || {
         moved.elapsed() > LEASE + Duration::from_secs(1)
@@ -93,56 +99,83 @@ fn finish(mut worker: Worker, node: &Node, runs: &[String]) -> (usize, usize) {
     (twice, TASKS - events(node, runs, "step_completed"))
 }
 
-/// The door is `a`, and `b` owns all runs.
-fn survives_the_kill_of(victims: &[&str]) {
-    let Some(nodes) = three() else { return };
-    let (mut worker, runs) = loaded(&nodes, |plan| run_of(&nodes, "b", plan));
-    let (doomed, rest): (Vec<_>, Vec<_>) = nodes
-        .into_iter()
-        .partition(|node| victims.contains(&node.name));
-    worker.during(|| {
-        recorded(&rest[0], &runs);
-        doomed.into_iter().for_each(|node| node.serving.kill());
-        outlast(&rest[0], victims);
+/// A node that has joined the one at `seed`, with its own port.
+fn join(name: &'static str, seed: Option<u16>, store: &str) -> (Node, u16) {
+    let port = free_port();
+    let node = Node::start(name, port, seed.unwrap_or(port), store);
+    eventually("it is ready", || {
+        node.serving.get("/health/ready").status == 200
+            && node.cluster()["unowned"] == 0
+            && (seed.is_none() || node.company() > 0)
     });
-    assert_eq!(finish(worker, &rest[0], &runs), (0, 0));
+    (node, port)
 }
 
+/// The same tasks through all failures, since each costs a lease. Shards move with each node that joins.
 #[test]
-fn tasks_continue_when_the_door_is_killed() {
-    survives_the_kill_of(&["a"]);
-}
+fn tasks_continue_when_door_owner_or_both_are_killed() {
+    let Some(store) = store() else { return };
+    let (a, port) = join("a", None, &store);
+    let (mut worker, runs) = loaded(&a);
+    let (b, _) = worker.during(|| {
+        recorded(&a, &runs);
+        join("b", Some(port), &store)
+    });
 
-#[test]
-fn tasks_continue_when_the_owner_is_killed() {
-    survives_the_kill_of(&["b"]);
-}
+    // The door: it is too new to own much.
+    worker.move_to(&b);
+    let (c, port) = worker.during(|| {
+        b.serving.kill();
+        outlast(&a, &["b"]);
+        join("c", Some(port), &store)
+    });
 
-#[test]
-fn tasks_continue_when_door_and_owner_are_killed() {
-    survives_the_kill_of(&["a", "b"]);
+    // The owner.
+    worker.move_to(&c);
+    let (d, _) = worker.during(|| {
+        a.serving.kill();
+        outlast(&c, &["a"]);
+        join("d", Some(port), &store)
+    });
+
+    // Both.
+    worker.move_to(&c);
+    worker.during(|| {
+        c.serving.kill();
+        outlast(&d, &["c"]);
+    });
+    assert_eq!(finish(worker, &d, &runs), (0, 0));
 }
 
 /// The negative control: the same count finds both faults.
 #[test]
 fn tasks_are_lost_when_the_worker_is_cut_off_as_well() {
-    let Some(mut nodes) = three() else { return };
-    let (mut worker, runs) = loaded(&nodes, |plan| nodes[0].serving.submit(plan));
-    worker.during(|| recorded(&nodes[0], &runs));
-    nodes.remove(1).serving.kill();
-    eventually("the leases end", || {
-        events(&nodes[0], &runs, "step_attempt_lost") == TASKS
+    let Some(store) = store() else { return };
+    let (a, port) = join("a", None, &store);
+    let (mut worker, runs) = loaded(&a);
+    let (b, _) = worker.during(|| {
+        recorded(&a, &runs);
+        join("b", Some(port), &store)
     });
-    assert_eq!(finish(worker, &nodes[0], &runs), (TASKS / 2, TASKS / 2));
+    worker.move_to(&b);
+    a.serving.kill();
+    outlast(&b, &["a"]);
+    eventually("the leases end", || {
+        events(&b, &runs, "step_attempt_lost") == TASKS
+    });
+    assert_eq!(finish(worker, &b, &runs), (TASKS / 2, TASKS / 2));
 }
 
 #[test]
-fn young_tasks_continue_when_their_shards_move() {
-    let Some(nodes) = three() else { return };
-    let (mut worker, runs) = loaded(&nodes, |plan| nodes[0].serving.submit(plan));
-    nodes[0].serving.terminate();
-    worker.during(|| outlast(&nodes[1], &["a"]));
-    assert_eq!(finish(worker, &nodes[1], &runs), (0, 0));
+fn young_tasks_continue_when_their_node_leaves() {
+    let Some(store) = store() else { return };
+    let (a, port) = join("a", None, &store);
+    let (b, _) = join("b", Some(port), &store);
+    let (mut worker, runs) = loaded(&a);
+    worker.move_to(&b);
+    a.serving.terminate();
+    worker.during(|| moved(&b, &["a"]));
+    assert_eq!(finish(worker, &b, &runs), (0, 0));
 }
 
 #[test]
@@ -150,25 +183,16 @@ fn results_wait_when_the_database_is_away() {
     let Some(server) = Server::start("") else {
         return;
     };
-    let port = free_port();
-    let nodes = [Node::start(
-        "a",
-        port,
-        port,
-        &store_in(&server, &server.database()),
-    )];
-    eventually("it owns all shards", || {
-        nodes[0].serving.get("/health/ready").status == 200 && nodes[0].cluster()["unowned"] == 0
-    });
-    let (mut worker, runs) = loaded(&nodes, |plan| nodes[0].serving.submit(plan));
+    let (node, _) = join("a", None, &store_in(&server, &server.database()));
+    let (mut worker, runs) = loaded(&node);
     worker.during(|| {
-        recorded(&nodes[0], &runs);
+        recorded(&node, &runs);
         server.stop(true);
     });
     assert!(!worker.ask(true));
     worker.during(|| server.run(""));
     eventually("the results are acknowledged", || worker.ask(true));
-    assert_eq!(finish(worker, &nodes[0], &runs), (0, 0));
+    assert_eq!(finish(worker, &node, &runs), (0, 0));
 }
 
 #[test]
@@ -189,6 +213,7 @@ fn any_node_takes_any_request_without_a_common_store() {
     });
     let id = run_of(&nodes, "b", &fan(1));
     let mut stream = door.follow(&id, "");
+    stream.head().unwrap();
     let ask = |session| json!({ "session": session, "tools": ["long"], "wait": "20s" });
     let task = door.post("/work", &ask("s")).json()["tasks"][0]["task"].take();
     assert_eq!(

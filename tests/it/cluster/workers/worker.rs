@@ -26,6 +26,14 @@ impl Worker {
         }
     }
 
+    /// Asks this node from now on; returns when that has named another one.
+    pub(super) fn move_to(&mut self, node: &Node) {
+        self.doors = vec![node.serving.address];
+        eventually("it knows a second node", || {
+            self.ask(false) && self.doors.len() > 1
+        });
+    }
+
     /// Sends one question, with the results of all tasks if it `ends` them. Returns whether it was answered.
     pub(super) fn ask(&mut self, ends: bool) -> bool {
         let ended = self.holding.iter().filter(|_| ends);
