@@ -94,6 +94,21 @@ const REASONS: &[&str] = &[
     "waited_too_long",
 ];
 
+/// How runs, steps, calls and tasks end.
+const OUTCOMES: &[&str] = &[
+    "completed",
+    "failed",
+    "skipped",
+    "cancelled",
+    "success",
+    "failure",
+    "timeout",
+    "lost",
+    "released",
+    "stale",
+    "given_again",
+];
+
 fn is_known(label: &str, value: &str) -> bool {
     let among = |known: &[&str]| known.contains(&value);
     match label {
@@ -118,16 +133,12 @@ fn is_known(label: &str, value: &str) -> bool {
             "sleep",
             "todo_store",
             "unknown",
+            "other",
         ]),
-        "outcome" => among(&[
-            "completed",
-            "failed",
-            "skipped",
-            "cancelled",
-            "success",
-            "failure",
+        "outcome" => among(OUTCOMES),
+        "state" => among(&[
+            "pending", "running", "waiting", "idle", "busy", "closing", "free",
         ]),
-        "state" => among(&["pending", "running", "waiting"]),
         "unit" => among(&["request_bytes", "response_bytes"]),
         "to" => among(&["closed", "half_open", "open"]),
         "class" => among(&["journal", "snapshots", "export", "history"]),
