@@ -1,5 +1,7 @@
 //! Each event as one line for people.
 
+use std::time::Duration;
+
 use crane_core::event::{Event, WaitKind};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Record, Run, StepIndex, StepStatus};
@@ -14,13 +16,8 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
     let id = run.id;
     let (step, attempt) = record.step.unwrap_or_default();
     let text = match &record.event {
-        Event::RunAccepted(_) => match run.plan.as_deref() {
-            Some(plan) => format!(
-                "run {id} accepted: {}",
-                counted(plan.root.steps.len(), "step")
-            ),
-            None => format!("run {id} accepted"),
-        },
+        Event::RunAccepted(_) if run.plan.is_none() => format!("run {id} accepted"),
+        Event::RunAccepted(_) => format!("run {id} accepted: {}", counted(run.steps.len(), "step")),
         Event::RunPlanned { .. } => {
             format!("run {id} planned: {}", counted(run.steps.len(), "step"))
         }
@@ -38,36 +35,18 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             error,
             retry_at,
             duration_us,
-        } => {
-            let (status, took) = (paint.step(StepStatus::Waiting), micros(*duration_us));
-            if error.kind == ErrorKind::Interrupted {
-                format!("{status}; attempt {attempt} was cut off after {took}")
-            } else if error.kind == ErrorKind::Unavailable {
-                let pause = duration(retry_at.since(record.at));
-                format!("{status} {pause} for its tool: {}", message(error))
-            } else {
-                let (next, pause) = (attempt.next(), duration(retry_at.since(record.at)));
-                let error = message(error);
-                format!(
-                    "{status} {pause} for attempt {next}; attempt {attempt} failed after {took}: \
-                     {error}"
-                )
-            }
-        }
-        Event::StepTaken { until, worker, .. } => {
-            let limit = duration(until.since(record.at));
-            match worker {
-                Some(worker) => format!(
-                    "taken by {}, for at most {limit}",
-                    one_line(worker, ERROR_CHARS)
-                ),
-                None => format!("continues outside the node, for at most {limit}"),
-            }
-        }
-        Event::StepAttemptLost { .. } => {
-            let lost = paint.warn("lost");
-            format!("attempt {attempt} was {lost} with its process")
-        }
+        } => attempt_failed(
+            attempt,
+            error,
+            *duration_us,
+            retry_at.since(record.at),
+            paint,
+        ),
+        Event::StepTaken { until, worker, .. } => taken(worker.as_deref(), until.since(record.at)),
+        Event::StepAttemptLost { .. } => format!(
+            "attempt {attempt} was {} with its process",
+            paint.warn("lost")
+        ),
         Event::StepCompleted { duration_us, .. } => {
             let status = paint.step(StepStatus::Completed);
             format!("{status} in {}{}", micros(*duration_us), again(attempt))
@@ -78,33 +57,17 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         }
         // The steps that come into the run have lines of their own.
         Event::StepsAdded { .. } => return None,
-        Event::StepWaiting { kind, text, until } => {
-            let status = paint.step(StepStatus::Waiting);
-            let text = text.as_deref().map(|text| one_line(text, ERROR_CHARS));
-            let text = text.unwrap_or_default();
-            let what = match kind {
-                WaitKind::Time => String::new(),
-                WaitKind::Signal => format!(" for the signal {text}"),
-                WaitKind::Approval => format!(" for a yes or no: {text}"),
-                WaitKind::Ask => format!(" for an answer: {text}"),
-                WaitKind::NoWorker => " for a worker that serves its tool".to_owned(),
-                WaitKind::Retry => " for its next attempt".to_owned(),
-                WaitKind::Breaker | WaitKind::Rate | WaitKind::AllBusy => {
-                    " for its tool".to_owned()
-                }
-            };
-            let limit =
-                until.map(|until| format!(", at most {}", duration(until.since(record.at))));
-            format!("{status}{what}{}", limit.unwrap_or_default())
-        }
+        Event::StepWaiting { kind, text, until } => waiting(
+            *kind,
+            text.as_deref(),
+            until.map(|until| until.since(record.at)),
+            paint,
+        ),
         Event::StepRepeats { at } => {
             let status = paint.step(StepStatus::Waiting);
             format!("not done yet, {status} {}", duration(at.since(record.at)))
         }
-        Event::SignalReceived { name, .. } => {
-            let by = record.by.as_deref().map(|by| format!(" from {by}"));
-            format!("got {name}{}", by.unwrap_or_default())
-        }
+        Event::SignalReceived { name, .. } => received(run, record, name),
         Event::StepSkipped => paint.step(StepStatus::Skipped),
         Event::StepCancelled { .. } => paint.step(StepStatus::Cancelled),
     };
@@ -112,6 +75,67 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Some(_) => format!("{}: {text}", paint.bold(address(run, step))),
         None => text,
     })
+}
+
+fn attempt_failed(
+    attempt: Attempt,
+    error: &ToolError,
+    duration_us: u64,
+    pause: Duration,
+    paint: Paint,
+) -> String {
+    let (status, took) = (paint.step(StepStatus::Waiting), micros(duration_us));
+    if error.kind == ErrorKind::Interrupted {
+        format!("{status}; attempt {attempt} was cut off after {took}")
+    } else if error.kind == ErrorKind::Unavailable {
+        let pause = duration(pause);
+        format!("{status} {pause} for its tool: {}", message(error))
+    } else {
+        let (next, pause) = (attempt.next(), duration(pause));
+        let error = message(error);
+        format!(
+            "{status} {pause} for attempt {next}; attempt {attempt} failed after {took}: \
+                     {error}"
+        )
+    }
+}
+
+fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: Paint) -> String {
+    let status = paint.step(StepStatus::Waiting);
+    let text = text.map(|text| one_line(text, ERROR_CHARS));
+    let text = text.unwrap_or_default();
+    let what = match kind {
+        WaitKind::Time => String::new(),
+        WaitKind::Signal => format!(" for the signal {text}"),
+        WaitKind::Approval => format!(" for a yes or no: {text}"),
+        WaitKind::Ask => format!(" for an answer: {text}"),
+        WaitKind::NoWorker => " for a worker that serves its tool".to_owned(),
+        WaitKind::Retry => " for its next attempt".to_owned(),
+        WaitKind::Breaker | WaitKind::Rate | WaitKind::AllBusy => " for its tool".to_owned(),
+    };
+    let bound = if kind == WaitKind::Time {
+        ""
+    } else {
+        ", at most"
+    };
+    let limit = limit.map(|limit| format!("{bound} {}", duration(limit)));
+    format!("{status}{what}{}", limit.unwrap_or_default())
+}
+
+fn received(run: &Run, record: &Record, name: &str) -> String {
+    let by = record.by.as_deref().map(|by| format!(" from {by}"));
+    let step = record.step.and_then(|(step, _)| run.definition(step));
+    let is_answer = step.is_some_and(|step| step.id.as_str() == name);
+    let what = if is_answer { "an answer" } else { name };
+    format!("got {what}{}", by.unwrap_or_default())
+}
+
+fn taken(worker: Option<&str>, limit: Duration) -> String {
+    let limit = duration(limit);
+    match worker.map(|worker| one_line(worker, ERROR_CHARS)) {
+        Some(worker) => format!("taken by {worker}, for at most {limit}"),
+        None => format!("continues outside the node, for at most {limit}"),
+    }
 }
 
 fn ended(run: &Run, paint: Paint) -> String {

@@ -175,10 +175,10 @@ fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task
         step,
         attempt: state.attempt,
     };
-    let is_once = definition.delivery == Delivery::AtMostOnce;
+    let delivery = run.planned_delivery(step);
     let mut task = Box::new(Task {
         timeout: definition.timeout,
-        is_once: definition.sets_delivery.then_some(is_once),
+        is_once: delivery.map(|delivery| delivery == Delivery::AtMostOnce),
         start_within: definition.start_within,
         is_recorded: state.lease.is_some() || state.queued.is_some(),
         ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)

@@ -1,7 +1,6 @@
 //! The end of an attempt: it reported an outcome, or ended without one.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::follow::not_done;
 use super::messages::{Decision, Outcome, Rejected, Turn};
@@ -182,35 +181,6 @@ impl Run {
             true => Err(not_done(*max_turns)),
             false => Ok(Some(now.after(*every))),
         }
-    }
-
-    /// How long to wait for the next attempt; `None` when no attempt follows.
-    fn retry_delay(
-        &self,
-        step: StepIndex,
-        definition: &Step,
-        state: &StepState,
-        error: &ToolError,
-    ) -> Option<Duration> {
-        let failed = state.failed_attempts + 1;
-        let again = !self.part_of(step).is_stopped
-            && self.delivery(step) == Delivery::AtLeastOnce
-            && error.kind.is_retryable()
-            && failed < definition.retry.max_attempts;
-        if !again {
-            return None;
-        }
-        let seed = self.seed(step, definition, state.attempt);
-        let delay = definition.retry.delay(failed, seed);
-        let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
-        Some(delay.max(asked))
-    }
-
-    /// A number that differs between runs, steps and attempts, and is the same on every node.
-    fn seed(&self, step: StepIndex, definition: &Step, attempt: Attempt) -> u64 {
-        let run = xxhash_rust::xxh3::xxh3_64(&self.id.to_bytes());
-        let seed = run ^ u64::from(attempt.0) ^ (u64::from(step.0) << 32);
-        xxhash_rust::xxh3::xxh3_64_with_seed(definition.id.as_str().as_bytes(), seed)
     }
 
     /// The attempt of one step ended with its actor or worker; the rest of the run lives.
@@ -398,7 +368,7 @@ fn for_good(delivery: Delivery, error: ToolError) -> ToolError {
 }
 
 /// The error with a message that is no longer than a message may be.
-fn bounded(error: ToolError) -> ToolError {
+pub(super) fn bounded(error: ToolError) -> ToolError {
     let length = error.message.len();
     if length <= ERROR_BYTES {
         return error;

@@ -18,7 +18,6 @@ use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::payload::Payload;
-use crate::plan::Delivery;
 use crate::time::Timestamp;
 
 impl Run {
@@ -119,17 +118,6 @@ impl Run {
     /// Gives such a copy the payloads that it has asked for.
     pub fn lend(&mut self, payloads: Vec<Payload>) {
         self.payloads.loaded(payloads, self.seq.next());
-    }
-
-    /// Whether the last attempt of a step may be repeated: by its plan, or by the declaration of its tool at the
-    /// time when a worker took it.
-    pub(super) fn delivery(&self, step: StepIndex) -> Delivery {
-        let lease = self.step(step).and_then(|state| state.lease.as_ref());
-        let planned = self.definition(step).map(|step| step.delivery);
-        match lease.is_some_and(|lease| lease.is_once) {
-            true => Delivery::AtMostOnce,
-            false => planned.unwrap_or_default(),
-        }
     }
 
     /// Whether nothing new may begin in the part of this step.

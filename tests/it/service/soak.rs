@@ -68,6 +68,7 @@ fn soak(rounds: u32, with_keys: bool) -> Vec<String> {
         node.restart();
     }
     node.wait_until_ready();
+    close_breaker(address);
     stop.store(true, Ordering::Relaxed);
     let submitted: Vec<Submitted> = submitters
         .into_iter()
@@ -99,6 +100,18 @@ fn soak(rounds: u32, with_keys: bool) -> Vec<String> {
     wrong
 }
 
+/// The failures that plans ask for open the breaker of `fail`, for longer each time.
+fn close_breaker(address: SocketAddr) {
+    let closed = wire::ask(
+        address,
+        "POST",
+        "/api/v1/tools/fail/breaker",
+        &[],
+        r#"{"state":"closed"}"#,
+    );
+    assert_eq!(closed.unwrap().status, 200);
+}
+
 /// Asks for every run once more: each is known by its key.
 fn repeat(address: SocketAddr, submitted: &[Submitted], wrong: &mut Vec<String>) {
     for one in submitted {
@@ -112,16 +125,15 @@ fn repeat(address: SocketAddr, submitted: &[Submitted], wrong: &mut Vec<String>)
 
 fn wait_until_all_have_ended(address: SocketAddr) {
     let begun = Instant::now();
-    for status in ["pending", "running", "waiting"] {
-        let path = format!("/api/v1/runs?limit=1&status={status}");
-        let is_left = || {
-            let answer = wire::ask(address, "GET", &path, &[], "").unwrap();
-            answer.header("x-total-count") != Some("0")
-        };
-        // Those that never end are the checker's to report.
-        while is_left() && begun.elapsed() < PATIENCE {
-            thread::sleep(PAUSE);
-        }
+    // In one request, since runs change between these.
+    let path = "/api/v1/runs?limit=1&status=pending,running,waiting";
+    let is_left = || {
+        let answer = wire::ask(address, "GET", path, &[], "").unwrap();
+        answer.header("x-total-count") != Some("0")
+    };
+    // Those that never end are the checker's to report.
+    while is_left() && begun.elapsed() < PATIENCE {
+        thread::sleep(PAUSE);
     }
 }
 

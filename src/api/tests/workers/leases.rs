@@ -129,3 +129,13 @@ async fn records_all_tasks_when_the_node_stops() {
     assert_eq!(shop.take("other").await["attempt"], 1);
     assert!(shop.complete(&task).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn records_a_task_first_when_its_loop_is_at_most_once() {
+    let shop = Shop::open(json!({})).await;
+    let steps = json!([{ "id": "a", "tool": "t" }]);
+    let each = json!({ "id": "each", "for_each": [1], "delivery": "at_most_once", "steps": steps });
+    let id = shop.submit(&json!({ "plan": { "steps": [each] } })).await;
+    assert!(shop.complete(&shop.take("s").await).await);
+    shop.until(&id, "step_taken").await;
+}

@@ -16,12 +16,13 @@ pub(super) fn plans() -> impl Strategy<Value = Value> {
 }
 
 fn plan_of(shapes: &[Shape]) -> Value {
-    json!({ "steps": steps_of(shapes, 0) })
+    let named = json!({ "input": { "n": 0 }, "steps": steps_of(&shapes[..shapes.len().min(2)], 3), "output": "${input.n}" });
+    json!({ "steps": steps_of(shapes, 0), "plans": { "named": named } })
 }
 
 /// Makes something else of a call: a group, a loop, a wait. `seed` is different for each step.
 fn dress(step: &mut Value, seed: u16, depth: usize) {
-    if depth > 2 || seed % 2 == 0 {
+    if depth > 2 || seed.is_multiple_of(2) {
         return;
     }
     let inner = || {
@@ -31,18 +32,11 @@ fn dress(step: &mut Value, seed: u16, depth: usize) {
         };
         steps_of(&[shape(7), shape(13)], depth + 1)
     };
-    let id = step["id"].clone();
-    let keep = |step: &Value| {
-        let mut kept = json!({"id": id, "depends_on": step["depends_on"]});
-        for field in ["when", "on_error"] {
-            if let Some(value) = step.get(field) {
-                kept[field] = value.clone();
-            }
-        }
-        kept
-    };
-    let mut dressed = keep(step);
-    match (seed >> 1) % 8 {
+    let kept = ["id", "depends_on", "when", "on_error"].into_iter();
+    let mut dressed: Value = kept
+        .filter_map(|name| Some((name, step.get(name)?.clone())))
+        .collect();
+    match (seed >> 1) % 11 {
         0 => dressed["steps"] = json!(inner()),
         1 => {
             dressed["steps"] = json!(inner());
@@ -68,12 +62,26 @@ fn dress(step: &mut Value, seed: u16, depth: usize) {
             return;
         }
         5 => {
-            step["until"] = json!("run.id == output or true");
+            step["until"] = json!("output == 'done' or output.n is even");
+            step["max_turns"] = json!(3);
             return;
         }
         6 => {
             dressed["wait"] = json!({"signal": "ping", "default": 0});
             dressed["timeout"] = json!("30ms");
+        }
+        7 => {
+            dressed["wait"] = json!({"approval": "Well?"});
+            dressed["timeout"] = json!("200ms");
+        }
+        8 => {
+            dressed["wait"] = json!({"ask": "And ${item}?", "default": "${item}"});
+            dressed["for_each"] = json!([1, 2]);
+            dressed["timeout"] = json!("200ms");
+        }
+        9 => {
+            dressed["plan"] = json!("named");
+            dressed["input"] = json!({"n": seed});
         }
         _ => dressed["wait"] = json!("20ms"),
     }
