@@ -76,6 +76,21 @@ pub(super) async fn read_options<T: DeserializeOwned + Default>(
     serde_json::from_value(document).map_err(|error| refuse(error.to_string()))
 }
 
+/// Reads a body in JSON without building its value; `None` if it is empty.
+pub(super) async fn read_text(
+    request: Request,
+    limit: usize,
+) -> Result<Option<crane_core::Json>, ApiError> {
+    let (parts, body) = request.into_parts();
+    if body.is_end_stream() {
+        return Ok(None);
+    }
+    grammar(&parts.headers, &[Grammar::Json])?;
+    let read = serde_json::from_slice(&collect(&parts.headers, body, limit).await?);
+    read.map(Some)
+        .map_err(|error| bad(format!("cannot read the body as JSON: {error}")))
+}
+
 /// Reads a body of at most `limit` bytes as it is.
 pub(super) async fn collect(
     headers: &HeaderMap,

@@ -42,10 +42,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             retry_at.since(record.at),
             paint,
         ),
-        Event::StepTaken { until } => {
-            let limit = duration(until.since(record.at));
-            format!("continues outside the node, for at most {limit}")
-        }
+        Event::StepTaken { until, worker, .. } => taken(worker.as_deref(), until.since(record.at)),
         Event::StepAttemptLost { .. } => format!(
             "attempt {attempt} was {} with its process",
             paint.warn("lost")
@@ -112,6 +109,7 @@ fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: P
         WaitKind::Signal => format!(" for the signal {text}"),
         WaitKind::Approval => format!(" for a yes or no: {text}"),
         WaitKind::Ask => format!(" for an answer: {text}"),
+        WaitKind::NoWorker => " for a worker that serves its tool".to_owned(),
         WaitKind::Retry => " for its next attempt".to_owned(),
         WaitKind::Breaker | WaitKind::Rate | WaitKind::AllBusy => " for its tool".to_owned(),
     };
@@ -130,6 +128,14 @@ fn received(run: &Run, record: &Record, name: &str) -> String {
     let is_answer = step.is_some_and(|step| step.id.as_str() == name);
     let what = if is_answer { "an answer" } else { name };
     format!("got {what}{}", by.unwrap_or_default())
+}
+
+fn taken(worker: Option<&str>, limit: Duration) -> String {
+    let limit = duration(limit);
+    match worker.map(|worker| one_line(worker, ERROR_CHARS)) {
+        Some(worker) => format!("taken by {worker}, for at most {limit}"),
+        None => format!("continues outside the node, for at most {limit}"),
+    }
 }
 
 fn ended(run: &Run, paint: Paint) -> String {

@@ -20,6 +20,9 @@ use crate::tool::{Followers, Origin, Outcome, Tool};
 use crate::tools::call::{self, Call};
 use crate::tools::entry::{Patience, ToolEntry, ToolMsg};
 use crate::tools::{self, EndpointView, rows};
+use crate::workers::declaration::ToolRecord;
+use crate::workers::messages::Staffing;
+use crate::workers::trial;
 
 /// A tool as operators see it.
 #[derive(Clone, Debug)]
@@ -36,6 +39,8 @@ pub struct ToolView {
     pub endpoints: Vec<(Arc<str>, EndpointView)>,
     /// What concerns the calls that reach no endpoint.
     pub own: EndpointView,
+    /// Its declaration and its workers, unless it is built in.
+    pub declared: Option<(Arc<ToolRecord>, Staffing)>,
 }
 
 /// How a dry run of a tool ended.
@@ -54,6 +59,11 @@ impl Runtime {
         tools.entries().map(|tool| self.view(tool)).collect()
     }
 
+    /// The tool of this name.
+    pub fn tool(&self, name: &str) -> Option<ToolView> {
+        self.services.tools.get(name).map(|tool| self.view(&tool))
+    }
+
     fn view(&self, tool: &ToolEntry) -> ToolView {
         let now = self.services.clock.now();
         let own = tool.gates.view(&None, now);
@@ -68,11 +78,18 @@ impl Runtime {
             }
         }
         let load = tool.gates.load(now);
+        let (board, name) = (&self.services.board, &tool.spec().name);
+        let declared = board
+            .tool(name)
+            .map(|tool| (tool.record.clone(), board.lock().staffing(name, now)));
         ToolView {
             spec: tool.spec().clone(),
             breaker,
             running: load.running,
-            waiting: load.waiting,
+            waiting: declared
+                .as_ref()
+                .map_or(load.waiting, |(_, staffing)| staffing.waiting),
+            declared,
             endpoints,
             own,
         }
@@ -121,6 +138,11 @@ impl Runtime {
     /// the text of a plan can refer to them.
     pub async fn try_tool(&self, tool: &str, input: Value) -> Option<Tried> {
         let tool = self.services.tools.get(tool)?;
+        if let Some(declared) = self.services.board.tool(&tool.spec().name) {
+            let (result, took) =
+                trial::try_out(&self.services, declared, input, || self.random_id()).await;
+            return Some(Tried { result, took });
+        }
         let services = self.services.clone();
         let (sender, answer) = oneshot::channel();
         // On a task of its own, so that a panic of the tool is an answer and not the caller's end.

@@ -53,6 +53,7 @@ impl Reader<'_> {
             retry: retry::read(written, once, most, &place, findings),
             has_retry: written.is_some(),
             delivery,
+            sets_delivery: given(fields, "delivery").is_some(),
             ..step
         }
     }

@@ -56,6 +56,7 @@ impl Step {
             retry: RetryPolicy::default(),
             has_retry: false,
             delivery: Delivery::default(),
+            sets_delivery: false,
             pure: None,
             on_error: OnError::default(),
             reasoning: None,

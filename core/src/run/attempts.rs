@@ -9,14 +9,25 @@ use crate::plan::{Delivery, Step};
 use crate::tool::ToolError;
 
 impl Run {
-    /// Whether an attempt of unknown outcome may be repeated. In a loop that is `at_most_once`, only pure calls may.
+    /// Whether an attempt of unknown outcome may be repeated: by the plan, or by the declaration of its tool at the
+    /// time when a worker took it.
     pub fn delivery(&self, step: StepIndex) -> Delivery {
-        let is_once = |step: &Step| step.delivery == Delivery::AtMostOnce;
-        match self.outwards(step).any(is_once) && !self.definition(step).is_some_and(Step::is_pure)
-        {
+        let lease = self.step(step).and_then(|state| state.lease.as_ref());
+        match lease.is_some_and(|lease| lease.is_once) {
             true => Delivery::AtMostOnce,
-            false => Delivery::AtLeastOnce,
+            false => self.planned_delivery(step).unwrap_or_default(),
         }
+    }
+
+    /// The delivery that the plan sets for a call, if any. In a loop that is `at_most_once`, only pure calls may be
+    /// repeated.
+    pub fn planned_delivery(&self, step: StepIndex) -> Option<Delivery> {
+        let is_once = |step: &Step| step.delivery == Delivery::AtMostOnce;
+        if self.outwards(step).any(is_once) && !self.definition(step).is_some_and(Step::is_pure) {
+            return Some(Delivery::AtMostOnce);
+        }
+        let is_set = self.outwards(step).any(|step| step.sets_delivery);
+        is_set.then_some(Delivery::AtLeastOnce)
     }
 
     /// The step and those around it, as the plan has them.

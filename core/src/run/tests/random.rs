@@ -271,6 +271,8 @@ impl World {
             step,
             attempt,
             until,
+            worker: None,
+            lease: None,
         })
     }
 
