@@ -26,6 +26,7 @@ mod interrupt;
 mod place;
 mod plan;
 mod plans;
+mod process;
 mod remote;
 mod request;
 mod run;
@@ -33,10 +34,13 @@ mod runs;
 mod screen;
 mod serve;
 mod session;
+mod supervised;
 mod threads;
 mod tools;
 mod waits;
 mod watch;
+mod work;
+mod workers;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -87,6 +91,13 @@ enum Command {
     /// List, show and try tools, and force their circuit breakers
     #[command(subcommand)]
     Tools(tools::Command),
+    /// Serve a tool of your own: start a command for each of its tasks
+    Work(work::Arguments),
+    /// List the workers that are connected
+    Workers(workers::Arguments),
+    /// Internal: kill the child processes of a Crane that has ended
+    #[command(hide = true)]
+    Guard,
     /// Show a cluster and its nodes
     #[command(subcommand)]
     Cluster(cluster::Command),
@@ -161,6 +172,9 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Runs(command) => block_on(runs::run(command)),
         Command::Waits(arguments) => block_on(waits::run(arguments)),
         Command::Tools(command) => block_on(tools::run(command)),
+        Command::Work(arguments) => block_on(work::run(arguments)),
+        Command::Workers(arguments) => block_on(workers::run(arguments)),
+        Command::Guard => block_on_one_thread(process::guard()),
         Command::Cluster(command) => block_on(cluster::run(command)),
         Command::Node(command) => block_on(cluster::run_node(command)),
         Command::Plan(command) => plan::run(&command),

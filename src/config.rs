@@ -31,6 +31,7 @@ mod sections;
 mod show;
 mod tokens;
 mod value;
+mod workers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -53,6 +54,7 @@ pub use hidden::Hidden;
 pub use origin::{Finding, Origin, Refused};
 pub use reader::Setting;
 pub(crate) use sections::DEFAULT_DATA;
+pub use workers::{WorkerConfig, is_node_variable};
 
 /// What a node that is not part of a cluster calls itself in a run's `node`.
 pub const LOCAL_NAME: &str = "local";
@@ -77,6 +79,10 @@ pub struct Config {
     pub tools: ToolsConfig,
     /// `[secrets]`
     pub secrets: BTreeMap<String, Secret>,
+    /// The environment variables from which secrets are read.
+    pub secret_variables: Vec<String>,
+    /// `[workers]`
+    pub workers: Vec<WorkerConfig>,
     /// `[log]`
     pub log: LogConfig,
 }

@@ -1,4 +1,4 @@
-//! A client of Crane's HTTP API: submits runs, follows them, changes them.
+//! A client of Crane's HTTP API: submits runs, follows them, changes them. A [`Worker`] serves a tool of your own.
 //!
 //! ```no_run
 //! use crane_client::{Client, NewRun, Options};
@@ -25,7 +25,8 @@
 //! While a server is restarting, requests that may be repeated are repeated for half a minute, and event
 //! streams reconnect for five minutes and continue after the last event. Only the very first connection
 //! is tried once, so that a mistyped address is reported at once. Redirects are not followed: no request
-//! and no token goes to another server than the one that was named.
+//! and no token goes to another server than the one that was named. Only a worker also asks the other nodes of its
+//! cluster.
 //!
 //! Architecture Invariant: this crate prints nothing and has no rules about runs.
 
@@ -46,6 +47,7 @@ mod tests;
 mod tls;
 mod tools;
 mod waits;
+mod worker;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -56,8 +58,10 @@ use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
 pub use crane_api_types::{
-    Event, NewRun, OpenWait, Run, RunSummary, StoredPlan, StoredPlanSummary,
+    Event, NewRun, OpenWait, Run, RunSummary, StoredPlan, StoredPlanSummary, Task, TaskError,
+    TaskErrorKind, ToolDeclaration, WorkerSession,
 };
+pub use crane_core::Json;
 pub use error::{Error, Refusal};
 pub use events::Events;
 pub use follow::Follower;
@@ -65,6 +69,7 @@ pub use reqwest::StatusCode;
 pub use runs::{Page, RunQuery};
 pub use steps::{StepFilter, StepPage};
 pub use waits::{WaitPage, WaitQuery};
+pub use worker::Worker;
 
 /// What a client is made with.
 #[derive(Clone)]

@@ -221,6 +221,31 @@ pub const TASK_LOOKUP_WAIT: Duration = Duration::from_millis(250);
 /// How long a worker's request waits for another node to note it.
 pub const VISIT_WAIT: Duration = Duration::from_secs(1);
 
+/// Tasks that a worker of the client crate, such as `crane work`, carries out at once.
+pub const WORKER_PARALLEL: usize = 256;
+/// How long its questions wait while it holds no task.
+pub const QUESTION_WAIT: Duration = Duration::from_secs(20);
+/// First pause before it repeats a request; it doubles each time up to [`WORKER_PAUSE_MAX`].
+pub const WORKER_PAUSE: Duration = Duration::from_millis(50);
+/// Longest such pause, before jitter; well below [`SHORTEST_LEASE`].
+pub const WORKER_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// How long `crane work` lets its commands finish after SIGTERM; with its close, less than `docker stop` waits.
+pub const WORKER_GRACE: Duration = Duration::from_secs(7);
+/// How long a worker may take to release its tasks and close its session.
+pub const WORKER_CLOSE: Duration = Duration::from_secs(2);
+/// Bytes of a line in the log of a worker, and of the message of its errors.
+pub const WORKER_LINE_BYTES: usize = 8 << 10;
+/// Bytes that a command of `crane work` may print.
+pub const COMMAND_OUTPUT_BYTES: usize = 64 << 20;
+/// Processes that a node starts for one worker.
+pub const WORKER_INSTANCES: u64 = 256;
+/// How long plans wait for these workers to declare their tools.
+pub const WORKER_START: Duration = Duration::from_secs(30);
+/// Failed starts of such a worker after which plans wait no longer.
+pub const WORKER_STARTS: u64 = 4;
+/// How long `crane run` waits for an unknown tool although all its workers ask for tasks.
+pub const LATE_DECLARATION: Duration = Duration::from_secs(3);
+
 /// Most rows of one table.
 pub const TABLE_ROWS: usize = 100_000;
 /// Bytes of all rows of one table, keys included.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   crane serve ── at the address where it listens; with TLS on a port of its own ──┐
-//!   crane run   ── on a port of its own, as soon as a run waits for somebody ───────┴─> node.json
+//!   crane run   ── on a port of its own, when a run waits, or tools are declared ───┴─> node.json
 //!                                                                                          │
 //!   crane runs, tools, plans ... --data DIR <── address and one-off token ────────────────┘
 //! ```
@@ -214,7 +214,7 @@ fn warn(error: &io::Error) {
     tracing::warn!(%error, "other commands cannot reach this node through its data directory");
 }
 
-fn new_token() -> io::Result<String> {
+pub(super) fn new_token() -> io::Result<String> {
     token::generate().map_err(|error| io::Error::other(error.to_string()))
 }
 

@@ -1,5 +1,7 @@
-//! `crane plan`: checks and draws a plan. A data directory or a server is needed only for the stored plans that
-//! it uses.
+//! `crane plan`: checks and draws a plan. A data directory or a server is needed only for the stored plans and
+//! declared tools that it uses.
+
+mod declared;
 
 use std::path::{Path, PathBuf};
 
@@ -90,9 +92,10 @@ fn read(path: &Path, place: &Place, config: &Config) -> Result<Document, Failure
 fn check(arguments: &Check) -> Result<u8, Failure> {
     let config = arguments.place.config()?;
     let document = read(&arguments.plan, &arguments.place, &config)?;
+    let declared = declared::tools(&document, &arguments.place, &config);
     match arguments.output {
         Shape::Text => {
-            let plan = request::checked_plan(&document, &config)?;
+            let plan = request::checked_plan(&document, &config, declared)?;
             let (file, steps) = (&document.file, counted(plan.root.steps.len(), "step"));
             output::print(&format!("{file} is valid, {steps}"))?;
             for hint in document.locate(&plan.hints()) {
@@ -101,7 +104,8 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
             Ok(0)
         }
         Shape::Json => {
-            let (steps, findings, hints) = match request::check_plan(&document, &config)? {
+            let (steps, findings, hints) = match request::check_plan(&document, &config, declared)?
+            {
                 Ok(plan) => {
                     let hints = document.locate(&plan.hints());
                     (Some(plan.root.steps.len()), Vec::new(), hints)
@@ -122,7 +126,8 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
 fn draw(arguments: &Graph) -> Result<u8, Failure> {
     let config = arguments.place.config()?;
     let document = read(&arguments.plan, &arguments.place, &config)?;
-    let plan = request::checked_plan(&document, &config)?;
+    let declared = declared::tools(&document, &arguments.place, &config);
+    let plan = request::checked_plan(&document, &config, declared)?;
     output::print(&match arguments.format {
         Drawing::Text => graph::text(&plan),
         Drawing::Mermaid => graph::mermaid(&plan),

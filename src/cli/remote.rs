@@ -25,9 +25,9 @@ use crate::config::{Config, Hidden, PostgresConfig};
 use crate::output;
 
 /// Names the server when no option does.
-const SERVER_VARIABLE: &str = "CRANE_SERVER";
+pub(super) const SERVER_VARIABLE: &str = "CRANE_SERVER";
 /// Holds the token that the server asks for.
-const TOKEN_VARIABLE: &str = "CRANE_TOKEN";
+pub(super) const TOKEN_VARIABLE: &str = "CRANE_TOKEN";
 
 /// A server, if one is named.
 #[derive(Clone, Debug, Args)]
@@ -113,6 +113,27 @@ impl Place {
             Some(remote) => Found::Server(remote),
             None => Found::Data(data),
         })
+    }
+
+    /// A client for commands that need a running node. If nothing names one, it is at the address where
+    /// `crane serve` would listen.
+    pub(super) fn running_node(self) -> Result<Client, Failure> {
+        let options = self.server.clone();
+        let data = match self.find()? {
+            Found::Server(remote) => return Ok(remote.client),
+            Found::Data(data) => data,
+        };
+        let config = data.find()?;
+        if data.is_given() {
+            return Err(Failure::failed(format!(
+                "no node listens for {}; start `crane serve{}`, or name a node with --server URL",
+                config.node.data.display(),
+                data.option()
+            )));
+        }
+        Ok(options
+            .remote(&config.api.url(config.api.listen), false)?
+            .client)
     }
 
     /// The configuration for work in this process.

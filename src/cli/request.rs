@@ -1,9 +1,12 @@
 //! From arguments to a run message: the plan file, the inputs, the labels, and their errors.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use crane_actors::secrets::Secrets;
 use crane_actors::submit::SubmitError;
+use crane_actors::tool::Tool;
+use crane_actors::tools::ToolSet;
 use crane_client::Error;
 use crane_core::event::Labels;
 use crane_core::plan::{Finding, PlanResolver};
@@ -44,25 +47,46 @@ fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Reads a plan file and checks it as a node with this configuration would. If it uses stored plans, it is not
-/// checked: that takes a node which has the data directory open.
+/// Reads a plan file and checks it as a node with this configuration would. If it uses stored plans or
+/// declared tools, it is not checked: that takes a node which has the data directory open.
 pub(super) fn read_plan(path: &Path, config: &Config) -> Result<Document, Failure> {
     let document = read_document(path, &config.limits)?;
-    if !needs_stored_plans(&document, config) {
-        checked_plan(&document, config)?;
+    if !needs_node(&document, config) {
+        checked_plan(&document, config, Vec::new())?;
     }
     Ok(document)
 }
 
-/// Whether a plan uses others that are not in its file, and the data directory may have them.
-pub(super) fn needs_stored_plans(document: &Document, config: &Config) -> bool {
+/// Whether a plan uses other plans or tools that are not built in, and the data directory may have them.
+pub(super) fn needs_node(document: &Document, config: &Config) -> bool {
     let may_have_some = config.store.postgres.is_some() || !session::is_unused(&config.node.data);
-    may_have_some && PlanResolver::new(&document.value).wanted().is_some()
+    may_have_some
+        && (PlanResolver::new(&document.value).wanted().is_some()
+            || uses_other_tools(document, config))
+}
+
+/// Whether a plan names a tool that is not built in.
+pub(super) fn uses_other_tools(document: &Document, config: &Config) -> bool {
+    node::catalog(config.tools.clone()).is_ok_and(|catalog| {
+        Plan::check(&document.value, &catalog, &config.limits)
+            .is_err_and(|findings| lacks_tool(&findings))
+    })
+}
+
+/// Whether the check of a plan has found a tool that a worker would have to declare.
+pub(super) fn lacks_tool(findings: &[Finding]) -> bool {
+    findings
+        .iter()
+        .any(|finding| finding.message.contains("unknown tool"))
 }
 
 /// The plan in a document. All errors are reported together, each with its line.
-pub(super) fn checked_plan(document: &Document, config: &Config) -> Result<Plan, Failure> {
-    match check_plan(document, config)? {
+pub(super) fn checked_plan(
+    document: &Document,
+    config: &Config,
+    declared: Vec<Arc<dyn Tool>>,
+) -> Result<Plan, Failure> {
+    match check_plan(document, config, declared)? {
         Ok(plan) => Ok(plan),
         Err(findings) => {
             let lines = findings
@@ -90,8 +114,12 @@ pub(super) fn server_limits() -> Limits {
 pub(super) fn check_plan(
     document: &Document,
     config: &Config,
+    declared: Vec<Arc<dyn Tool>>,
 ) -> Result<Result<Plan, Vec<Located>>, Failure> {
-    let catalog = node::catalog(config.tools.clone())?;
+    let tools = crane_tools::standard(config.tools.clone())
+        .into_iter()
+        .chain(declared);
+    let catalog = ToolSet::new(tools).map_err(|error| Failure::failed(error.to_string()))?;
     let secrets = Secrets::new(config.secrets.clone());
     let checked = Plan::check(&document.value, &catalog, &config.limits).and_then(|plan| {
         let findings = plan.check_secrets(|name, tool| secrets.check(name, tool));

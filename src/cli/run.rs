@@ -24,6 +24,7 @@ use super::place::Data;
 use super::remote::{Found, Place};
 use super::runs::Reference;
 use super::screen::Screen;
+use super::supervised::WorkOptions;
 use super::{door, request, session, watch};
 use crate::config::LOCAL_NAME;
 use crate::live::Live;
@@ -36,6 +37,7 @@ use crate::plan_file::Document;
 #[command(
     after_help = "Examples:\n  crane run examples/order.yaml --input price=3\n  \
     crane run --prompt \"calculate (10 + 5) * 2\"\n  crane run --resume\n  \
+    crane run --work \"python shop.py\" plan.yaml\n  \
     crane run examples/order.yaml --server http://127.0.0.1:8080 --detach\n\n\
     Exit codes: 0 completed, 1 failed or cancelled, 2 usage or invalid plan, \
     70 the store failed, 130 interrupted (resumable; on a server the run continues)"
@@ -80,6 +82,9 @@ pub(super) struct Arguments {
     output: Shape,
 
     #[command(flatten)]
+    work: WorkOptions,
+
+    #[command(flatten)]
     place: Place,
 }
 
@@ -121,7 +126,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         if arguments.detach {
             return Err(detach_needs_a_server());
         }
-        return resume::resume(id, shape, is_verbose, &data).await;
+        return resume::resume(id, shape, is_verbose, &data, &arguments.work).await;
     }
     if arguments.plan.is_none() && arguments.prompt.is_none() {
         return Err(Failure::usage(
@@ -132,10 +137,22 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     if arguments.detach && matches!(found, Found::Data(_)) {
         return Err(detach_needs_a_server());
     }
+    let has_workers = !arguments.work.commands.is_empty();
+    if let (true, Found::Server(server)) = (has_workers, &found) {
+        return Err(Failure::usage(format!(
+            "--work needs a node in this process, but the run would go to {}; use `crane serve --work` \
+             there, or another directory with --data DIR",
+            server.client.server()
+        )));
+    }
     let order = match &found {
         Found::Data(data) => {
             let config = data.find()?;
-            let read = |path: &Path| request::read_plan(path, &config);
+            let read = |path: &Path| match has_workers || !config.workers.is_empty() {
+                // The node checks it when the workers have declared their tools.
+                true => request::read_document(path, &config.limits),
+                false => request::read_plan(path, &config),
+            };
             Order::read(&arguments, read, &config.limits)?
         }
         // The server checks the plan: its tools and limits may differ.
@@ -146,7 +163,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         }
     };
     match &found {
-        Found::Data(data) => here(order, data, shape, is_verbose).await,
+        Found::Data(data) => here(order, data, &arguments.work, shape, is_verbose).await,
         Found::Server(server) => {
             remote::start(order, server, arguments.detach, shape, is_verbose).await
         }
@@ -161,7 +178,13 @@ fn detach_needs_a_server() -> Failure {
 }
 
 /// Executes a new run with a node in this process.
-async fn here(order: Order, data: &Data, shape: Shape, is_verbose: bool) -> Result<u8, Failure> {
+async fn here(
+    order: Order,
+    data: &Data,
+    work: &WorkOptions,
+    shape: Shape,
+    is_verbose: bool,
+) -> Result<u8, Failure> {
     let plan = order.plan;
     let mut request = Request {
         prompt: order.prompt,
@@ -172,10 +195,11 @@ async fn here(order: Order, data: &Data, shape: Shape, is_verbose: bool) -> Resu
         ..Request::default()
     };
     let accepted = Cell::new(None);
-    let outcome = session::with_node(data, async |node: &Node| {
+    let outcome = session::with_workers(data, work, async |node, workers| {
         mention_others(node, data);
         let screen = Screen::new(Live::of_one().verbose(is_verbose));
         node.runtime().complete(&mut request).await?;
+        workers.wait_for_tools(node, &request).await;
         let submitted = node.runtime().submit(request, false).await;
         let submitted = submitted.map_err(|error| request::refused(error, plan.as_ref()))?;
         let id = submitted.run.id;
@@ -188,7 +212,7 @@ async fn here(order: Order, data: &Data, shape: Shape, is_verbose: bool) -> Resu
         Ok(run) => watch::report(&run, LOCAL_NAME, shape, &data.option()),
         Err(failure) => {
             if let (Failure::Interrupted, Some(id)) = (&failure, accepted.get()) {
-                note_resumable(&format!("run {id} is"), &format!(" {id}"), data);
+                note_resumable(&format!("run {id} is"), &format!(" {id}"), data, work);
             }
             Err(failure)
         }
@@ -213,9 +237,10 @@ fn path_of(node: &Node) -> String {
     path.display().to_string()
 }
 
-fn note_resumable(what: &str, id: &str, data: &Data) {
+fn note_resumable(what: &str, id: &str, data: &Data, work: &WorkOptions) {
     output::note(&format!(
-        "{what} saved; to resume: crane run --resume{id}{}",
-        data.option()
+        "{what} saved; to resume: crane run --resume{id}{}{}",
+        data.option(),
+        work.option()
     ));
 }

@@ -6,11 +6,13 @@
 //!                                          └─> otherwise: printed with the command that answers them
 //! ```
 //!
-//! As soon as a run of this process waits for somebody, other commands can reach it, see [`Door`].
+//! As soon as a run of this process waits for somebody or may need a worker, other commands can reach it, see
+//! [`Door`].
 
 mod answer;
 mod questions;
 mod terminal;
+mod unserved;
 
 use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -80,12 +82,20 @@ impl Screen {
             terminal,
             door: None,
         };
+        if !node.runtime().desk().records().is_empty() {
+            desk.open_door();
+        }
+        let (url, option) = (
+            desk.door.as_ref().map(|door| door.url().to_owned()),
+            data.option(),
+        );
         let outcome = {
             let asking = Box::pin(desk.ask_all());
             tokio::select! {
                 biased;
                 outcome = work => outcome,
                 never = asking => match never {},
+                never = unserved::report(node, url, &option) => match never {},
             }
         };
         // The last answer may have ended the work at once.

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! The node does not fork, writes no pid file and does not change its user: a service manager or a
-//! container runtime does that. It also works as process 1: it handles its signals, and since it
-//! starts no other processes, it has none to reap.
+//! container runtime does that. It also works as process 1: it handles its signals, and reaps the
+//! workers that it starts, though not their orphans.
 
 use std::io::IsTerminal;
 use std::net::SocketAddr;
@@ -20,12 +20,14 @@ use clap::Args;
 use crane_store::postgres;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::config::warn;
 use super::door::Door;
 use super::failure::Failure;
 use super::interrupt::Interrupt;
 use super::place::Service;
+use super::supervised::{SupervisedWorkers, WorkOptions};
 use crate::api::{self, Api, Parts};
 use crate::cluster::Mode;
 use crate::config::{Config, Loaded, Purpose};
@@ -46,6 +48,9 @@ use crate::{metrics, output, telemetry};
 pub(super) struct Arguments {
     #[command(flatten)]
     service: Service,
+
+    #[command(flatten)]
+    work: WorkOptions,
 }
 
 /// Serves until a signal, a drain or a failure stops the node.
@@ -74,6 +79,13 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
     };
     // Steps that were restored may need it already, and wait.
     node.runtime().set_public_url(&public_url(config, address));
+    let workers = match SupervisedWorkers::start(&node, config, &arguments.work) {
+        Ok(workers) => workers,
+        Err(failure) => {
+            node.close(Duration::ZERO).await?;
+            return Err(failure);
+        }
+    };
     let life = Life::default();
     let node = node.join(life.clone()).await?;
     let listener = bound
@@ -92,11 +104,12 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
         config: access.clone(),
         life: life.clone(),
     });
-    let server = Server::new(api::router(api), &access, tls.clone(), life.clone());
+    let router = workers.hold_plans(api::router(api));
+    let server = Server::new(router, &access, tls.clone(), life.clone());
     let mut serving = JoinSet::new();
     serving.spawn(server.run(listener));
     let stopped = tokio::select! {
-        stopped = attend(&node, config, &life, &mut interrupt, &mut serving) => stopped,
+        stopped = attend(&node, &workers, config, &life, &mut interrupt, &mut serving) => stopped,
         // These two never end.
         () = reload(tls, hangups) => Ok(0),
         () = watch(&node) => Ok(0),
@@ -209,6 +222,7 @@ fn public_url(config: &Config, address: SocketAddr) -> String {
 /// Waits until the node has to stop, and closes everything in order.
 async fn attend(
     node: &Node,
+    workers: &SupervisedWorkers,
     config: &Config,
     life: &Life,
     interrupt: &mut Interrupt,
@@ -225,7 +239,7 @@ async fn attend(
         output::note(&format!("cut off from the cluster: {reason}"));
     }
     let stopped = tokio::select! {
-        stopped = stop(node, config, life, serving) => stopped?,
+        stopped = stop(node, workers, config, life, serving) => stopped?,
         // Everything acknowledged is durable, also without an orderly close.
         () = interrupt.next() => return Err(Failure::Interrupted),
     };
@@ -247,6 +261,7 @@ async fn cut_off(node: &Node) -> String {
 /// forward them until its own connections have ended.
 async fn stop(
     node: &Node,
+    workers: &SupervisedWorkers,
     config: &Config,
     life: &Life,
     serving: &mut JoinSet<()>,
@@ -260,7 +275,7 @@ async fn stop(
             "leaving the cluster, waiting up to {wait} for running steps; press Ctrl-C again to stop \
              now"
         ));
-        cluster.hand_over().await;
+        tokio::join!(cluster.hand_over(), workers.stop(grace));
     }
     let is_empty = node.cluster().is_some_and(|c| c.mode() == Mode::Shared);
     if is_empty {
@@ -271,7 +286,10 @@ async fn stop(
         output::note(&format!(
             "waiting up to {wait} for running steps; press Ctrl-C again to stop now"
         ));
-        node.close(grace).await?;
+        // Workers first: the node has to record their last results.
+        let begun = Instant::now();
+        workers.stop(grace).await;
+        node.close(grace.saturating_sub(begun.elapsed())).await?;
     }
     life.advance(Phase::Closing);
     serving.join_next().await;

@@ -18,6 +18,7 @@ use crane_store::embedded;
 use super::failure::Failure;
 use super::interrupt::Interrupt;
 use super::place::Data;
+use super::supervised::{SupervisedWorkers, WorkOptions};
 use crate::config::{Config, DEFAULT_DATA};
 use crate::node::Node;
 use crate::output;
@@ -49,10 +50,38 @@ pub(super) async fn to_save<T>(
     with_config(&config, work).await
 }
 
+/// As [`with_node`], with the workers of the configuration and of `options`. The work begins when they have
+/// declared their tools.
+pub(super) async fn with_workers<T>(
+    data: &Data,
+    options: &WorkOptions,
+    work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let config = data.find()?;
+    let (node, mut interrupt) = open(&config).await?;
+    let workers = match SupervisedWorkers::start(&node, &config, options) {
+        Ok(workers) => workers,
+        Err(failure) => {
+            node.close(GRACE).await?;
+            return Err(failure);
+        }
+    };
+    let work = async |node: &Node| {
+        workers.declared().await?;
+        Box::pin(work(node, &workers)).await
+    };
+    attend(&node, &workers, &mut interrupt, work).await
+}
+
 async fn with_config<T>(
     config: &Config,
     work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
+    let (node, mut interrupt) = open(config).await?;
+    attend(&node, &SupervisedWorkers::default(), &mut interrupt, work).await
+}
+
+async fn open(config: &Config) -> Result<(Node, Interrupt), Failure> {
     if config.store.postgres.is_none() {
         refuse_parent(&config.node.data)?;
     }
@@ -65,7 +94,7 @@ async fn with_config<T>(
             return Err(Failure::Interrupted);
         }
     };
-    attend(&node, &mut interrupt, work).await
+    Ok((node, interrupt))
 }
 
 /// Works with a node on `data`, which must exist: a command that only reads must not create it.
@@ -73,11 +102,17 @@ pub(super) async fn with_existing<T>(
     data: &Data,
     work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let config = data.find()?;
-    if config.store.postgres.is_none() {
-        require(&config.node.data)?;
-    }
+    require_existing(data)?;
     with_node(data, work).await
+}
+
+/// As [`require`], unless the runs are in a database.
+pub(super) fn require_existing(data: &Data) -> Result<(), Failure> {
+    let config = data.find()?;
+    match config.store.postgres {
+        Some(_) => Ok(()),
+        None => require(&config.node.data),
+    }
 }
 
 /// Works with a node that is configured as for `data` and stores nothing.
@@ -88,7 +123,7 @@ pub(super) async fn without_data<T>(
     let config = data.find()?;
     let mut interrupt = Interrupt::listen()?;
     let node = Node::in_memory(&config).await?;
-    attend(&node, &mut interrupt, work).await
+    attend(&node, &SupervisedWorkers::default(), &mut interrupt, work).await
 }
 
 /// Refuses a data directory that does not exist or is another directory, and names the option for the
@@ -136,6 +171,7 @@ fn inner_store(data: &Path) -> Option<PathBuf> {
 
 async fn attend<T>(
     node: &Node,
+    workers: &SupervisedWorkers,
     interrupt: &mut Interrupt,
     work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
@@ -143,8 +179,17 @@ async fn attend<T>(
     let outcome = tokio::select! {
         biased;
         reason = node.runtime().failed() => return Err(Failure::Broken(reason.to_string())),
-        () = interrupt.next() => return stop(node, interrupt, work).await,
-        outcome = &mut work => outcome,
+        () = interrupt.next() => None,
+        outcome = &mut work => Some(outcome),
+    };
+    // Workers first: the node has to record their last results.
+    tokio::select! {
+        biased;
+        () = workers.stop(GRACE) => {}
+        () = interrupt.next() => node.runtime().hurry(),
+    }
+    let Some(outcome) = outcome else {
+        return stop(node, interrupt, work).await;
     };
     tokio::select! {
         closed = node.close(GRACE) => closed?,

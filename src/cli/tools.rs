@@ -113,16 +113,21 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
 }
 
 async fn list(arguments: List) -> Result<u8, Failure> {
-    let tools = match arguments.place.find()? {
-        Found::Data(data) => local::views(&data).await?,
-        Found::Server(server) => remote::views(&server.client).await?,
-    };
+    let tools = all(arguments.place).await?;
     match arguments.output {
         Format::Table => output::print(&show::list(&tools))?,
         Format::Json => output::print_json(&tools)?,
         Format::Ids => output::print(&names(&tools).join("\n"))?,
     }
     Ok(0)
+}
+
+/// The tools of a data directory or a server.
+pub(super) async fn all(place: Place) -> Result<Vec<crane_api_types::Tool>, Failure> {
+    match place.find()? {
+        Found::Data(data) => local::views(&data).await,
+        Found::Server(server) => remote::views(&server.client).await,
+    }
 }
 
 async fn show(arguments: Show) -> Result<u8, Failure> {

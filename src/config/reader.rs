@@ -105,6 +105,12 @@ impl Reader {
         setting.map_or(Origin::Default, |setting| setting.origin.clone())
     }
 
+    /// The value of a setting that was read, if it is a string.
+    pub(super) fn string(&self, name: &str) -> Option<String> {
+        let setting = self.settings.iter().find(|setting| setting.name == name)?;
+        setting.value.as_str().map(str::to_owned)
+    }
+
     /// Whether it is set in any layer.
     pub(super) fn is_set(&self, name: &str) -> bool {
         self.origin(name) != Origin::Default
@@ -188,7 +194,7 @@ impl Reader {
 
 impl Section<'_> {
     /// Reads one setting: its value from the layers, or the default.
-    fn read<T>(
+    pub(super) fn read<T>(
         &mut self,
         key: &str,
         default: T,

@@ -56,6 +56,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
         recipients,
         ..http
     };
+    let workers = super::workers::read(reader);
     let log = log(reader.section("log"));
     let config = Config {
         node,
@@ -64,7 +65,12 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
         store,
         cluster,
         tools: ToolsConfig { http },
+        secret_variables: secrets
+            .keys()
+            .filter_map(|name| reader.string(&format!("secrets.{name}.env")))
+            .collect(),
         secrets,
+        workers,
         log,
     };
     (config, warnings)

@@ -14,3 +14,4 @@ mod program;
 mod server;
 mod service;
 mod upgrade;
+mod work;

@@ -180,9 +180,17 @@ impl Running {
         self.stdout.read_to_string(&mut self.printed).unwrap();
         Ended {
             code: self.child.wait().unwrap().code(),
-            stdout: self.printed,
+            stdout: std::mem::take(&mut self.printed),
             stderr,
         }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // The process may have ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 

@@ -13,6 +13,7 @@ use super::super::format::Shape;
 use super::super::place::Data;
 use super::super::runs::{self, Reference};
 use super::super::screen::Screen;
+use super::super::supervised::WorkOptions;
 use super::super::{session, watch};
 use super::{note_resumable, path_of};
 use crate::config::LOCAL_NAME;
@@ -31,9 +32,11 @@ pub(super) async fn resume(
     shape: Shape,
     is_verbose: bool,
     data: &Data,
+    work: &WorkOptions,
 ) -> Result<u8, Failure> {
     let named = Cell::new(None);
-    let outcome = session::with_existing(data, async |node: &Node| {
+    session::require_existing(data)?;
+    let outcome = session::with_workers(data, work, async |node, _| {
         let unfinished = match &run {
             Some(run) => {
                 let id = runs::find(node, run).await?;
@@ -59,7 +62,7 @@ pub(super) async fn resume(
         Err(failure) => {
             if let Failure::Interrupted = failure {
                 let id = named.get().map(|id| format!(" {id}")).unwrap_or_default();
-                note_resumable("unfinished runs are", &id, data);
+                note_resumable("unfinished runs are", &id, data, work);
             }
             return Err(failure);
         }

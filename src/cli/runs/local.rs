@@ -15,6 +15,7 @@ use super::super::failure::Failure;
 use super::super::format::{Format, raw};
 use super::super::place::Data;
 use super::super::screen::Screen;
+use super::super::supervised::WorkOptions;
 use super::super::{request, session, watch};
 use super::reference::{Reference, only};
 use super::send::Sending;
@@ -268,7 +269,8 @@ pub(super) async fn send(sending: &Sending, data: &Data) -> Result<u8, Failure> 
 pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure> {
     let option = data.option();
     let retried = Cell::new(None);
-    let run = session::with_existing(data, async |node: &Node| {
+    session::require_existing(data)?;
+    let run = session::with_workers(data, &WorkOptions::default(), async |node, _| {
         let id = find(node, &arguments.id).await?;
         let before = loaded(node, id).await?;
         // Checked before the command is sent, since the command wakes the run, and an unfinished

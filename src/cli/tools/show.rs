@@ -44,6 +44,10 @@ pub(super) fn describe(tool: &Tool) -> String {
         "calls        {}",
         calls(tool.running, tool.waiting)
     ));
+    if let Some((workers, slots)) = tool.workers.zip(tool.slots) {
+        lines.push(format!("workers      {workers}"));
+        lines.push(format!("slots        {slots} free"));
+    }
     if let Some(LastError { at, message, .. }) = &tool.last_error {
         lines.push(format!("last error   {at} {message}"));
     }

@@ -1,0 +1,39 @@
+//! Prints how to connect a worker when steps of this process wait for one.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use crate::node::Node;
+use crate::{output, tool_view};
+
+/// How often the tools are checked. Events would not do: a resumed step has begun to wait long ago.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// Prints once for each tool; `url` is where the node listens, and `option` leads a command there.
+pub(super) async fn report(node: &Node, url: Option<String>, option: &str) -> Infallible {
+    let (Some(url), Some(data)) = (url, node.data()) else {
+        return std::future::pending().await;
+    };
+    let mut looks: HashMap<String, u64> = HashMap::new();
+    loop {
+        tokio::time::sleep(LOOK).await;
+        for tool in node.runtime().tools().iter().map(tool_view::tool) {
+            if tool.workers != Some(0) || tool.waiting == 0 {
+                continue;
+            }
+            let name = tool.name;
+            let count = looks.entry(name.clone()).or_default();
+            *count += 1;
+            // Not at the first look: a worker may be restarting.
+            if *count == 2 {
+                output::note(&format!(
+                    "no worker serves {name}; listening on {url}, with the token in {}\n\
+                     to start one: crane work --tool {name}{option} -- COMMAND\n\
+                     or press Ctrl-C, and then: crane run --resume{option} --work \"COMMAND\"",
+                    data.join("node.json").display()
+                ));
+            }
+        }
+    }
+}

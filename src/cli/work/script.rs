@@ -1,0 +1,144 @@
+//! The command of `crane work`: its environment, its streams and its exit codes.
+
+use std::env;
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+use crane_client::{Json, Task, TaskError, TaskErrorKind};
+use crane_core::limits;
+use rustix::fs::{Access, access};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::unix::pipe::Receiver;
+
+use super::super::failure::Failure;
+use super::super::process::{self, Pipes, ProcessGuard};
+use crate::output;
+
+/// With `--env`, this variable has the idempotency key of the task.
+const KEY_VARIABLE: &str = "CRANE_TASK_KEY";
+/// EX_USAGE and EX_DATAERR of sysexits.h: the same input would fail again.
+const PERMANENT: [i32; 2] = [64, 65];
+
+/// A command that is started for each task.
+pub(super) struct Script {
+    program: OsString,
+    arguments: Vec<OsString>,
+    variables: Vec<String>,
+    guard: ProcessGuard,
+}
+
+impl Script {
+    /// Refuses a program that is missing: it would take tasks only to fail them.
+    pub(super) fn new(command: &[OsString], mut variables: Vec<String>) -> Result<Self, Failure> {
+        let (program, arguments) = command
+            .split_first()
+            .ok_or_else(|| Failure::usage("missing command"))?;
+        if !is_executable(program) {
+            return Err(Failure::usage(format!(
+                "cannot start {program:?}: not found, or not executable; a script needs a path such as \
+                 ./tool.sh, and chmod +x"
+            )));
+        }
+        for name in &variables {
+            if name != KEY_VARIABLE && env::var_os(name).is_none() {
+                output::note(&format!("warning: --env {name}: the variable is not set"));
+            }
+        }
+        variables.push("PATH".to_owned());
+        Ok(Self {
+            program: program.clone(),
+            arguments: arguments.to_vec(),
+            variables,
+            guard: ProcessGuard::start()?,
+        })
+    }
+
+    fn command(&self, task: &Task) -> Command {
+        let mut command = Command::new(&self.program);
+        command.args(&self.arguments).env_clear();
+        command.envs(
+            self.variables
+                .iter()
+                .filter_map(|name| match name.as_str() {
+                    KEY_VARIABLE => Some((name, OsString::from(&task.key))),
+                    _ => Some((name, env::var_os(name)?)),
+                }),
+        );
+        command
+    }
+
+    /// Runs the command for a task. All its processes are killed when the future is dropped.
+    pub(super) async fn call(self: Arc<Self>, task: Task) -> Result<Json, TaskError> {
+        let spawned = self.guard.spawn(&mut self.command(&task));
+        let (mut group, pipes) = spawned.map_err(|error| self.broken(&error))?;
+        let Pipes {
+            mut stdin,
+            stdout,
+            stderr,
+        } = pipes;
+        let input = format!("{}\n", task.input.as_ref().map_or("null", Json::as_str));
+        let name = format!("{} {}", task.run_id, task.step);
+        let (status, printed, last_line, _) = tokio::try_join!(
+            async { group.wait().await.map_err(|error| self.broken(&error)) },
+            self.read(stdout),
+            async { Ok(process::log_lines(&name, stderr).await) },
+            // A command need not read its input.
+            async move { Ok(stdin.write_all(input.as_bytes()).await) },
+        )?;
+        let kind = match status.code() {
+            Some(0) => return Ok(output_of(&printed)),
+            Some(code) if PERMANENT.contains(&code) => TaskErrorKind::Permanent,
+            Some(_) | None => TaskErrorKind::Transient,
+        };
+        let colon = if last_line.is_empty() { "" } else { ": " };
+        Err(self.failure(
+            kind,
+            &format!("{}{colon}{last_line}", process::ending(status)),
+        ))
+    }
+
+    async fn read(&self, stdout: Receiver) -> Result<Vec<u8>, TaskError> {
+        let (mut printed, most) = (Vec::new(), limits::COMMAND_OUTPUT_BYTES);
+        let read = stdout.take(most as u64 + 1).read_to_end(&mut printed).await;
+        if read.map_err(|error| self.broken(&error))? > most {
+            let problem = format!(
+                "printed more than {} MiB; write a file and print its name",
+                most >> 20
+            );
+            return Err(self.failure(TaskErrorKind::Permanent, &problem));
+        }
+        Ok(printed)
+    }
+
+    fn broken(&self, error: &io::Error) -> TaskError {
+        self.failure(TaskErrorKind::Transient, &format!("cannot be run: {error}"))
+    }
+
+    fn failure(&self, kind: TaskErrorKind, problem: &str) -> TaskError {
+        TaskError {
+            kind: Some(kind),
+            message: Some(format!("{} {problem}", self.program.display())),
+            retry_after: None,
+        }
+    }
+}
+
+/// The JSON that was printed; anything else as a string, without the line breaks at its end.
+fn output_of(printed: &[u8]) -> Json {
+    let printed = String::from_utf8_lossy(printed);
+    serde_json::from_str(&printed)
+        .unwrap_or_else(|_| Json::from_value(&printed.trim_end_matches(['\r', '\n']).into()))
+}
+
+fn is_executable(program: &OsStr) -> bool {
+    let can_run = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
+    if program.as_encoded_bytes().contains(&b'/') {
+        return can_run(Path::new(program));
+    }
+    // Without PATH the system has places of its own.
+    env::var_os("PATH")
+        .is_none_or(|paths| env::split_paths(&paths).any(|path| can_run(&path.join(program))))
+}

@@ -1,0 +1,57 @@
+//! `crane workers`: the workers that are connected to a node or its cluster.
+
+use clap::Args;
+use crane_client::WorkerSession;
+use crane_core::limits::WORKER_NAME_BYTES;
+
+use super::failure::Failure;
+use super::format::Format;
+use super::remote::{Place, attend};
+use crate::output::{self, Table, one_line, seconds};
+
+/// List the workers that are connected
+#[derive(Debug, Args)]
+pub(super) struct Arguments {
+    /// How to print it
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Format,
+
+    #[command(flatten)]
+    place: Place,
+}
+
+/// Executes the command.
+pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
+    let client = arguments.place.running_node()?;
+    let workers = attend(async { Ok(client.workers().await?) }).await?;
+    match arguments.output {
+        Format::Table | Format::Ids if workers.is_empty() => output::note("no workers found"),
+        Format::Table => output::print(&table(&workers))?,
+        Format::Json => output::print_json(&workers)?,
+        Format::Ids => {
+            for session in workers
+                .iter()
+                .filter_map(|worker| worker.session.as_deref())
+            {
+                output::print(&one_line(session, WORKER_NAME_BYTES))?;
+            }
+        }
+    }
+    Ok(0)
+}
+
+fn table(workers: &[WorkerSession]) -> String {
+    let mut table = Table::new(["WORKER", "STATE", "TASKS", "FREE", "NODE", "SINCE", "TOOLS"]);
+    for worker in workers {
+        table.row([
+            one_line(worker.worker.as_deref().unwrap_or("-"), WORKER_NAME_BYTES),
+            worker.state.clone(),
+            worker.holding.to_string(),
+            worker.slots.to_string(),
+            worker.node.clone(),
+            seconds(worker.since),
+            worker.tools.join(", "),
+        ]);
+    }
+    table.render()
+}
