@@ -1,0 +1,30 @@
+"""Crane for Python: `Worker` serves your functions as tools, `Client` starts and follows runs."""
+
+from . import models, sync, testing
+from ._client import Client, Progress
+from ._context import Context
+from ._errors import ApiError, Error, Permanent, Transient, Unreachable
+from ._tool import Step, Tool
+from ._worker import Worker
+from .models import Event, OpenWait, Run, RunSummary
+
+__all__ = [
+    "ApiError",
+    "Client",
+    "Context",
+    "Error",
+    "Event",
+    "OpenWait",
+    "Permanent",
+    "Progress",
+    "Run",
+    "RunSummary",
+    "Step",
+    "Tool",
+    "Transient",
+    "Unreachable",
+    "Worker",
+    "models",
+    "sync",
+    "testing",
+]

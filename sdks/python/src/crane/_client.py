@@ -1,0 +1,210 @@
+"""The client's methods. `crane.sync` offers the same ones without `await`."""
+
+import builtins
+import json
+import math
+import time
+import uuid
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from contextlib import aclosing
+from typing import Any, ClassVar, Literal
+from urllib.parse import urlencode
+
+from pydantic import BaseModel
+
+from ._channel import AsyncChannel, Channel
+from ._http import Endpoint, path
+from ._transport import Transport
+from ._values import Duration, duration, encode, present
+from .models import Event, OpenWait, Run, RunSummary
+
+RunRef = str | uuid.UUID | Run | RunSummary | OpenWait | Event
+"""A run's id, or anything that has one."""
+
+
+class Progress(BaseModel):
+    """What a running step reported with `Context.progress`."""
+
+    step: str
+    attempt: int
+    data: Any
+
+
+class Client:
+    """Starts, follows and changes runs. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN.
+
+    Methods raise `ApiError` or `Unreachable`. While the server is unavailable, requests that cannot take effect
+    twice are repeated for `retry_for` seconds.
+    """
+
+    _channel: ClassVar[type[Channel]] = AsyncChannel
+
+    def __init__(self, server: str | None = None, token: str | None = None, *, retry_for: float = 15) -> None:
+        self._transport = Transport(self._channel, Endpoint(server, token), retry_for)
+
+    async def __aenter__(self) -> "Client":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Closes the client's idle connections."""
+        self._transport.close()
+
+    async def submit(
+        self,
+        plan: Sequence[Mapping[str, Any]] | Mapping[str, Any] | None = None,
+        *,
+        plan_name: str | None = None,
+        prompt: str | None = None,
+        input: Mapping[str, Any] | BaseModel | None = None,
+        labels: Mapping[str, str] | None = None,
+        key: str | None = None,
+        wait: Duration | None = None,
+    ) -> Run:
+        """Starts a run of a list of steps, a whole plan, a stored plan or a prompt. It is on disk on return.
+
+        The same `key` again returns the same run. With `wait` (up to 60 s) the call returns when the run has
+        ended or that time is over.
+        """
+        if isinstance(plan, str):
+            raise TypeError(f'invalid plan "{plan:.40}"; pass steps or a dictionary, or use plan_name= or prompt=')
+        if isinstance(plan, Sequence):
+            plan = {"steps": plan}
+        body = encode(present(plan=plan, plan_name=plan_name, prompt=prompt, input=input, labels=labels))
+        query = _query(None, wait=duration(wait) if wait else None)
+        return Run.model_validate(await self._json("POST", "/runs" + query, body, key))
+
+    async def get(self, run: RunRef) -> Run:
+        """Returns the run as it is now. Values above 1 MiB appear as `{"$payload": {"bytes", "hash"}}`."""
+        return Run.model_validate(await self._json("GET", _path(run)))
+
+    async def wait(self, run: RunRef, *, timeout: float | None = None) -> Run:
+        """Returns the run when it has completed, failed or been cancelled, with its whole `result`.
+
+        Raises `TimeoutError` after `timeout` seconds; the run continues.
+        """
+        deadline = math.inf if timeout is None else time.monotonic() + timeout
+        while True:
+            body, _ = await self._transport.request("GET", _path(run), deadline=deadline)
+            run = Run.model_validate_json(body)
+            if run.status in ("completed", "failed", "cancelled"):
+                break
+            async with aclosing(self._transport.follow(_path(run, "events"), run.seq, deadline)) as frames:
+                async for frame in frames:
+                    if frame.get(b"event") in (b"run_completed", b"run_failed", b"run_cancelled"):
+                        break
+        if _is_payload(run.result):
+            run.result = await self.result(run)
+        return run
+
+    async def events(
+        self, run: RunRef, *, after: int = 0, on_progress: Callable[[Progress], object] | None = None
+    ) -> AsyncGenerator[Event, None]:
+        """Yields the events with a `seq` above `after` until the run ends: each once, also across interruptions.
+
+        Progress has no `seq` and is not stored; it goes to `on_progress`.
+        """
+        async with aclosing(self._transport.follow(_path(run, "events"), after)) as frames:
+            async for frame in frames:
+                if b"id" in frame:
+                    yield Event.model_validate_json(frame[b"data"])
+                elif on_progress and frame.get(b"event") == b"step_progress":
+                    on_progress(Progress.model_validate_json(frame[b"data"]))
+
+    async def list(
+        self,
+        *,
+        status: str | None = None,
+        labels: Mapping[str, str] | None = None,
+        limit: int = 10,
+        before: RunRef | None = None,
+    ) -> builtins.list[Run]:
+        """Returns up to `limit` (at most 100) runs, newest first. Pass the last one as `before` to get more."""
+        query = _query(labels, status=status, limit=limit, before=_id(before) if before else None)
+        return [Run.model_validate(run) for run in await self._json("GET", "/runs" + query)]
+
+    async def cancel(self, run: RunRef) -> Run:
+        """Cancels a run. Raises `ApiError` (409) if it has ended."""
+        return Run.model_validate(await self._json("DELETE", _path(run)))
+
+    async def retry(
+        self, run: RunRef, *, assume: Mapping[str, Any] | None = None, repeat: Sequence[str] | None = None
+    ) -> Run:
+        """Resumes a failed or cancelled run, and keeps its completed steps.
+
+        Name each step with an unknown outcome: in `assume` with its output, or in `repeat`.
+        """
+        body = encode(present(assume=assume, repeat=repeat))
+        return Run.model_validate(await self._json("POST", _path(run, "retry"), body))
+
+    async def signal(self, run: RunRef, name: str, data: object = None, *, key: str | None = None) -> RunSummary:
+        """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        return await self._post(_path(run, "signals", name), {} if data is None else data, key or uuid.uuid4().hex)
+
+    async def approve(self, run: RunRef, step: str, *, comment: str | None = None) -> RunSummary:
+        """Approves the step with this address."""
+        return await self._post(_path(run, "steps", step, "approve"), present(comment=comment))
+
+    async def reject(self, run: RunRef, step: str, *, comment: str | None = None) -> RunSummary:
+        """Rejects the step with this address, which fails it."""
+        return await self._post(_path(run, "steps", step, "reject"), present(comment=comment))
+
+    async def answer(self, run: RunRef, step: str, data: object) -> RunSummary:
+        """Answers the question of the step with this address."""
+        return await self._post(_path(run, "steps", step, "answer"), data)
+
+    async def waits(
+        self,
+        *,
+        kind: Literal["approval", "ask", "signal"] | None = None,
+        labels: Mapping[str, str] | None = None,
+        limit: int = 100,
+    ) -> builtins.list[OpenWait]:
+        """Returns up to `limit` steps that wait for an approval, an answer or a signal."""
+        waits: builtins.list[OpenWait] = []
+        before = None
+        while len(waits) < limit:
+            query = _query(labels, kind=kind, limit=min(limit - len(waits), 100), before=before)
+            body, headers = await self._transport.request("GET", "/waits" + query)
+            waits += map(OpenWait.model_validate, json.loads(body))
+            if not (before := headers.get("x-next")):
+                break
+        return waits
+
+    async def result(self, run: RunRef) -> Any:
+        """Returns the whole result of a completed run, however large."""
+        return await self._json("GET", _path(run, "result"))
+
+    async def output(self, run: RunRef, step: str) -> Any:
+        """Returns the whole output of a step, however large."""
+        return await self._json("GET", _path(run, "steps", step, "output"))
+
+    async def input(self, run: RunRef, step: str) -> Any:
+        """Returns the whole input of a step, however large."""
+        return await self._json("GET", _path(run, "steps", step, "input"))
+
+    async def _post(self, path: str, data: object, key: str | None = None) -> RunSummary:
+        return RunSummary.model_validate(await self._json("POST", path, encode(data), key))
+
+    async def _json(self, method: str, path: str, body: bytes = b"", key: str | None = None) -> Any:
+        data, _ = await self._transport.request(method, path, body, key=key)
+        return json.loads(data)
+
+
+def _id(run: RunRef) -> str:
+    return str(run) if isinstance(run, str | uuid.UUID) else run.run_id
+
+
+def _path(run: RunRef, *segments: str) -> str:
+    return path("runs", _id(run), *segments)
+
+
+def _query(labels: Mapping[str, str] | None, **parameters: object) -> str:
+    pairs = [*present(**parameters).items(), *(("label", f"{name}={value}") for name, value in (labels or {}).items())]
+    return "?" + urlencode(pairs) if pairs else ""
+
+
+def _is_payload(value: object) -> bool:
+    return isinstance(value, dict) and value.keys() == {"$payload"}

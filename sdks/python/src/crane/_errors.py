@@ -1,0 +1,63 @@
+"""The errors that the SDK raises, and those that tools raise."""
+
+import json
+from typing import Any
+
+from ._values import Duration, duration
+
+
+class Permanent(Exception):
+    """Raised by a tool to fail its step without another attempt."""
+
+
+class Transient(Exception):
+    """Raised by a tool to fail this attempt, like any other exception, and to delay the next one."""
+
+    def __init__(self, message: str, *, retry_after: Duration | None = None) -> None:
+        super().__init__(message)
+        self.retry_after = None if retry_after is None else duration(retry_after)
+
+
+class Error(Exception):
+    """The base of all errors that the SDK raises."""
+
+
+class Unreachable(Error):
+    """No complete response arrived. If `sent` is true, the request may still have had its effect."""
+
+    def __init__(self, url: str, cause: BaseException, sent: bool = True) -> None:
+        super().__init__(url, cause, sent)
+        self.sent = sent
+
+    def __str__(self) -> str:
+        url, cause, _ = self.args
+        return f"cannot reach {url}: {str(cause) or type(cause).__name__}; check CRANE_SERVER and that Crane runs"
+
+
+class ApiError(Error):
+    """The server refused a request. `error_type`, `detail` and `details` are those of its response."""
+
+    def __init__(self, status: int, body: bytes, retry_after: str = "") -> None:
+        super().__init__(status, body, retry_after)
+        self.status = status
+        self.retry_after = int(retry_after) if retry_after.isdigit() else 0
+        self.details: dict[str, Any] = {}
+        try:
+            error = json.loads(body)
+            self.error_type: str = error["error_type"]
+            self.detail: str = error["detail"]
+            self.details = error.get("details") or {}
+        except (ValueError, KeyError, TypeError):
+            # Proxies respond with pages of their own.
+            self.error_type = "http_error"
+            self.detail = " ".join(body[:200].decode(errors="replace").split())
+
+    def __str__(self) -> str:
+        more = [error for error in self.details.get("errors", []) if error["message"] not in self.detail]
+        lines = [f"  {error['path']}: {error['message']}" for error in more]
+        return "\n".join([f"{self.detail} ({self.status} {self.error_type})", *lines])
+
+
+def is_retryable(error: Error) -> bool:
+    """Whether the same request may succeed later."""
+    return not isinstance(error, ApiError) or error.status in (408, 429) or error.status >= 500

@@ -1,0 +1,100 @@
+"""What a worker holds and still has to report, and the requests that follow from it. No threads, no network."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from ._values import encode, present
+
+INLINE_BYTES = 512 * 1024
+"""A larger output gets a request of its own."""
+_REQUEST_BYTES = 999_000
+_MESSAGE_CHARACTERS = 4_000
+
+
+def success(task: str, output: bytes) -> bytes:
+    """Encodes a result from an encoded output."""
+    return b'{"task":%b,"output":%b}' % (encode(task), output)
+
+
+def failure(task: str, kind: str, message: str, retry_after: str | None = None) -> bytes:
+    """Encodes the result of a failed attempt."""
+    message = message[:_MESSAGE_CHARACTERS].encode(errors="replace").decode()
+    return encode({"task": task, "error": present(kind=kind, message=message, retry_after=retry_after)})
+
+
+@dataclass(slots=True)
+class Batch:
+    """The body of a request, and the results that its response acknowledges."""
+
+    body: bytes
+    results: dict[str, bytes]
+
+
+class Ledger:
+    """The state of a session.
+
+    A task is *held* until its result is acknowledged or the server stops it. The server sends any task again
+    that a question does not name, so forgetting one too early would run it twice.
+    """
+
+    def __init__(self, identity: dict[str, object], slots: int) -> None:
+        self.identity = identity
+        self.slots = slots
+        self.held: set[str] = set()
+        self.running: set[str] = set()
+        self.results: dict[str, bytes] = {}
+        self.progress: dict[str, bytes] = {}
+        self._suspects: set[str] = set()
+
+    @property
+    def free(self) -> int:
+        """How many more tasks the worker can take. A stopped task keeps its slot until its function returns."""
+        return max(0, self.slots - len(self.running))
+
+    def batch(self, **members: object) -> Batch:
+        """Builds the next request, with as many results and as much progress as fit."""
+        members = {**self.identity, "slots": self.free, **members}
+        room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, self.held)) - 3 * len(self.held)
+        suspect = next((task for task in self._suspects if task in self.results), None)
+        if suspect:
+            results, progress = {suspect: self.results.pop(suspect)}, dict[str, bytes]()
+        else:
+            results, room = _take(self.results, room)
+            progress, _ = _take(self.progress, room)
+        members["holding"] = self.held.difference(results)
+        parts = (encode(members)[:-1], b",".join(results.values()), b",".join(progress.values()))
+        return Batch(b'%b,"results":[%b],"progress":[%b]}' % parts, results)
+
+    def acknowledge(self, batch: Batch, response: dict[str, Any]) -> list[dict[str, Any]]:
+        """Applies a response, and returns its tasks that are new."""
+        tasks = [t for t in response.get("tasks", ()) if t["task"] not in self.held and t["task"] not in self.running]
+        for task in tasks:
+            self.held.add(task["task"])
+            self.running.add(task["task"])
+        self.held.difference_update(batch.results, (stop["task"] for stop in response.get("stop", ())))
+        self._suspects.difference_update(batch.results)
+        return tasks
+
+    def restore(self, batch: Batch) -> None:
+        """Keeps the results of a failed request for the next one."""
+        self.results = batch.results | self.results
+
+    def isolate(self, batch: Batch, reason: str) -> None:
+        """Handles an invalid request: each result is sent alone, and fails its step if that is invalid, too."""
+        for task, result in batch.results.items():
+            is_invalid = task in self._suspects
+            self.results[task] = (
+                failure(task, "permanent", f"cannot send the result: {reason}") if is_invalid else result
+            )
+            self._suspects.add(task)
+
+
+def _take(waiting: dict[str, bytes], room: int) -> tuple[dict[str, bytes], int]:
+    taken: dict[str, bytes] = {}
+    for task, item in waiting.items():
+        if len(item) < room:
+            taken[task] = item
+            room -= len(item) + 1
+    for task in taken:
+        del waiting[task]
+    return taken, room

@@ -1,0 +1,193 @@
+"""Executes a session's tasks: async tools on the event loop, others in threads."""
+
+import asyncio
+import functools
+import inspect
+import logging
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from pydantic_core import from_json
+
+from ._context import Context
+from ._errors import ApiError, Permanent, Transient
+from ._http import path
+from ._ledger import INLINE_BYTES, Ledger, failure, success
+from ._nodes import Nodes
+from ._session import Session
+from ._threads import Threads
+from ._tool import Tool
+from ._values import encode
+
+log = logging.getLogger("crane")
+
+_CLEANUP_SECONDS = 1
+_FORGET_SECONDS = 60
+
+
+@dataclass(slots=True)
+class _Job:
+    id: str
+    task: dict[str, Any]
+    context: Context
+    # Set only while an async tool runs. A thread cannot be interrupted, and keeps its slot until it returns.
+    interruptible: asyncio.Task[Any] | None = None
+    is_stopped_by_server: bool = False
+
+
+class Runner:
+    """Runs the tasks of one session. `receive` and `fail` are called by the session's threads."""
+
+    def __init__(self, tools: Mapping[str, Tool[..., Any]], nodes: Nodes, ledger: Ledger, threads: Threads) -> None:
+        self._tools = tools
+        self._nodes = nodes
+        self._threads = threads
+        self._loop = asyncio.get_running_loop()
+        self._session = Session(nodes, ledger, self)
+        # Requests that cross each other can bring more tasks than there are slots.
+        self._slots = asyncio.Semaphore(ledger.slots)
+        self._jobs: dict[str, _Job] = {}
+        self._running: set[asyncio.Task[None]] = set()
+        self._is_closing = False
+        self._failure: asyncio.Future[Exception] = self._loop.create_future()
+
+    async def serve(self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float) -> None:
+        """Runs tasks until `stop`. Running ones then get `grace` seconds, or the time until `hurry`."""
+        self._session.start()
+        deadline = 0.0
+        try:
+            await _first([stop, self._failure], None)
+            self._session.drain()
+            deadline = self._loop.time() + grace
+            if self._running and not self._failure.done():
+                log.info("waiting up to %gs for running tasks; press Ctrl-C again to stop now", grace)
+            while self._running and self._loop.time() < deadline and not (hurry.done() or self._failure.done()):
+                await _first([*self._running, hurry, self._failure], deadline - self._loop.time())
+        finally:
+            await self._close(0 if hurry.done() else deadline)
+        if self._failure.done():
+            raise self._failure.result()
+
+    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]]) -> None:
+        """Starts and stops tasks."""
+        self._loop.call_soon_threadsafe(self._apply, tasks, stops, time.monotonic())
+
+    def fail(self, error: Exception) -> None:
+        """Makes `serve` raise the error."""
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(lambda: self._failure.done() or self._failure.set_result(error))
+
+    async def _close(self, deadline: float) -> None:
+        self._is_closing = True
+        self._session.drain()
+        for job in self._jobs.values():
+            _cancel(job, "shutdown")
+        if self._running:
+            await asyncio.wait(self._running, timeout=_CLEANUP_SECONDS)
+        timeout = max(deadline - self._loop.time(), _CLEANUP_SECONDS)
+        await self._threads.run(lambda: self._session.close(timeout))
+
+    def _apply(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], received: float) -> None:
+        if self._is_closing:
+            return
+        delay = time.monotonic() - received
+        if delay > 1:
+            log.warning("the event loop was blocked for %.1fs; define tools that block without `async`", delay)
+        for task in tasks:
+            timeout = task["timeout_ms"] / 1000 - delay
+            context = Context(
+                run_id=task["run_id"],
+                step=task["step"],
+                attempt=task["attempt"],
+                key=task["key"],
+                deadline=time.time() + timeout,
+                trace_id=task.get("trace_id"),
+                on_progress=functools.partial(self._session.progress, task["task"]),
+            )
+            job = self._jobs[task["task"]] = _Job(task["task"], task, context)
+            running = self._loop.create_task(self._run(job, timeout))
+            self._running.add(running)
+            running.add_done_callback(self._running.discard)
+        for stop in stops:
+            if job := self._jobs.get(stop["task"]):
+                job.is_stopped_by_server = True
+                _cancel(job, stop["reason"])
+
+    async def _run(self, job: _Job, timeout: float) -> None:
+        timer = self._loop.call_later(timeout, self._time_out, job)
+        if timeout <= 0:
+            self._time_out(job)
+        result = None
+        try:
+            async with self._slots:
+                result = await self._execute(job)
+        except (Exception, asyncio.CancelledError, SystemExit) as error:
+            if not job.context.cancelled:
+                result = _failure(job, error)
+        finally:
+            timer.cancel()
+            del self._jobs[job.id]
+            self._session.finish(job.id, result)
+
+    async def _execute(self, job: _Job) -> bytes | None:
+        tool, context = self._tools[job.task["tool"]], job.context
+        input = job.task["input"] if "input" in job.task else from_json(await self._transfer(job, "GET", "input"))
+        if context.cancelled:
+            return None
+        value = (
+            tool.invoke(input, context)
+            if tool.is_async
+            else await self._threads.run(lambda: tool.invoke(input, context))
+        )
+        if inspect.isawaitable(value):
+            job.interruptible = asyncio.current_task()
+            value = await value
+            job.interruptible = None
+        # A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
+        if context.cancelled and not job.is_stopped_by_server:
+            return None
+        try:
+            output = encode(value)
+        except ValueError as error:
+            raise Permanent(f"invalid output: {error}; return JSON values, models or dataclasses") from None
+        if len(output) <= INLINE_BYTES:
+            return success(job.id, output)
+        try:
+            await self._transfer(job, "PUT", "output", output)
+        except ApiError as error:
+            raise Permanent(f"cannot send an output of {len(output)} bytes: {error}") from None
+        self._session.forget(job.id)
+        return None
+
+    async def _transfer(self, job: _Job, method: str, part: str, body: bytes = b"") -> bytes:
+        target = path("work", job.id, part)
+        return await self._threads.run(lambda: self._nodes.request(method, target, body, lambda: job.context.cancelled))
+
+    def _time_out(self, job: _Job) -> None:
+        _cancel(job, "timeout")
+        # The server decides what a timeout means for the step, so the task is held until its `stop` arrives.
+        self._loop.call_later(_FORGET_SECONDS, self._session.forget, job.id)
+
+
+async def _first(futures: list[asyncio.Future[Any]], timeout: float | None) -> None:
+    await asyncio.wait(futures, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+
+
+def _cancel(job: _Job, reason: str) -> None:
+    job.context.cancel(reason)
+    if job.interruptible:
+        job.interruptible.cancel()
+        job.interruptible = None
+
+
+def _failure(job: _Job, error: BaseException) -> bytes:
+    name = type(error).__name__
+    if isinstance(error, Permanent):
+        return failure(job.id, "permanent", str(error) or name)
+    if isinstance(error, Transient):
+        return failure(job.id, "transient", str(error) or name, error.retry_after)
+    job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=error)
+    return failure(job.id, "transient", f"{name}: {error}" if str(error) else name)

@@ -1,0 +1,235 @@
+"""A worker's requests to `POST /work`. They have two threads, so that a blocked event loop loses no lease.
+
+    asker      always has one question open; tasks arrive through it, and quick results go with the next one
+    reporter   sends results, progress, free slots and heartbeats while that question is open
+
+No tool runs in these threads.
+"""
+
+import logging
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, Protocol
+
+from pydantic_core import from_json
+
+from ._errors import ApiError, Error, Unreachable
+from ._http import Connection
+from ._ledger import Batch, Ledger
+from ._nodes import Nodes
+from ._values import encode
+
+log = logging.getLogger("crane")
+
+# A response that vanishes is noticed after the sum of both, well within a step's default timeout.
+_WAIT_SECONDS = 10
+_MARGIN_SECONDS = 5
+_QUICK_RESULT_SECONDS = 0.001
+_PROGRESS_SECONDS = 0.1
+_PROGRESS_BYTES = 64 * 1024
+_OVERTAKING_SECONDS = 0.05
+
+
+class Listener(Protocol):
+    """Receives what the server sends, in the session's threads. It must not block."""
+
+    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]]) -> None:
+        """Starts and stops tasks."""
+
+    def fail(self, error: Exception) -> None:
+        """Ends the worker: the session cannot continue."""
+
+
+class Session:
+    """The connection of one worker to Crane. Any thread may call its methods."""
+
+    def __init__(self, nodes: Nodes, ledger: Ledger, listener: Listener) -> None:
+        self._nodes = nodes
+        self._ledger = ledger
+        self._listener = listener
+        self._lock = threading.Lock()
+        self._wake_asker = threading.Condition(self._lock)
+        self._wake_reporter = threading.Condition(self._lock)
+        self._acknowledged = threading.Condition(self._lock)
+        self._questions = Connection(nodes.current)
+        self._reports = Connection(nodes.current)
+        self._asker = threading.Thread(target=self._guard, args=[self._ask], name="crane-asker", daemon=True)
+        self._reporter = threading.Thread(target=self._guard, args=[self._report], name="crane-reporter", daemon=True)
+        self._is_asking = False
+        self._is_closed = False
+        self._unacknowledged: set[str] = set()
+        self._heartbeat = 1.0
+        self._offered = ledger.free
+        self._asked_at = self._progress_at = 0.0
+        self._report_at = time.monotonic() + self._heartbeat
+
+    def start(self) -> None:
+        """Begins to ask for tasks."""
+        self._asker.start()
+        self._reporter.start()
+
+    def finish(self, task: str, result: bytes | None) -> None:
+        """Frees a task's slot and reports its result. Without a result the task remains held."""
+        with self._lock:
+            self._ledger.running.discard(task)
+            if result:
+                self._ledger.results[task] = result
+                self._unacknowledged.add(task)
+            (self._wake_reporter if self._is_asking else self._wake_asker).notify()
+
+    def forget(self, task: str) -> None:
+        """Stops holding a task whose attempt has ended on the server."""
+        with self._lock:
+            self._ledger.held.discard(task)
+
+    def progress(self, task: str, data: object) -> None:
+        """Replaces the progress that waits to be sent for a task."""
+        item = encode({"task": task, "data": data})
+        if len(item) > _PROGRESS_BYTES:
+            log.warning("progress of %d bytes is not sent; the limit is 64 KiB", len(item))
+            return
+        with self._lock:
+            if task in self._ledger.held:
+                if not self._ledger.progress:
+                    self._wake_reporter.notify()
+                self._ledger.progress[task] = item
+
+    def drain(self) -> None:
+        """Offers no more slots."""
+        with self._lock:
+            self._ledger.slots = 0
+            self._wake_reporter.notify()
+
+    def close(self, timeout: float) -> None:
+        """Waits up to `timeout` seconds until all results are acknowledged, releases other tasks, and leaves."""
+        with self._lock:
+            self._acknowledged.wait_for(lambda: self._is_closed or not self._unacknowledged, timeout)
+            if self._unacknowledged:
+                log.warning("%d results are not acknowledged; their steps may run again", len(self._unacknowledged))
+            self._is_closed = True
+            self._wake_reporter.notify()
+        self._leave()
+        # Leaving ends the open question, but a response with tasks may already have been on its way.
+        self._asker.join(0.5)
+        if self._ledger.held - self._unacknowledged:
+            self._leave()
+        self._questions.abort()
+        self._reports.abort()
+
+    def _leave(self) -> None:
+        with self._lock:
+            release = self._ledger.held - self._unacknowledged
+            self._ledger.held -= release
+            batch = self._ledger.batch(release=release, closing=True)
+        give_up = time.monotonic() + 1
+        try:
+            self._nodes.request("POST", "/work", batch.body, lambda: time.monotonic() > give_up, timeout=2)
+        except Error as error:
+            if release:
+                log.warning("cannot release %d tasks, so they wait for their lease: %s", len(release), error)
+
+    def _guard(self, loop: Callable[[], None]) -> None:
+        try:
+            loop()
+        except Exception as error:
+            with self._lock:
+                self._is_closed = True
+                self._acknowledged.notify()
+            self._listener.fail(error)
+
+    def _ask(self) -> None:
+        while not self._is_closed:
+            with self._lock:
+                if self._ledger.running and not self._ledger.results:
+                    self._wake_asker.wait(_QUICK_RESULT_SECONDS)
+                batch = self._batch(wait=f"{_WAIT_SECONDS}s")
+                self._is_asking, self._asked_at = True, time.monotonic()
+                if self._ledger.results:
+                    self._wake_reporter.notify()
+            self._questions = self._to_current_node(self._questions)
+            response = self._exchange(self._questions, batch, _WAIT_SECONDS + _MARGIN_SECONDS)
+            if response is not None and not (batch.results or response.get("tasks") or response.get("stop")):
+                # A node that shuts down responds at once, again and again.
+                time.sleep(max(0, self._asked_at + 0.02 - time.monotonic()))
+        self._questions.close()
+
+    def _report(self) -> None:
+        while batch := self._next_report():
+            self._reports = self._to_current_node(self._reports)
+            if self._exchange(self._reports, batch, max(self._heartbeat, 1.5)) is None:
+                with self._lock:
+                    self._report_at = 0
+            if self._questions.endpoint is not self._nodes.current:
+                self._questions.abort()
+        self._reports.close()
+
+    def _next_report(self) -> Batch | None:
+        with self._lock:
+            while not self._is_closed:
+                now, due = time.monotonic(), self._report_at
+                if self._ledger.progress:
+                    due = min(due, self._progress_at)
+                if now >= due or (self._is_asking and (self._ledger.results or self._ledger.free != self._offered)):
+                    batch = self._batch()
+                    # This report may overtake the question, whose older number of slots would then count.
+                    if now < self._asked_at + _OVERTAKING_SECONDS:
+                        self._report_at = now + _OVERTAKING_SECONDS
+                    return batch
+                self._wake_reporter.wait(due - now)
+        return None
+
+    def _batch(self, **members: object) -> Batch:
+        now = time.monotonic()
+        if self._ledger.progress:
+            self._progress_at = now + _PROGRESS_SECONDS
+        self._report_at = now + 0.9 * self._heartbeat
+        self._offered = self._ledger.free
+        return self._ledger.batch(**members)
+
+    def _to_current_node(self, connection: Connection) -> Connection:
+        if connection.endpoint is self._nodes.current:
+            return connection
+        connection.close()
+        return Connection(self._nodes.current)
+
+    def _exchange(self, connection: Connection, batch: Batch, timeout: float) -> dict[str, Any] | None:
+        try:
+            response: dict[str, Any] = from_json(connection.request("POST", "/work", batch.body, timeout))
+        except Error as error:
+            return self._recover(connection, batch, error)
+        except ValueError as error:
+            connection.close()
+            return self._recover(connection, batch, Unreachable(connection.endpoint.url, error))
+        self._nodes.succeeded(response.get("nodes"))
+        for refused in response.get("refused", ()):
+            log.info("a result no longer counts: %s", refused["reason"])
+        with self._lock:
+            tasks = self._ledger.acknowledge(batch, response)
+            self._unacknowledged.difference_update(batch.results)
+            self._acknowledged.notify()
+            heartbeat = response.get("heartbeat_ms", 5000) / 1000
+            if heartbeat < self._heartbeat:
+                self._report_at -= self._heartbeat - heartbeat
+                self._heartbeat = heartbeat
+                self._wake_reporter.notify()
+            # Only a question may slow the heartbeat: the response to a report can be older than the newest task.
+            if connection is self._questions:
+                self._is_asking, self._heartbeat = False, heartbeat
+            # Under the lock, so that a stop never overtakes its task.
+            if (tasks or response.get("stop")) and not self._is_closed:
+                self._listener.receive(tasks, response.get("stop", []))
+        return response
+
+    def _recover(self, connection: Connection, batch: Batch, error: Error) -> None:
+        status = error.status if isinstance(error, ApiError) else None
+        if status in (401, 403):
+            raise error
+        with self._lock:
+            if self._is_closed:
+                return
+            if status in (400, 413, 422):
+                self._ledger.isolate(batch, str(error))
+            else:
+                self._ledger.restore(batch)
+        time.sleep(self._nodes.failed(connection.endpoint, error))

@@ -1,0 +1,135 @@
+"""The client's requests: a pool of connections, repeats where they are safe, and streams of events."""
+
+import math
+import time
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import suppress
+
+from ._channel import Channel
+from ._errors import ApiError, Error, Unreachable, is_retryable
+from ._http import Endpoint, backoff
+
+# The server may take 60 s for a request, and 60 s more for its `wait`.
+_REQUEST_SECONDS = 130.0
+# A stream has a comment every 15 s.
+_STREAM_SECONDS = 40.0
+# Proxies close idle connections; a request that meets such a close has an unknown outcome.
+_IDLE_SECONDS = 4.0
+_IDLE_CONNECTIONS = 64
+
+
+class Transport:
+    """Sends requests to one server. Deadlines are on the monotonic clock, and raise `TimeoutError`."""
+
+    def __init__(self, kind: type[Channel], endpoint: Endpoint, retry_for: float) -> None:
+        self._kind = kind
+        self._endpoint = endpoint
+        self._retry_for = retry_for
+        self._idle: list[tuple[Channel, float]] = []
+
+    async def request(
+        self, method: str, path: str, body: bytes = b"", *, key: str | None = None, deadline: float = math.inf
+    ) -> tuple[bytes, dict[str, str]]:
+        """Returns body and headers of a successful response. Repeats only what cannot take effect twice."""
+        headers = {} if key is None else {"Idempotency-Key": key}
+        failures, give_up = 0, math.inf
+        while True:
+            try:
+                return await self._request_once(method, path, body, headers, deadline)
+            except (ApiError, Unreachable) as error:
+                _check(deadline)
+                give_up = min(give_up, time.monotonic() + self._retry_for)
+                had_no_effect = error.status == 429 if isinstance(error, ApiError) else not error.sent
+                is_safe = method == "GET" or key is not None or had_no_effect
+                pause = max(backoff(failures), error.retry_after if isinstance(error, ApiError) else 0)
+                if not (is_safe and is_retryable(error)) or time.monotonic() + pause > give_up:
+                    raise
+            failures += 1
+            await self._kind.sleep(_left(deadline, pause))
+
+    async def follow(
+        self, path: str, after: int, deadline: float = math.inf
+    ) -> AsyncGenerator[dict[bytes, bytes], None]:
+        """Yields the frames of a stream of events. Once it was open, it reconnects for as long as it takes."""
+        failures, give_up = 0, time.monotonic() + self._retry_for
+        while True:
+            channel = self._take()
+            try:
+                headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
+                status, _ = await channel.send("GET", path, b"", headers, _left(deadline, _STREAM_SECONDS))
+                # Only this status marks the end: a run that was retried has events behind a terminal one.
+                if status == 204:
+                    return
+                if status != 200:
+                    raise ApiError(status, await _read_all(channel, deadline))
+                give_up, rest = math.inf, b""
+                while data := await channel.read(_left(deadline, _STREAM_SECONDS)):
+                    *frames, rest = (rest + data).split(b"\n\n")
+                    for frame in map(_fields, frames):
+                        if b"id" in frame:
+                            after, failures = int(frame[b"id"]), 0
+                        yield frame
+            except Error as error:
+                _check(deadline)
+                if not is_retryable(error) or time.monotonic() > give_up:
+                    raise
+            finally:
+                channel.close()
+            if failures:
+                await self._kind.sleep(_left(deadline, backoff(failures)))
+            failures += 1
+
+    def close(self) -> None:
+        """Closes the idle connections."""
+        while self._idle:
+            self._idle.pop()[0].close()
+
+    async def _request_once(
+        self, method: str, path: str, body: bytes, headers: Mapping[str, str], deadline: float
+    ) -> tuple[bytes, dict[str, str]]:
+        channel = self._take()
+        try:
+            status, head = await channel.send(method, path, body, headers, _left(deadline, _REQUEST_SECONDS))
+            data = await _read_all(channel, deadline)
+            if status >= 300:
+                raise ApiError(status, data, head.get("retry-after", ""))
+        except BaseException:
+            channel.close()
+            raise
+        if len(self._idle) < _IDLE_CONNECTIONS:
+            self._idle.append((channel, time.monotonic()))
+        else:
+            channel.close()
+        return data, head
+
+    def _take(self) -> Channel:
+        # Another thread may take the last one between a check and the pop.
+        with suppress(IndexError):
+            while True:
+                channel, since = self._idle.pop()
+                if time.monotonic() - since < _IDLE_SECONDS and channel.is_reusable():
+                    return channel
+                channel.close()
+        return self._kind(self._endpoint)
+
+
+def _check(deadline: float) -> None:
+    if time.monotonic() >= deadline:
+        raise TimeoutError("the run has not ended in time; it continues, so wait again or cancel it")
+
+
+def _left(deadline: float, most: float) -> float:
+    left = deadline - time.monotonic()
+    _check(deadline)
+    return min(left, most)
+
+
+async def _read_all(channel: Channel, deadline: float) -> bytes:
+    pieces: list[bytes] = []
+    while piece := await channel.read(_left(deadline, _REQUEST_SECONDS)):
+        pieces.append(piece)
+    return b"".join(pieces)
+
+
+def _fields(frame: bytes) -> dict[bytes, bytes]:
+    return {name: value.strip() for name, _, value in (line.partition(b":") for line in frame.split(b"\n"))}

@@ -1,0 +1,249 @@
+"""The API's types, generated from its OpenAPI document by sdks/generate. Do not edit."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Literal
+from pydantic import AwareDatetime, BaseModel, ConfigDict, Field
+
+
+class OpenWait(BaseModel):
+    """
+    A step that waits for a signal, an approval or an answer.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    expires_at: Annotated[
+        AwareDatetime | None, Field(description="When the time for it is over, if it is limited.")
+    ] = None
+    kind: Annotated[str, Field(description="What it waits for.")]
+    labels: Annotated[dict[str, str], Field(description="The labels of the run.")]
+    run_id: Annotated[str, Field(description="The run.")]
+    schema_: Annotated[
+        dict[str, Any] | None,
+        Field(alias="schema", description="JSON Schema of what may be sent, where the plan has one."),
+    ] = None
+    since: Annotated[AwareDatetime, Field(description="When the wait began.")]
+    step: Annotated[str, Field(description="The address of the step, such as `page.3.approve`.")]
+    text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
+
+
+class PartCounts(BaseModel):
+    """
+    The items or turns of a step by how far they are.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    completed: Annotated[int, Field(description="Completed.", ge=0)]
+    failed: Annotated[int, Field(description="Failed.", ge=0)]
+    running: Annotated[int, Field(description="At least one of its steps is running, or could.", ge=0)]
+    total: Annotated[int, Field(description="All; of a `for_each` also those that have not begun.", ge=0)]
+    waiting: Annotated[int, Field(description="Everything in it that has begun waits.", ge=0)]
+
+
+class StepCounts(BaseModel):
+    """
+    Steps by status.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    cancelled: Annotated[int, Field(description="Cancelled with their run.", ge=0)]
+    completed: Annotated[int, Field(description="Completed.", ge=0)]
+    failed: Annotated[int, Field(description="Failed for good.", ge=0)]
+    pending: Annotated[int, Field(description="Not started.", ge=0)]
+    running: Annotated[int, Field(description="An attempt is running.", ge=0)]
+    skipped: Annotated[int, Field(description="Skipped because of their `when`.", ge=0)]
+    waiting: Annotated[int, Field(description="Waiting for a time, a signal, a person or the next attempt.", ge=0)]
+
+
+class Waiting(BaseModel):
+    """
+    What a step or a run waits for.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    kind: Annotated[str, Field(description="The kind, such as `approval`. Later versions may add kinds.")]
+    since: Annotated[AwareDatetime, Field(description="Since when.")]
+    text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
+    tool: Annotated[str | None, Field(description="The tool that is to be called.")] = None
+    until: Annotated[AwareDatetime | None, Field(description="When it ends at the latest.")] = None
+
+
+class Event(BaseModel):
+    """
+    A durable fact about a run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    at: Annotated[AwareDatetime, Field(description="When it was decided.")]
+    attempt: Annotated[int | None, Field(description="The attempt of the step.", ge=0)] = None
+    by: Annotated[
+        str | None, Field(description="The person or client that caused it, where one did and has a name.")
+    ] = None
+    data: Annotated[dict[str, Any], Field(description="More, depending on the type.")]
+    round: Annotated[int, Field(description="1 until the run is retried, then one more with each retry.", ge=1)]
+    run_id: Annotated[str, Field(description="The run.")]
+    seq: Annotated[int, Field(description="Its number in the run, from 1 without gaps.", ge=1)]
+    step: Annotated[
+        str | None, Field(description="The address of the step that it is about, such as `page.3.fetch`.")
+    ] = None
+    type: Annotated[str, Field(description="Its type, such as `step_completed`. Later versions may add types.")]
+
+
+class ExecutedStep(BaseModel):
+    """
+    A step of a run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    attempts: Annotated[int, Field(description="The number of its last attempt.", ge=0)]
+    completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
+    duration_ms: Annotated[float | None, Field(description="The duration of its last attempt.")] = None
+    error: Annotated[str | None, Field(description="Why it failed.")] = None
+    id: Annotated[
+        str,
+        Field(
+            description="Its address: its name in the plan, inside of a group or loop with those around it, such as\n`page.3.fetch`."
+        ),
+    ]
+    kind: Annotated[str, Field(description="What kind of step it is.")]
+    output: Annotated[Any, Field(description="Its output, once completed.")]
+    parts: PartCounts | None = None
+    started_at: Annotated[AwareDatetime | None, Field(description="When its first attempt started.")] = None
+    status: Annotated[
+        Literal["pending", "running", "waiting", "completed", "failed", "skipped", "cancelled"],
+        Field(description="Its status."),
+    ]
+    step_number: Annotated[
+        int, Field(description="Its place in the run, from 1: the plan's own steps come first.", ge=1)
+    ]
+    success: Annotated[bool, Field(description="Whether it completed.")]
+    tool_input: Annotated[Any, Field(description="The input with all expressions resolved.")]
+    tool_name: Annotated[str | None, Field(description="The tool that it calls; null if it calls none.")] = None
+    waiting_for: Waiting | None = None
+
+
+class PlannedStep(BaseModel):
+    """
+    A step as the plan defines it; what the plan leaves out is left out.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    delivery: Annotated[str | None, Field(description="`at_least_once` or `at_most_once`.")] = None
+    depends_on: Annotated[list[str], Field(description="The steps that must end first.")]
+    every: Annotated[str | None, Field(description="The pause between two turns.")] = None
+    for_each: Annotated[
+        Any | None,
+        Field(description="The list, or the expression that gives it: the step is carried out once for each item."),
+    ] = None
+    id: Annotated[str, Field(description="Its name in the plan.")]
+    kind: Annotated[str, Field(description="What kind of step it is.")]
+    max_parallel: Annotated[int | None, Field(description="The most items at a time.", ge=0)] = None
+    max_turns: Annotated[int | None, Field(description="The most turns.", ge=0)] = None
+    on_error: Annotated[str | None, Field(description="What a failure of the step means for the run.")] = None
+    plan: Annotated[str | None, Field(description="The name of the plan that it carries out.")] = None
+    pure: Annotated[bool | None, Field(description="Whether a repeat changes nothing and costs nothing.")] = None
+    reasoning: Annotated[str | None, Field(description="Why the planner added it.")] = None
+    retry: Annotated[dict[str, Any] | None, Field(description="How attempts are repeated.")] = None
+    start_within: Annotated[str | None, Field(description="The longest wait until its tool is called.")] = None
+    step_number: Annotated[int, Field(description="Its place in the plan, from 1.", ge=1)]
+    steps: Annotated[list[dict[str, Any]] | None, Field(description="The steps of a group.")] = None
+    timeout: Annotated[str | None, Field(description="The longest time of an attempt, a wait or a group.")] = None
+    tolerate: Annotated[
+        Any | None, Field(description="How many items may fail: a number, a share such as `10%`, or `all`.")
+    ] = None
+    tool_input: Annotated[Any, Field(description="The input of its tool or plan as written, with `${...}`.")]
+    tool_name: Annotated[str | None, Field(description="The tool that it calls; null if it calls none.")] = None
+    until: Annotated[Any | None, Field(description="The condition that ends a loop.")] = None
+    wait: Annotated[Any | None, Field(description="What it waits for: a duration, or an object.")] = None
+    when: Annotated[Any | None, Field(description="An expression, or true or false.")] = None
+
+
+class RunPlan(BaseModel):
+    """
+    The plan of a run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    final_goal: Annotated[str | None, Field(description="The goal in the plan.")] = None
+    input: Annotated[
+        dict[str, Any] | None, Field(description="Defaults of the run's input, where the plan has any.")
+    ] = None
+    name: Annotated[str | None, Field(description="The name in the plan.")] = None
+    output: Annotated[
+        Any | None, Field(description="What makes the result, where it is not the output of the last step.")
+    ] = None
+    plans: Annotated[dict[str, Any] | None, Field(description="The plans that its steps may carry out, by name.")] = (
+        None
+    )
+    steps: Annotated[list[PlannedStep], Field(description="Its steps.")]
+
+
+class RunSummary(BaseModel):
+    """
+    A run without plans, inputs and outputs.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
+    created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
+    error: Annotated[str | None, Field(description="Why it failed.")] = None
+    goal: Annotated[
+        str, Field(description="Its prompt, else the goal or the name of its plan, else the plan's first steps.")
+    ]
+    labels: Annotated[dict[str, str], Field(description="Its labels.")]
+    node: Annotated[str, Field(description="The node that owns it.")]
+    run_id: Annotated[str, Field(description="UUIDv7, or UUIDv5 where an Idempotency-Key was given.")]
+    seq: Annotated[int, Field(description="The number of its last event.", ge=1)]
+    started_at: Annotated[AwareDatetime | None, Field(description="When its first steps could start.")] = None
+    status: Annotated[
+        Literal["pending", "running", "waiting", "completed", "failed", "cancelled"], Field(description="Its status.")
+    ]
+    steps: Annotated[StepCounts, Field(description="Steps by status.")]
+    waiting_for: Waiting | None = None
+
+
+class Run(BaseModel):
+    """
+    A run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+    )
+    completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
+    created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
+    error: Annotated[str | None, Field(description="Why it failed.")] = None
+    execution_log: Annotated[
+        list[ExecutedStep], Field(description="The plan's own steps that started, in the order of the plan.")
+    ]
+    input: Annotated[dict[str, Any], Field(description="The plan's own input, with that of the request over it.")]
+    labels: Annotated[dict[str, str], Field(description="Its labels.")]
+    node: Annotated[str, Field(description="The node that owns it.")]
+    plan: RunPlan | None = None
+    prompt: Annotated[str | None, Field(description="The goal in words; null for a plan.")] = None
+    result: Annotated[Any, Field(description="Any JSON, once the run has completed.")]
+    run_id: Annotated[str, Field(description="UUIDv7, or UUIDv5 where an Idempotency-Key was given.")]
+    seq: Annotated[int, Field(description="The number of its last event.", ge=1)]
+    started_at: Annotated[AwareDatetime | None, Field(description="When its first steps could start.")] = None
+    status: Annotated[
+        Literal["pending", "running", "waiting", "completed", "failed", "cancelled"], Field(description="Its status.")
+    ]
+    waiting_for: Waiting | None = None

@@ -1,0 +1,79 @@
+"""The client for code without asyncio. It needs no event loop, and threads may share it."""
+
+import functools
+from collections.abc import Awaitable, Callable, Generator
+from typing import Concatenate, ParamSpec, TypeVar
+
+from ._channel import BlockingChannel
+from ._client import Client as _AsyncClient
+from ._client import Progress, RunRef
+from .models import Event
+
+__all__ = ["Client"]
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+
+class _BlockingClient(_AsyncClient):
+    _channel = BlockingChannel
+
+
+def _finish(operation: Awaitable[_T]) -> _T:
+    try:
+        next(operation.__await__())
+    except StopIteration as end:
+        return end.value
+    raise AssertionError("a blocking channel never suspends")
+
+
+def _blocking(
+    method: Callable[Concatenate[_AsyncClient, _P], Awaitable[_T]],
+) -> Callable[Concatenate["Client", _P], _T]:
+    def call(self: "Client", /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
+        return _finish(method(self._client, *args, **kwargs))  # pyright: ignore[reportPrivateUsage]
+
+    functools.update_wrapper(call, method)
+    return call
+
+
+class Client:
+    """Starts, follows and changes runs, with the arguments and methods of `crane.Client`, without `await`."""
+
+    def __init__(self, server: str | None = None, token: str | None = None, *, retry_for: float = 15) -> None:
+        self._client = _BlockingClient(server, token, retry_for=retry_for)
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    close = _blocking(_AsyncClient.close)
+    submit = _blocking(_AsyncClient.submit)
+    get = _blocking(_AsyncClient.get)
+    wait = _blocking(_AsyncClient.wait)
+    list = _blocking(_AsyncClient.list)
+    cancel = _blocking(_AsyncClient.cancel)
+    retry = _blocking(_AsyncClient.retry)
+    signal = _blocking(_AsyncClient.signal)
+    approve = _blocking(_AsyncClient.approve)
+    reject = _blocking(_AsyncClient.reject)
+    answer = _blocking(_AsyncClient.answer)
+    waits = _blocking(_AsyncClient.waits)
+    result = _blocking(_AsyncClient.result)
+    output = _blocking(_AsyncClient.output)
+    input = _blocking(_AsyncClient.input)
+
+    def events(
+        self, run: RunRef, *, after: int = 0, on_progress: Callable[[Progress], object] | None = None
+    ) -> Generator[Event, None, None]:
+        """Yields the events with a `seq` above `after` until the run ends: each once, also across interruptions."""
+        events = self._client.events(run, after=after, on_progress=on_progress)
+        try:
+            while True:
+                yield _finish(anext(events))
+        except StopAsyncIteration:
+            return
+        finally:
+            _finish(events.aclose())

@@ -1,0 +1,126 @@
+"""Both clients against a real server. They share their methods, so only connections are tested twice."""
+
+import asyncio
+import socketserver
+import threading
+from collections.abc import Iterator
+
+import pytest
+
+import crane
+from crane.sync import Client
+from crane.testing import Server
+
+ECHO = [{"id": "a", "tool": "echo", "input": {"n": "${input.n}"}}]
+SIGNAL = [{"id": "a", "wait": {"signal": "go"}}]
+
+
+@pytest.fixture(scope="module")
+def server() -> Iterator[Server]:
+    with crane.testing.server() as server:
+        yield server
+
+
+@pytest.fixture
+def client(server: Server) -> Iterator[Client]:
+    with server.client() as client:
+        yield client
+
+
+def test_has_same_methods_when_synchronous():
+    assert {name for name in dir(Client) if name[0] != "_"} == {name for name in dir(crane.Client) if name[0] != "_"}
+
+
+def test_returns_same_run_when_key_is_repeated(client: Client):
+    run = client.submit(ECHO, input={"n": 1}, key="k", wait=60)
+    assert run.result == client.output(run, "a") == client.input(run.run_id, "a") == {"n": 1}
+    assert client.submit({"steps": ECHO}, input={"n": 1}, key="k").run_id == run.run_id
+    with pytest.raises(crane.ApiError) as refusal:
+        client.submit(ECHO, input={"n": 2}, key="k")
+    assert (refusal.value.status, refusal.value.error_type) == (409, "conflict")
+
+
+def test_lists_pages_when_filtered(client: Client):
+    labels = {"list": "a&b c"}
+    ids = [client.submit(prompt="calculate 1 + 1", labels=labels, wait=60).run_id for _ in range(3)]
+    page = client.list(labels=labels, status="completed", limit=2)
+    assert [run.run_id for run in page + client.list(labels=labels, before=page[-1])] == ids[::-1]
+
+
+def test_continues_run_when_waits_are_answered(client: Client):
+    waits = {"yes": {"approval": "Pay?"}, "no": {"approval": "Ship?"}, "who": {"ask": "Who?"}}
+    run = client.submit([{"id": id, "wait": wait} for id, wait in waits.items()], labels={"test": "waits"})
+    next(event for event in client.events(run) if (event.type, event.step) == ("step_waiting", "who"))
+    assert [wait.text for wait in client.waits(kind="ask", labels={"test": "waits"})] == ["Who?"]
+    client.approve(run, "yes", comment="fine")
+    client.answer(run, "who", "Ada")
+    client.reject(run, "no")
+    yes, no, who = client.wait(run).execution_log
+    assert (yes.output["comment"], no.status, who.output) == ("fine", "failed", "Ada")
+
+
+def test_follows_all_rounds_when_run_was_retried(client: Client):
+    run = client.submit(SIGNAL)
+    with pytest.raises(TimeoutError):
+        client.wait(run, timeout=0.1)
+    cancelled = client.wait(client.cancel(run))
+    client.retry(run)
+    client.signal(run, "go", 7)
+    assert client.wait(cancelled).result == 7
+    types = [event.type for event in client.events(run)]
+    assert "run_cancelled" in types and types[-1] == "run_completed"
+    assert next(client.events(run, after=cancelled.seq)).type == "run_reopened"
+
+
+def test_yields_each_event_once_when_node_restarts(server: Server, client: Client):
+    run = client.submit(SIGNAL)
+    events = client.events(run)
+    first = next(events)
+
+    async def follow() -> list[crane.Event]:
+        async with crane.Client(server.url) as client:
+            seen: list[crane.Event] = []
+            async for event in client.events(run):
+                seen.append(event)
+                if event.type == "step_waiting":
+                    server.kill()
+                    server.start()
+                    await client.signal(run, "go")
+            return seen
+
+    seen = asyncio.run(follow())
+    assert seen == [first, *events]
+    assert [event.seq for event in seen] == list(range(1, client.wait(run).seq + 1))
+
+
+def test_keeps_responses_apart_when_used_concurrently(server: Server):
+    async def echo(client: crane.Client, n: int) -> int:
+        return len((await client.wait(await client.submit(ECHO, input={"n": "x" * n}))).result["n"])
+
+    async def main() -> None:
+        async with crane.Client(server.url) as client:
+            sizes = [*range(30), 300_000]
+            assert await asyncio.gather(*(echo(client, n) for n in sizes)) == sizes
+            with pytest.raises(TimeoutError):
+                await client.wait(await client.submit(SIGNAL), timeout=0.1)
+            with pytest.raises(crane.ApiError, match="run_not_found"):
+                await anext(client.events("unknown"))
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(("key", "error"), [(None, crane.Unreachable), ("k", crane.ApiError)])
+def test_repeats_submission_only_when_it_has_a_key(key: str | None, error: type[Exception]):
+    responses = [b"", b"HTTP/1.1 418 Second\r\ncontent-length: 0\r\n\r\n"]
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            while self.rfile.read(1) not in b"}":
+                pass
+            self.wfile.write(responses.pop(0))
+
+    with socketserver.TCPServer(("127.0.0.1", 0), Handler) as fake:
+        threading.Thread(target=fake.serve_forever, args=[0.05], daemon=True).start()
+        with pytest.raises(error):
+            Client(f"http://127.0.0.1:{fake.server_address[1]}").submit(prompt="p", key=key)
+        fake.shutdown()
