@@ -1,0 +1,190 @@
+// The client's methods.
+
+import { randomUUID } from 'node:crypto'
+import { type Connection, Endpoint, path } from './http.js'
+import { type Call, Transport } from './transport.js'
+import type { Duration, Event, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
+import { duration } from './values.js'
+
+const ENDED = ['completed', 'failed', 'cancelled']
+
+/** A run's id, or anything that has one. */
+export type RunRef = string | { run_id: string }
+
+/** The settings of a client. */
+export interface ClientOptions extends Connection {
+  /** How long requests that cannot take effect twice are repeated while the server is unavailable. Default: 15 s. */
+  retryForMs?: number
+}
+
+/** A new run, with exactly one of `steps`, `plan`, `planName` and `prompt`. */
+export interface Submission {
+  steps?: Step[]
+  plan?: Plan
+  planName?: string
+  prompt?: string
+  input?: object
+  labels?: Record<string, string>
+  /** The same key again returns the same run. */
+  key?: string
+  /** Returns when the run has ended or this time (up to 60 s) is over. */
+  wait?: Duration
+}
+
+/** How to follow a run. */
+export interface EventOptions {
+  /** Only events with a higher `seq`. */
+  after?: number
+  /** Gets the progress of running steps, which has no `seq` and is not stored. */
+  onProgress?: (progress: Progress) => void
+  signal?: AbortSignal
+}
+
+/** Which runs to list. */
+export interface RunFilter {
+  status?: Run['status']
+  labels?: Record<string, string>
+  /** Default: 10; at most 100. */
+  limit?: number
+  /** The last run of the previous page. */
+  before?: RunRef
+}
+
+/** Which waits to list. */
+export interface WaitFilter {
+  kind?: 'approval' | 'ask' | 'signal'
+  labels?: Record<string, string>
+  /** Default: 100. */
+  limit?: number
+}
+
+/** Starts, follows and changes runs. Methods throw `ApiError` or `Unreachable`. */
+export class Client {
+  readonly #transport: Transport
+
+  constructor(options: ClientOptions = {}) {
+    this.#transport = new Transport(new Endpoint(options), options.retryForMs ?? 15_000)
+  }
+
+  /** Starts a run. It is on disk when the promise resolves. */
+  async submit({ steps, plan, planName, key, wait, ...rest }: Submission): Promise<Run> {
+    if (steps && plan) throw new TypeError('invalid submission with both steps and plan; pass one of them')
+    const data = { ...rest, plan: steps ? { steps } : plan, plan_name: planName }
+    return this.#json('POST', `/runs${query({ wait: duration(wait) })}`, { data, key })
+  }
+
+  /** Returns the run as it is now. Values above 1 MiB appear as `{ $payload: { bytes, hash } }`. */
+  get(run: RunRef): Promise<Run> {
+    return this.#json('GET', runPath(run))
+  }
+
+  /** Returns the run when it has completed, failed or been cancelled, with its whole `result`. */
+  async wait(run: RunRef, { signal }: { signal?: AbortSignal } = {}): Promise<Run> {
+    for (;;) {
+      const now = await this.#json<Run>('GET', runPath(run), { signal })
+      if (ENDED.includes(now.status)) return isPayload(now.result) ? { ...now, result: await this.result(run) } : now
+      for await (const frame of this.#transport.follow(runPath(run, 'events'), now.seq, signal)) {
+        if (ENDED.some((status) => frame.event === `run_${status}`)) break
+      }
+    }
+  }
+
+  /** Yields the run's events until it ends: each once, also across interruptions. */
+  async *events(run: RunRef, { after = 0, onProgress, signal }: EventOptions = {}): AsyncGenerator<Event> {
+    for await (const { id, event, data } of this.#transport.follow(runPath(run, 'events'), after, signal)) {
+      if (data && id) yield JSON.parse(data) as Event
+      else if (data && event === 'step_progress') onProgress?.(JSON.parse(data) as Progress)
+    }
+  }
+
+  /** Returns runs, newest first. */
+  list({ status, labels, limit, before }: RunFilter = {}): Promise<Run[]> {
+    return this.#json('GET', `/runs${query({ status, limit, before: before && runId(before) }, labels)}`)
+  }
+
+  /** Cancels a run. Throws `ApiError` (409) if it has ended. */
+  cancel(run: RunRef): Promise<Run> {
+    return this.#json('DELETE', runPath(run))
+  }
+
+  /** Resumes a failed or cancelled run. Name each step with an unknown outcome in `assume` or in `repeat`. */
+  retry(run: RunRef, options: { assume?: Record<string, unknown>; repeat?: string[] } = {}): Promise<Run> {
+    return this.#json('POST', runPath(run, 'retry'), { data: options })
+  }
+
+  /** Sends a signal. Signals with the same `key` count once. */
+  signal(run: RunRef, name: string, data: unknown = {}, options: { key?: string } = {}): Promise<RunSummary> {
+    return this.#json('POST', runPath(run, 'signals', name), { data, key: options.key ?? randomUUID() })
+  }
+
+  /** Approves the step with this address. */
+  approve(run: RunRef, step: string, options: { comment?: string } = {}): Promise<RunSummary> {
+    return this.#json('POST', runPath(run, 'steps', step, 'approve'), { data: options })
+  }
+
+  /** Rejects the step with this address, which fails it. */
+  reject(run: RunRef, step: string, options: { comment?: string } = {}): Promise<RunSummary> {
+    return this.#json('POST', runPath(run, 'steps', step, 'reject'), { data: options })
+  }
+
+  /** Answers the question of the step with this address. */
+  answer(run: RunRef, step: string, data: unknown): Promise<RunSummary> {
+    return this.#json('POST', runPath(run, 'steps', step, 'answer'), { data })
+  }
+
+  /** Returns the steps that wait for an approval, an answer or a signal. */
+  async waits({ kind, labels, limit = 100 }: WaitFilter = {}): Promise<OpenWait[]> {
+    const waits: OpenWait[] = []
+    let before: string | undefined
+    do {
+      const page = query({ kind, before, limit: Math.min(limit - waits.length, 100) }, labels)
+      const { body, headers } = await this.#transport.request('GET', `/waits${page}`)
+      waits.push(...(JSON.parse(body) as OpenWait[]))
+      before = headers['x-next']?.toString()
+    } while (before && waits.length < limit)
+    return waits
+  }
+
+  /** Returns the whole result of a completed run, however large. */
+  result(run: RunRef): Promise<unknown> {
+    return this.#json('GET', runPath(run, 'result'))
+  }
+
+  /** Returns the whole output of a step, however large. */
+  output(run: RunRef, step: string): Promise<unknown> {
+    return this.#json('GET', runPath(run, 'steps', step, 'output'))
+  }
+
+  /** Returns the whole input of a step, however large. */
+  input(run: RunRef, step: string): Promise<unknown> {
+    return this.#json('GET', runPath(run, 'steps', step, 'input'))
+  }
+
+  /** Closes the client's connections. Idle ones do not keep the process alive, so this is optional. */
+  close(): void {
+    this.#transport.endpoint.close()
+  }
+
+  async #json<T>(method: string, path: string, call?: Call): Promise<T> {
+    return JSON.parse((await this.#transport.request(method, path, call)).body) as T
+  }
+}
+
+function runId(run: RunRef): string {
+  return typeof run === 'string' ? run : run.run_id
+}
+
+function runPath(run: RunRef, ...segments: string[]): string {
+  return path('runs', runId(run), ...segments)
+}
+
+function query(parameters: Record<string, string | number | undefined>, labels: Record<string, string> = {}): string {
+  const search = new URLSearchParams()
+  for (const [name, value] of Object.entries(parameters)) if (value !== undefined) search.append(name, String(value))
+  for (const [name, value] of Object.entries(labels)) search.append('label', `${name}=${value}`)
+  return search.size ? `?${search}` : ''
+}
+
+function isPayload(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && '$payload' in value && Object.keys(value).length === 1
+}

@@ -1,0 +1,118 @@
+// Single HTTP requests. They use `node:http`, which costs far less for each request than `fetch`.
+
+import http from 'node:http'
+import https from 'node:https'
+import { ApiError, CraneError, Unreachable } from './errors.js'
+
+const CONNECT_MS = 3_000
+// Proxies close idle connections; a request that meets such a close has an unknown outcome.
+const IDLE_MS = 4_000
+
+/** How to reach Crane. */
+export interface Connection {
+  /** Default: CRANE_SERVER, or http://127.0.0.1:8080. */
+  server?: string
+  /** Default: CRANE_TOKEN. */
+  token?: string
+}
+
+/** A request to a path below /api/v1. */
+export interface Request {
+  method: string
+  path: string
+  body?: string
+  headers?: Record<string, string>
+  /** The longest silence. */
+  timeoutMs: number
+  signal?: AbortSignal
+}
+
+/** A successful response. */
+export interface Response {
+  body: string
+  headers: Record<string, string | string[] | undefined>
+}
+
+/** Joins segments to a path, each one escaped. */
+export function path(...segments: string[]): string {
+  return segments.map((segment) => `/${encodeURIComponent(segment)}`).join('')
+}
+
+/** Milliseconds to wait after so many failures in a row. The limit is well below the shortest lease. */
+export function backoff(failures: number): number {
+  return Math.min(20 * 2 ** failures, 800)
+}
+
+/** A node's address, the token for it, and kept-alive connections. Requests throw `ApiError` or `Unreachable`. */
+export class Endpoint {
+  readonly url: string
+  readonly token: string
+  readonly isTls: boolean
+  readonly #agent: http.Agent
+
+  constructor({ server, token }: Connection) {
+    this.url = (server || process.env.CRANE_SERVER || 'http://127.0.0.1:8080').replace(/\/+$/, '')
+    this.token = (token ?? process.env.CRANE_TOKEN ?? '').trim()
+    if (!/^https?:\/\//.test(this.url) || !URL.canParse(this.url)) {
+      throw new CraneError(`invalid server "${this.url}"; use a URL such as http://127.0.0.1:8080`)
+    }
+    this.isTls = this.url.startsWith('https:')
+    this.#agent = new (this.isTls ? https : http).Agent({ keepAlive: true, timeout: IDLE_MS })
+  }
+
+  /** Returns the whole response. */
+  async request(request: Request): Promise<Response> {
+    return this.#read(await this.#open(request))
+  }
+
+  /** Returns the body piece by piece, or nothing for the status 204. */
+  async stream(request: Request): Promise<AsyncIterable<string> | undefined> {
+    const response = await this.#open(request)
+    if (response.statusCode === 200) return this.#pieces(response)
+    await this.#read(response)
+    return undefined
+  }
+
+  /** Closes all connections, which fails the requests in progress. Later requests open new ones. */
+  close(): void {
+    this.#agent.destroy()
+  }
+
+  #open({ method, path, body, headers, timeoutMs, signal }: Request): Promise<http.IncomingMessage> {
+    headers = { 'content-type': 'application/json', ...headers }
+    if (this.token) headers.authorization = `Bearer ${this.token}`
+    return new Promise((resolve, reject) => {
+      const options = { method, headers, signal, agent: this.#agent, timeout: Math.min(timeoutMs, CONNECT_MS) }
+      const request = (this.isTls ? https : http).request(`${this.url}/api/v1${path}`, options)
+      let sent = false
+      request.on('socket', (socket) =>
+        socket.connecting ? socket.once('connect', () => (sent = true)) : (sent = true),
+      )
+      request.setTimeout(timeoutMs, () => request.destroy(Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' })))
+      request.on('response', (response) => resolve(response.setEncoding('utf8')))
+      request.on('error', (error) => reject(new Unreachable(this.url, error, sent)))
+      request.end(body)
+    })
+  }
+
+  #read(response: http.IncomingMessage): Promise<Response> {
+    return new Promise((resolve, reject) => {
+      const { statusCode = 500, headers } = response
+      let body = ''
+      response.on('data', (piece: string) => (body += piece))
+      response.on('error', (error) => reject(new Unreachable(this.url, error)))
+      response.on('end', () => {
+        if (statusCode < 300) resolve({ body, headers })
+        else reject(new ApiError(statusCode, body, Number(headers['retry-after']) * 1000 || 0))
+      })
+    })
+  }
+
+  async *#pieces(response: http.IncomingMessage): AsyncGenerator<string> {
+    try {
+      yield* response
+    } catch (error) {
+      throw new Unreachable(this.url, error as Error)
+    }
+  }
+}

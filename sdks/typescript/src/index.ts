@@ -1,0 +1,8 @@
+// Crane for TypeScript: `Worker` serves your functions as tools, `Client` starts and follows runs.
+
+export * from './client.js'
+export { ApiError, CraneError, Permanent, Transient, Unreachable } from './errors.js'
+export type { Connection } from './http.js'
+export type { Context, StepInput, StepOptions, Tool, ToolOptions } from './tool.js'
+export type { Duration, Event, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
+export { Worker, type WorkerOptions } from './worker.js'

@@ -1,0 +1,516 @@
+// The API's types, generated from its OpenAPI document by sdks/generate. Do not edit.
+export type paths = Record<string, never>;
+export type webhooks = Record<string, never>;
+export interface components {
+    schemas: {
+        /** @description What a wait is for that somebody can end: a signal, a yes or no, an answer. */
+        AnswerableKind: string;
+        /** @description A durable fact about a run. */
+        Event: {
+            /**
+             * Format: date-time
+             * @description When it was decided.
+             */
+            at: string;
+            /**
+             * Format: int32
+             * @description The attempt of the step.
+             */
+            attempt?: number | null;
+            /** @description The person or client that caused it, where one did and has a name. */
+            by?: string | null;
+            /** @description More, depending on the type. */
+            data: {
+                [key: string]: unknown;
+            };
+            /**
+             * Format: int32
+             * @description 1 until the run is retried, then one more with each retry.
+             */
+            round: number;
+            /** @description The run. */
+            run_id: string;
+            /**
+             * Format: int64
+             * @description Its number in the run, from 1 without gaps.
+             */
+            seq: number;
+            /** @description The address of the step that it is about, such as `page.3.fetch`. */
+            step?: string | null;
+            /** @description Its type, such as `step_completed`. Later versions may add types. */
+            type: components["schemas"]["EventType"];
+        };
+        /** @description The types of events. More may come: ignore those that you do not know. */
+        EventType: string;
+        /** @description A step of a run. */
+        ExecutedStep: {
+            /**
+             * Format: int32
+             * @description The number of its last attempt.
+             */
+            attempts: number;
+            /**
+             * Format: date-time
+             * @description When it ended.
+             */
+            completed_at?: string | null;
+            /**
+             * Format: double
+             * @description The duration of its last attempt.
+             */
+            duration_ms?: number | null;
+            /** @description Why it failed. */
+            error?: string | null;
+            /**
+             * @description Its address: its name in the plan, inside of a group or loop with those around it, such as
+             *     `page.3.fetch`.
+             */
+            id: string;
+            /** @description What kind of step it is. */
+            kind: components["schemas"]["StepKind"];
+            /** @description Its output, once completed. */
+            output: unknown;
+            parts?: components["schemas"]["PartCounts"] | null;
+            /**
+             * Format: date-time
+             * @description When its first attempt started.
+             */
+            started_at?: string | null;
+            /** @description Its status. */
+            status: components["schemas"]["StepStatus"];
+            /**
+             * Format: int32
+             * @description Its place in the run, from 1: the plan's own steps come first.
+             */
+            step_number: number;
+            /** @description Whether it completed. */
+            success: boolean;
+            /** @description The input with all expressions resolved. */
+            tool_input: unknown;
+            /** @description The tool that it calls; null if it calls none. */
+            tool_name?: string | null;
+            waiting_for?: components["schemas"]["Waiting"] | null;
+        };
+        /** @description A step that waits for a signal, an approval or an answer. */
+        OpenWait: {
+            /**
+             * Format: date-time
+             * @description When the time for it is over, if it is limited.
+             */
+            expires_at?: string | null;
+            /** @description What it waits for. */
+            kind: components["schemas"]["AnswerableKind"];
+            /** @description The labels of the run. */
+            labels: {
+                [key: string]: string;
+            };
+            /** @description The run. */
+            run_id: string;
+            /** @description JSON Schema of what may be sent, where the plan has one. */
+            schema?: {
+                [key: string]: unknown;
+            } | null;
+            /**
+             * Format: date-time
+             * @description When the wait began.
+             */
+            since: string;
+            /** @description The address of the step, such as `page.3.approve`. */
+            step: string;
+            /** @description The question, or the name of the signal. */
+            text?: string | null;
+        };
+        /** @description The items or turns of a step by how far they are. */
+        PartCounts: {
+            /**
+             * Format: int32
+             * @description Completed.
+             */
+            completed: number;
+            /**
+             * Format: int32
+             * @description Failed.
+             */
+            failed: number;
+            /**
+             * Format: int32
+             * @description At least one of its steps is running, or could.
+             */
+            running: number;
+            /**
+             * Format: int32
+             * @description All; of a `for_each` also those that have not begun.
+             */
+            total: number;
+            /**
+             * Format: int32
+             * @description Everything in it that has begun waits.
+             */
+            waiting: number;
+        };
+        /** @description Steps that call tools, wait, or have steps of their own. They run in parallel unless one depends on another; a reference to steps.X implies it. */
+        PlanDocument: {
+            /** @description Name of the plan. */
+            name?: string | null;
+            /** @description The goal in words. */
+            final_goal?: string | null;
+            /** @description Defaults of the run's input; the input of a request overrides them. */
+            input?: {
+                [key: string]: unknown;
+            } | null;
+            /** @description Plans that steps can carry out, by name. */
+            plans?: {
+                [key: string]: components["schemas"]["PlanPlan"];
+            } | null;
+            /** @description The steps, in any order. */
+            steps: components["schemas"]["PlanStep"][];
+            /** @description The result of the run, with ${...}; by default the output of the last step. */
+            output?: unknown;
+        };
+        /** @description Numbers with the units ms, s, m, h and d: 200ms, 1.5s, 1m30s. */
+        PlanDuration: string | null;
+        PlanId: string;
+        /** @description A plan that a step carries out inside of its run, with its own input and names. */
+        PlanPlan: {
+            name?: string | null;
+            final_goal?: string | null;
+            /** @description Defaults of its input. */
+            input?: {
+                [key: string]: unknown;
+            } | null;
+            steps: components["schemas"]["PlanSteps"];
+            /** @description Its result; by default the output of the last step. */
+            output?: unknown;
+        };
+        /** @description When and how often a failed attempt is repeated. */
+        PlanRetry: {
+            /** @description Attempts in all; 1 with delivery at_most_once. */
+            max_attempts?: number | null;
+            /** @description Delay before the second attempt; 1s by default. */
+            initial?: components["schemas"]["PlanDuration"];
+            /** @description Each delay is this times the one before. */
+            factor?: number | null;
+            /** @description No delay is longer; 60s by default. */
+            max?: components["schemas"]["PlanDuration"];
+            /** @description Spread the delays, so that many failed steps do not come back at once. */
+            jitter?: boolean | null;
+        } | null;
+        PlanStep: {
+            /** @description Name of the step, unique in its list of steps. */
+            id: components["schemas"]["PlanId"];
+            /** @description The tool to call. */
+            tool?: string | null;
+            /** @description The same as tool. */
+            tool_name?: string | null;
+            wait?: components["schemas"]["PlanWait"];
+            /** @description A group: these steps run as one, and its output is that of the last. */
+            steps?: components["schemas"]["PlanSteps"] | null;
+            /** @description The plan to carry out: its name under plans, or that of a stored plan. */
+            plan?: string | null;
+            /** @description Carry the step out once for each item of this list, which is called item. */
+            for_each?: unknown[] | string | null;
+            /** @description Most items in progress. */
+            max_parallel?: number | null;
+            /** @description Items that may fail: a number, a share such as 10%, or all. */
+            tolerate?: number | string | null;
+            /** @description Repeat the step until this holds of its output. */
+            until?: string | boolean | null;
+            /** @description The pause between two turns. */
+            every?: components["schemas"]["PlanDuration"];
+            /** @description Most turns; after them the step fails. */
+            max_turns?: number | null;
+            /** @description Input of the tool or plan, with ${...}. */
+            input?: {
+                [key: string]: unknown;
+            } | null;
+            /** @description The same as input. */
+            tool_input?: {
+                [key: string]: unknown;
+            } | null;
+            /** @description Steps to wait for, beside those that the step refers to. */
+            depends_on?: components["schemas"]["PlanId"][] | null;
+            /** @description Expression that gives true or false; the step is skipped when it is false. */
+            when?: string | boolean | null;
+            /** @description Longest time of one attempt, by default that of the tool; of a wait or a group, by default without limit. */
+            timeout?: components["schemas"]["PlanDuration"];
+            /** @description Longest time to wait until the tool is called; by default 10 minutes behind an open breaker, and as long as it takes for a free place. */
+            start_within?: components["schemas"]["PlanDuration"];
+            retry?: components["schemas"]["PlanRetry"];
+            /**
+             * @description Whether an attempt of unknown outcome may be repeated.
+             * @enum {unknown}
+             */
+            delivery?: "at_least_once" | "at_most_once" | null;
+            /** @description Whether a repeat changes nothing and costs nothing; by default as the tool declares. */
+            pure?: boolean | null;
+            /**
+             * @description What a failure of the step means for the run.
+             * @enum {unknown}
+             */
+            on_error?: "fail" | "continue" | null;
+            /** @description Why the step is there. */
+            reasoning?: string | null;
+            /** @description Place of the step in the plan, from 1; may be left out. */
+            step_number?: number | null;
+            /**
+             * @description What the step does; may be left out.
+             * @enum {unknown}
+             */
+            kind?: "tool" | "wait" | "group" | "plan" | null;
+        } & (({
+            tool: string;
+        } | {
+            tool_name: string;
+        } | {
+            wait: string | {
+                [key: string]: unknown;
+            };
+        } | {
+            steps: unknown[];
+        } | {
+            plan: string;
+        }) & unknown);
+        /** @description The steps, in any order. */
+        PlanSteps: components["schemas"]["PlanStep"][];
+        /** @description What the step waits for: a duration such as 3d, a time, a signal, or a person. */
+        PlanWait: null | string | ({
+            /** @description A time, such as 2027-01-31T09:00:00Z. */
+            until?: string;
+            /** @description The name of a signal. */
+            signal?: components["schemas"]["PlanId"];
+            /** @description A question that a person answers with yes or no. */
+            approval?: string;
+            /** @description A question that a person answers. */
+            ask?: string;
+            /** @description JSON Schema of the data of a signal or an answer. */
+            schema?: {
+                [key: string]: unknown;
+            } | boolean | null;
+        } & (unknown | unknown | unknown | unknown));
+        /** @description A step as the plan defines it; what the plan leaves out is left out. */
+        PlannedStep: {
+            /** @description `at_least_once` or `at_most_once`. */
+            delivery?: string;
+            /** @description The steps that must end first. */
+            depends_on: string[];
+            /** @description The pause between two turns. */
+            every?: string;
+            /** @description The list, or the expression that gives it: the step is carried out once for each item. */
+            for_each?: unknown;
+            /** @description Its name in the plan. */
+            id: string;
+            /** @description What kind of step it is. */
+            kind: components["schemas"]["StepKind"];
+            /**
+             * Format: int32
+             * @description The most items at a time.
+             */
+            max_parallel?: number;
+            /**
+             * Format: int32
+             * @description The most turns.
+             */
+            max_turns?: number;
+            /** @description What a failure of the step means for the run. */
+            on_error?: string;
+            /** @description The name of the plan that it carries out. */
+            plan?: string;
+            /** @description Whether a repeat changes nothing and costs nothing. */
+            pure?: boolean | null;
+            /** @description Why the planner added it. */
+            reasoning?: string | null;
+            /** @description How attempts are repeated. */
+            retry?: {
+                [key: string]: unknown;
+            };
+            /** @description The longest wait until its tool is called. */
+            start_within?: string;
+            /**
+             * Format: int32
+             * @description Its place in the plan, from 1.
+             */
+            step_number: number;
+            /** @description The steps of a group. */
+            steps?: {
+                [key: string]: unknown;
+            }[];
+            /** @description The longest time of an attempt, a wait or a group. */
+            timeout?: string;
+            /** @description How many items may fail: a number, a share such as `10%`, or `all`. */
+            tolerate?: unknown;
+            /** @description The input of its tool or plan as written, with `${...}`. */
+            tool_input: unknown;
+            /** @description The tool that it calls; null if it calls none. */
+            tool_name?: string | null;
+            /** @description The condition that ends a loop. */
+            until?: unknown;
+            /** @description What it waits for: a duration, or an object. */
+            wait?: unknown;
+            /** @description An expression, or true or false. */
+            when?: unknown;
+        };
+        /** @description A run. */
+        Run: {
+            /**
+             * Format: date-time
+             * @description When it ended.
+             */
+            completed_at?: string | null;
+            /**
+             * Format: date-time
+             * @description When it was accepted.
+             */
+            created_at: string;
+            /** @description Why it failed. */
+            error?: string | null;
+            /** @description The plan's own steps that started, in the order of the plan. */
+            execution_log: components["schemas"]["ExecutedStep"][];
+            /** @description The plan's own input, with that of the request over it. */
+            input: {
+                [key: string]: unknown;
+            };
+            /** @description Its labels. */
+            labels: {
+                [key: string]: string;
+            };
+            /** @description The node that owns it. */
+            node: string;
+            plan?: components["schemas"]["RunPlan"] | null;
+            /** @description The goal in words; null for a plan. */
+            prompt?: string | null;
+            /** @description Any JSON, once the run has completed. */
+            result: unknown;
+            /** @description UUIDv7, or UUIDv5 where an Idempotency-Key was given. */
+            run_id: string;
+            /**
+             * Format: int64
+             * @description The number of its last event.
+             */
+            seq: number;
+            /**
+             * Format: date-time
+             * @description When its first steps could start.
+             */
+            started_at?: string | null;
+            /** @description Its status. */
+            status: components["schemas"]["RunStatus"];
+            waiting_for?: components["schemas"]["Waiting"] | null;
+        };
+        /** @description The plan of a run. */
+        RunPlan: {
+            /** @description The goal in the plan. */
+            final_goal?: string | null;
+            /** @description Defaults of the run's input, where the plan has any. */
+            input?: {
+                [key: string]: unknown;
+            };
+            /** @description The name in the plan. */
+            name?: string | null;
+            /** @description What makes the result, where it is not the output of the last step. */
+            output?: unknown;
+            /** @description The plans that its steps may carry out, by name. */
+            plans?: {
+                [key: string]: unknown;
+            };
+            /** @description Its steps. */
+            steps: components["schemas"]["PlannedStep"][];
+        };
+        /**
+         * @description Status of a run.
+         * @enum {string}
+         */
+        RunStatus: "pending" | "running" | "waiting" | "completed" | "failed" | "cancelled";
+        /** @description A run without plans, inputs and outputs. */
+        RunSummary: {
+            /**
+             * Format: date-time
+             * @description When it ended.
+             */
+            completed_at?: string | null;
+            /**
+             * Format: date-time
+             * @description When it was accepted.
+             */
+            created_at: string;
+            /** @description Why it failed. */
+            error?: string | null;
+            /** @description Its prompt, else the goal or the name of its plan, else the plan's first steps. */
+            goal: string;
+            /** @description Its labels. */
+            labels: {
+                [key: string]: string;
+            };
+            /** @description The node that owns it. */
+            node: string;
+            /** @description UUIDv7, or UUIDv5 where an Idempotency-Key was given. */
+            run_id: string;
+            /**
+             * Format: int64
+             * @description The number of its last event.
+             */
+            seq: number;
+            /**
+             * Format: date-time
+             * @description When its first steps could start.
+             */
+            started_at?: string | null;
+            /** @description Its status. */
+            status: components["schemas"]["RunStatus"];
+            /** @description Steps by status. */
+            steps: components["schemas"]["StepCounts"];
+            waiting_for?: components["schemas"]["Waiting"] | null;
+        };
+        /** @description Steps by status. */
+        StepCounts: {
+            /** @description Cancelled with their run. */
+            cancelled: number;
+            /** @description Completed. */
+            completed: number;
+            /** @description Failed for good. */
+            failed: number;
+            /** @description Not started. */
+            pending: number;
+            /** @description An attempt is running. */
+            running: number;
+            /** @description Skipped because of their `when`. */
+            skipped: number;
+            /** @description Waiting for a time, a signal, a person or the next attempt. */
+            waiting: number;
+        };
+        /** @description What a step does: it calls a tool, waits, has steps of its own, or carries out another plan. */
+        StepKind: string;
+        /**
+         * @description Status of a step.
+         * @enum {string}
+         */
+        StepStatus: "pending" | "running" | "waiting" | "completed" | "failed" | "skipped" | "cancelled";
+        /** @description What is waited for. More kinds may come: ignore those that you do not know. */
+        WaitKind: string;
+        /** @description What a step or a run waits for. */
+        Waiting: {
+            /** @description The kind, such as `approval`. Later versions may add kinds. */
+            kind: components["schemas"]["WaitKind"];
+            /**
+             * Format: date-time
+             * @description Since when.
+             */
+            since: string;
+            /** @description The question, or the name of the signal. */
+            text?: string;
+            /** @description The tool that is to be called. */
+            tool?: string;
+            /**
+             * Format: date-time
+             * @description When it ends at the latest.
+             */
+            until?: string;
+        };
+    };
+    responses: never;
+    parameters: never;
+    requestBodies: never;
+    headers: never;
+    pathItems: never;
+}
+export type $defs = Record<string, never>;
+export type operations = Record<string, never>;

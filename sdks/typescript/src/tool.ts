@@ -1,0 +1,107 @@
+// A function as a tool: its declaration, its input, and steps that call it. Nothing here uses the network.
+
+import { z } from 'zod'
+import { Permanent } from './errors.js'
+import { type Duration, duration, type Step } from './values.js'
+
+/** The attempt that a tool executes. */
+export interface Context {
+  runId: string
+  /** The step's address. */
+  step: string
+  attempt: number
+  /** The same for all attempts of this step. Pass it to other services as an idempotency key. */
+  key: string
+  /** When the attempt times out, on the clock of `Date.now()`. */
+  deadline: number
+  traceId?: string
+  /** Aborted when the tool should stop. `reason.message` is 'timeout', 'shutdown', or such as 'run_cancelled'. */
+  signal: AbortSignal
+  /** Shows up to 64 KiB to the run's followers. The newest value is sent, up to ten times a second. */
+  progress: (data: unknown) => void
+}
+
+/** The function and the settings of a tool. */
+export interface ToolOptions<S extends z.ZodType, O> {
+  /** What people and planners read. */
+  description?: string
+  input: S
+  /** Describes and checks what `run` returns. */
+  output?: z.ZodType<O>
+  /** How long an attempt may take. Default: 30 s. */
+  timeout?: Duration
+  /** Whether a repeat with the same key has no further effect (the default). If not, steps run at most once. */
+  idempotent?: boolean
+  /** Whether a repeat changes nothing and costs nothing. Default: false. */
+  pure?: boolean
+  /** How long the worker may be silent before its tasks are lost. Default: 15 s; at least 3 s. */
+  lease?: Duration
+  /** Most calls at the same time. */
+  maxParallel?: number
+  /** Most calls a second. */
+  rateLimit?: number
+  /** Settings of the circuit breaker, as in the API. */
+  breaker?: Record<string, unknown>
+  run: (input: z.output<S>, context: Context) => O | Promise<O>
+}
+
+/** A tool's input in which any value may be an expression such as '${input.email}'. */
+export type StepInput<T> = { [K in keyof T]: StepInput<T[K]> | `${string}\${${string}` }
+
+/** More fields of a step, such as `timeout`, `retry`, `depends_on` or `for_each`. */
+export type StepOptions = Omit<Step, 'id' | 'tool' | 'input'>
+
+/** A function that plans can call. */
+export interface Tool<I, O> {
+  /** Checks the input and calls the function, without a server. */
+  (input: I, context?: Context): Promise<O>
+  /** Returns a step that calls this tool. */
+  step(id: string, input: StepInput<I>, options?: StepOptions): Step
+  /** The body of `PUT /tools/{name}`. */
+  readonly declaration: Record<string, unknown>
+}
+
+/** Returns a context for a call outside of a run. */
+export function testContext(): Context {
+  const { signal } = new AbortController()
+  return {
+    runId: 'test',
+    step: 'test',
+    attempt: 1,
+    key: 'test/test/1',
+    deadline: Date.now() + 30_000,
+    signal,
+    progress() {},
+  }
+}
+
+/** Makes a tool of a function and its settings. */
+export function defineTool<S extends z.ZodType, O>(name: string, options: ToolOptions<S, O>): Tool<z.input<S>, O> {
+  const { input, output, run, description = name, timeout, lease, maxParallel, rateLimit, ...rest } = options
+  const call = async (value: z.input<S>, context = testContext()) => {
+    const result = await run(await check('input', input, value), context)
+    return output ? check('output', output, result) : result
+  }
+  return Object.assign(call, {
+    step: (id: string, input: unknown, more?: StepOptions) => ({ id, tool: name, input, ...more }) as Step,
+    declaration: {
+      ...rest,
+      description,
+      input_schema: z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' }),
+      output_schema: output && z.toJSONSchema(output, { unrepresentable: 'any' }),
+      timeout: duration(timeout),
+      lease: duration(lease),
+      max_parallel: maxParallel,
+      rate_limit: rateLimit,
+    },
+  })
+}
+
+async function check<S extends z.ZodType>(part: string, schema: S, value: unknown): Promise<z.output<S>> {
+  const parsed = await schema.safeParseAsync(value)
+  if (parsed.success) return parsed.data
+  const problems = parsed.error.issues.map(({ path, message }) =>
+    path.length ? `${path.join('.')}: ${message}` : message,
+  )
+  throw new Permanent(`invalid ${part}: ${problems.join('; ')}`)
+}

@@ -1,0 +1,91 @@
+// The client's requests: repeats where they are safe, and streams of events.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ApiError, isRetryable } from './errors.js'
+import { backoff, type Endpoint, type Response } from './http.js'
+
+// The server may take 60 s for a request, and 60 s more for its `wait`.
+const REQUEST_MS = 130_000
+// A stream has a comment every 15 s.
+const STREAM_MS = 40_000
+
+/** The optional parts of a request. */
+export interface Call {
+  data?: unknown
+  key?: string
+  signal?: AbortSignal
+}
+
+/** The fields of a server-sent event. */
+export type Frame = Record<string, string | undefined>
+
+/** Sends requests to one server. */
+export class Transport {
+  constructor(
+    readonly endpoint: Endpoint,
+    readonly retryForMs: number,
+  ) {}
+
+  /** Returns a successful response. Repeats only what cannot take effect twice. */
+  async request(method: string, path: string, { data, key, signal }: Call = {}): Promise<Response> {
+    const headers = key === undefined ? undefined : { 'idempotency-key': key }
+    const request = { method, path, body: JSON.stringify(data), headers, signal, timeoutMs: REQUEST_MS }
+    let giveUp: number | undefined
+    for (let failures = 0; ; failures++) {
+      try {
+        return await this.endpoint.request(request)
+      } catch (error) {
+        signal?.throwIfAborted()
+        if (!isRetryable(error)) throw error
+        giveUp ??= performance.now() + this.retryForMs
+        const hadNoEffect = error instanceof ApiError ? error.status === 429 : !error.sent
+        const isSafe = method === 'GET' || key !== undefined || hadNoEffect
+        const ms = Math.max(backoff(failures), error instanceof ApiError ? error.retryAfterMs : 0)
+        if (!isSafe || performance.now() + ms > giveUp) throw error
+        await pause(ms, signal)
+      }
+    }
+  }
+
+  /** Yields the frames of a stream of events. Once it was open, it reconnects for as long as it takes. */
+  async *follow(path: string, after: number, signal?: AbortSignal): AsyncGenerator<Frame> {
+    let giveUp = performance.now() + this.retryForMs
+    for (let failures = 0; ; failures++) {
+      try {
+        const headers = { accept: 'text/event-stream', 'last-event-id': String(after) }
+        const pieces = await this.endpoint.stream({ method: 'GET', path, headers, signal, timeoutMs: STREAM_MS })
+        // Only the status 204 marks the end: a run that was retried has events behind a terminal one.
+        if (!pieces) return
+        giveUp = Infinity
+        for await (const frame of frames(pieces)) {
+          if (frame.id) [after, failures] = [Number(frame.id), 0]
+          yield frame
+        }
+      } catch (error) {
+        signal?.throwIfAborted()
+        if (!isRetryable(error) || performance.now() > giveUp) throw error
+      }
+      if (failures) await pause(backoff(failures), signal)
+    }
+  }
+}
+
+function pause(ms: number, signal?: AbortSignal): Promise<void> {
+  return sleep(ms, undefined, { signal }).catch(() => signal?.throwIfAborted())
+}
+
+async function* frames(pieces: AsyncIterable<string>): AsyncGenerator<Frame> {
+  let rest = ''
+  for await (const piece of pieces) {
+    const blocks = (rest + piece).split('\n\n')
+    rest = blocks.pop() ?? ''
+    for (const block of blocks) {
+      const frame: Frame = {}
+      for (const line of block.split('\n')) {
+        const colon = line.indexOf(':')
+        if (colon > 0) frame[line.slice(0, colon)] = line.slice(colon + 1).trim()
+      }
+      yield frame
+    }
+  }
+}

@@ -1,0 +1,33 @@
+// Values of the API: names for its generated types, and durations.
+
+import type { components } from './models.js'
+
+type Schemas = components['schemas']
+
+/** A run with its plan and its steps. */
+export type Run = Schemas['Run']
+/** A run without its plan and its steps. */
+export type RunSummary = Schemas['RunSummary']
+/** One stored change of a run. */
+export type Event = Schemas['Event']
+/** A step that waits for an approval, an answer or a signal. */
+export type OpenWait = Schemas['OpenWait']
+/** A plan, with the same fields as in YAML. */
+export type Plan = Schemas['PlanDocument']
+/** A step of a plan, with the same fields as in YAML. */
+export type Step = Schemas['PlanStep']
+
+/** What a running step reported with `progress`. */
+export interface Progress {
+  step: string
+  attempt: number
+  data: unknown
+}
+
+/** Milliseconds, or a string as in plans, such as '10m'. */
+export type Duration = number | string
+
+/** Formats a duration for the API. */
+export function duration(value: Duration | undefined): string | undefined {
+  return typeof value === 'number' ? `${Math.max(0, Math.ceil(value))}ms` : value
+}

@@ -1,0 +1,102 @@
+// What a worker holds and still has to report, and the requests that follow from it. No timers, no network.
+
+import { failure, type Task, type WorkResponse } from './protocol.js'
+
+const REQUEST_BYTES = 999_000
+
+/** The body of a request, and the results that its response acknowledges. */
+export interface Batch {
+  body: string
+  results: Map<string, string>
+}
+
+/**
+ * The state of a session.
+ *
+ * A task is *held* until its result is acknowledged or the server stops it. The server sends any task again that a
+ * question does not name, so forgetting one too early would run it twice.
+ */
+export class Ledger {
+  readonly held = new Set<string>()
+  readonly running = new Set<string>()
+  readonly unacknowledged = new Set<string>()
+  readonly results = new Map<string, string>()
+  readonly progress = new Map<string, string>()
+  readonly #suspects = new Set<string>()
+
+  constructor(
+    readonly identity: object,
+    public slots: number,
+  ) {}
+
+  /** How many more tasks the worker can take. A stopped task keeps its slot until its function returns. */
+  get free(): number {
+    return Math.max(0, this.slots - this.running.size)
+  }
+
+  /** Builds the next request, with as many results and as much progress as fit. */
+  batch(members: object): Batch {
+    const head = JSON.stringify({ ...this.identity, slots: this.free, ...members }).slice(0, -1)
+    const suspect = [...this.#suspects].find((task) => this.results.has(task))
+    let room = REQUEST_BYTES - Buffer.byteLength(head)
+    for (const task of this.held) room -= task.length + 3
+    const take = (waiting: Map<string, string>) => {
+      const taken = new Map<string, string>()
+      for (const [task, item] of waiting) {
+        const bytes = Buffer.byteLength(item) + 1
+        if (bytes > room || (suspect && task !== suspect)) continue
+        room -= bytes
+        taken.set(task, item)
+        waiting.delete(task)
+      }
+      return taken
+    }
+    const results = take(this.results)
+    const progress = [...take(this.progress).values()]
+    const holding = JSON.stringify([...this.held].filter((task) => !results.has(task)))
+    return {
+      body: `${head},"holding":${holding},"results":[${[...results.values()]}],"progress":[${progress}]}`,
+      results,
+    }
+  }
+
+  /** Applies a response, and returns its tasks that are new. */
+  acknowledge(batch: Batch, response: WorkResponse): Task[] {
+    const tasks = (response.tasks ?? []).filter(({ task }) => !this.held.has(task) && !this.running.has(task))
+    for (const { task } of tasks) {
+      this.held.add(task)
+      this.running.add(task)
+    }
+    for (const { task } of response.stop ?? []) this.held.delete(task)
+    for (const task of batch.results.keys()) this.forget(task)
+    return tasks
+  }
+
+  /** Removes a task whose attempt has ended on the server. */
+  forget(task: string): void {
+    this.held.delete(task)
+    this.unacknowledged.delete(task)
+    this.#suspects.delete(task)
+  }
+
+  /** Keeps the results of a failed request for the next one. */
+  restore(batch: Batch): void {
+    for (const [task, result] of batch.results) this.results.set(task, result)
+  }
+
+  /** Handles an invalid request: each result is sent alone, and fails its step if that is invalid, too. */
+  isolate(batch: Batch, reason: string): void {
+    for (const [task, result] of batch.results) {
+      const isInvalid = this.#suspects.has(task)
+      this.results.set(task, isInvalid ? failure(task, 'permanent', `cannot send the result: ${reason}`) : result)
+      this.#suspects.add(task)
+    }
+  }
+
+  /** Stops holding the tasks that have no result, and returns them. */
+  release(): string[] {
+    const tasks = [...this.held].filter((task) => !this.unacknowledged.has(task))
+    for (const task of tasks) this.held.delete(task)
+    return tasks
+  }
+}

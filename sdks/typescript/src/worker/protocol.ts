@@ -1,0 +1,64 @@
+// The JSON of `POST /work`, and the messages between the tools' thread and the session's thread.
+
+import type { Connection } from '../http.js'
+
+const MESSAGE_CHARACTERS = 4_000
+
+/** An attempt of a step. `input` is missing if it is too large for the response. */
+export interface Task {
+  task: string
+  tool: string
+  input?: unknown
+  run_id: string
+  step: string
+  attempt: number
+  key: string
+  timeout_ms: number
+  trace_id?: string
+}
+
+/** The response to `POST /work`. */
+export interface WorkResponse {
+  tasks?: Task[]
+  stop?: { task: string; reason: string }[]
+  refused?: { task: string; reason: string }[]
+  heartbeat_ms?: number
+  nodes?: string[]
+}
+
+/** What the session's thread starts with. */
+export interface Setup extends Connection {
+  name: string
+  slots: number
+  /** The encoded declaration of each tool. */
+  declarations: [string, string][]
+}
+
+/** How a task ended: with an encoded output, an encoded failure, or neither if it was cancelled. */
+export interface Outcome {
+  output?: string
+  failure?: string
+}
+
+/** A message to the session's thread. */
+export type Command =
+  | ({ type: 'finish'; task: string } & Outcome)
+  | { type: 'progress'; task: string; item: string }
+  | { type: 'drain' }
+  | { type: 'close'; timeoutMs: number }
+
+/** A message from the session's thread. `receivedAt` is on the clock of `Date.now()`. */
+export type Notice =
+  | { type: 'ready' }
+  | { type: 'tasks'; tasks: Task[]; receivedAt: number }
+  | { type: 'stop'; task: string; reason: string }
+  | { type: 'log'; message: string }
+  | { type: 'refused'; status: number; body: string }
+  | { type: 'closed' }
+
+/** Encodes the result of a failed attempt. */
+export function failure(task: string, kind: 'transient' | 'permanent', message: string, retryAfter?: string): string {
+  // The buffer replaces half a surrogate pair, which the server would refuse.
+  message = Buffer.from(message.slice(0, MESSAGE_CHARACTERS)).toString()
+  return JSON.stringify({ task, error: { kind, message, retry_after: retryAfter } })
+}

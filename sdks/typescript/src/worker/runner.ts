@@ -1,0 +1,134 @@
+// Executes a session's tasks on the program's own event loop.
+
+import { inspect } from 'node:util'
+import { Permanent, Transient } from '../errors.js'
+import type { Context } from '../tool.js'
+import { duration } from '../values.js'
+import { type Command, failure, type Outcome, type Task } from './protocol.js'
+import { LONGEST_TIMER_MS } from './wakeup.js'
+
+const PROGRESS_BYTES = 64 * 1024
+
+interface Job {
+  task: Task
+  deadline: number
+  controller: AbortController
+  isCancelled?: boolean
+  isStoppedByServer?: boolean
+}
+
+/** What a runner needs from its worker. */
+export interface Host {
+  slots: number
+  call(task: Task, context: Context): Promise<unknown>
+  send(command: Command): void
+  log(message: string): void
+  onIdle(): void
+}
+
+/** Runs the tasks of one session. */
+export class Runner {
+  readonly #jobs = new Map<string, Job>()
+  // Requests that cross each other can bring more tasks than there are slots.
+  readonly #queue: Job[] = []
+  #isClosing = false
+
+  constructor(readonly host: Host) {}
+
+  /** Whether all functions have returned. */
+  get isIdle(): boolean {
+    return !this.#jobs.size
+  }
+
+  /** Starts tasks. */
+  start(tasks: Task[], receivedAt: number): void {
+    if (this.#isClosing) return
+    const delay = Date.now() - receivedAt
+    if (delay > 1_000) this.host.log(`tasks start ${delay} ms late; check whether a tool blocks the event loop`)
+    for (const task of tasks) {
+      const job = { task, deadline: receivedAt + task.timeout_ms, controller: new AbortController() }
+      this.#jobs.set(task.task, job)
+      if (this.#jobs.size > this.host.slots) this.#queue.push(job)
+      else void this.#run(job)
+    }
+  }
+
+  /** Cancels a task that the server has stopped. */
+  stop(task: string, reason: string): void {
+    const job = this.#jobs.get(task)
+    if (!job) return
+    job.isStoppedByServer = true
+    cancel(job, reason)
+  }
+
+  /** Cancels all tasks and starts no more. */
+  close(): void {
+    this.#isClosing = true
+    for (const job of this.#jobs.values()) cancel(job, 'shutdown')
+  }
+
+  async #run(job: Job): Promise<void> {
+    const outcome = await this.#execute(job)
+    this.#jobs.delete(job.task.task)
+    this.host.send({ type: 'finish', task: job.task.task, ...outcome })
+    const next = this.#queue.shift()
+    if (next) void this.#run(next)
+    if (this.isIdle) this.host.onIdle()
+  }
+
+  async #execute(job: Job): Promise<Outcome> {
+    const left = job.deadline - Date.now()
+    if (job.isCancelled || left <= 0) return {}
+    const timer = left > LONGEST_TIMER_MS ? undefined : setTimeout(cancel, left, job, 'timeout').unref()
+    try {
+      const value = await this.host.call(job.task, this.#context(job))
+      // A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
+      return job.isCancelled && !job.isStoppedByServer ? {} : { output: encode(value) }
+    } catch (error) {
+      return job.isCancelled ? {} : { failure: this.#failure(job.task, error) }
+    } finally {
+      clearTimeout(timer)
+    }
+  }
+
+  #context({ task, deadline, controller }: Job): Context {
+    return {
+      runId: task.run_id,
+      step: task.step,
+      attempt: task.attempt,
+      key: task.key,
+      deadline,
+      traceId: task.trace_id,
+      // Node creates the signal on first use, which costs more than a quick tool.
+      get signal() {
+        return controller.signal
+      },
+      progress: (data = null) => {
+        const item = JSON.stringify({ task: task.task, data })
+        const bytes = Buffer.byteLength(item)
+        if (bytes > PROGRESS_BYTES) this.host.log(`progress of ${bytes} bytes is not sent; the limit is 64 KiB`)
+        else this.host.send({ type: 'progress', task: task.task, item })
+      },
+    }
+  }
+
+  #failure({ task, step, run_id }: Task, error: unknown): string {
+    if (error instanceof Permanent) return failure(task, 'permanent', error.message || error.name)
+    if (error instanceof Transient) return failure(task, 'transient', error.message, duration(error.retryAfter))
+    this.host.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
+    return failure(task, 'transient', error instanceof Error ? String(error) : inspect(error))
+  }
+}
+
+function cancel(job: Job, reason: string): void {
+  job.isCancelled = true
+  job.controller.abort(Object.assign(new Error(reason), { name: 'AbortError' }))
+}
+
+function encode(value: unknown): string {
+  try {
+    return JSON.stringify(value) ?? 'null'
+  } catch (error) {
+    throw new Permanent(`invalid output: ${error}; return JSON values`)
+  }
+}

@@ -1,0 +1,50 @@
+// The program of the session's thread: it declares the tools, and then connects a session to the tools' thread.
+
+import { randomUUID } from 'node:crypto'
+import { parentPort, workerData } from 'node:worker_threads'
+import { ApiError } from '../errors.js'
+import { Endpoint, path } from '../http.js'
+import { Ledger } from './ledger.js'
+import { Nodes } from './nodes.js'
+import type { Command, Notice, Setup } from './protocol.js'
+import { Session } from './session.js'
+
+function send(notice: Notice): void {
+  parentPort?.postMessage(notice)
+}
+
+function handle(session: Session, command: Command): void {
+  switch (command.type) {
+    case 'finish':
+      return session.finish(command.task, command)
+    case 'progress':
+      return session.progress(command.task, command.item)
+    case 'drain':
+      return session.drain()
+    case 'close':
+      return void session.close(command.timeoutMs).then(() => send({ type: 'closed' }))
+  }
+}
+
+async function serve(setup: Setup): Promise<void> {
+  const nodes = new Nodes(new Endpoint(setup), (message) => send({ type: 'log', message }))
+  const tools: { name: string; schema: string }[] = []
+  const ledger = new Ledger({ worker: setup.name, session: randomUUID(), tools }, setup.slots)
+  const session = new Session(nodes, ledger, send)
+  parentPort?.on('message', (command: Command) => handle(session, command))
+  for (const [name, body] of setup.declarations) {
+    const response = await nodes.request({ method: 'PUT', path: path('tools', name), body, timeoutMs: 10_000 })
+    tools.push({ name, schema: JSON.parse(response).schema })
+  }
+  nodes.log(`serving ${tools.map(({ name }) => name).join(', ')} for ${nodes.current.url}`)
+  send({ type: 'ready' })
+  await session.run()
+}
+
+try {
+  await serve(workerData as Setup)
+} catch (error) {
+  if (!(error instanceof ApiError)) throw error
+  // An error loses its class on the way between threads.
+  send({ type: 'refused', status: error.status, body: error.body })
+}

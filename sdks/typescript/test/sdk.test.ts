@@ -1,0 +1,123 @@
+// Tools, the testing kit and the client. The failures of workers are tested for both SDKs in sdks/tests.
+
+import assert from 'node:assert/strict'
+import { after, describe, it } from 'node:test'
+import { ApiError, Client, Permanent, type Step, Unreachable, Worker } from 'crane-runtime'
+import { call, server } from 'crane-runtime/testing'
+import { z } from 'zod'
+
+const worker = new Worker({ log() {} })
+const repeat = worker.tool('repeat', {
+  input: z.object({ text: z.string(), times: z.int().default(2) }),
+  maxParallel: 4,
+  rateLimit: 100,
+  run({ text, times }, { progress }) {
+    progress(times)
+    return text.repeat(times)
+  },
+})
+const signalled: Step[] = [{ id: 'a', wait: { signal: 'go' } }]
+const node = await server({ workers: [worker] })
+const client = node.client()
+
+describe('a tool', () => {
+  it('stays a function', async () => {
+    const seen: unknown[] = []
+    assert.equal(await repeat({ text: 'a' }), 'aa')
+    await call(repeat, { text: 'a', times: 3 }, { progress: (data) => seen.push(data) })
+    assert.deepEqual(seen, [3])
+  })
+
+  it('fails permanently when its input is invalid', async () => {
+    await assert.rejects(call(repeat, { text: 'a', times: 1.5 }), Permanent)
+  })
+
+  it('has its steps checked by the compiler and the server', async () => {
+    // @ts-expect-error: a string that is not an expression
+    const step = repeat.step('a', { text: 'a', times: 'two' })
+    await assert.rejects(client.submit({ steps: [step] }), { status: 422, message: /times/ })
+  })
+
+  it('is refused when its name is built in', async () => {
+    const other = new Worker()
+    other.tool('calculator', { input: z.object({}), run() {} })
+    await assert.rejects(node.attach(other), ApiError)
+  })
+})
+
+describe('starting and reading runs', () => {
+  it('returns the same run when the key is repeated', async () => {
+    const submission = { steps: [repeat.step('a', { text: 'x', times: '${input.n}' })], input: { n: 3 }, key: 'k' }
+    const run = await client.submit({ ...submission, wait: '60s' })
+    assert.equal(run.result, 'xxx')
+    assert.deepEqual(await client.input(run, 'a'), { text: 'x', times: 3 })
+    assert.equal((await client.submit(submission)).run_id, run.run_id)
+    await assert.rejects(client.submit({ ...submission, input: { n: 4 } }), { errorType: 'conflict' })
+  })
+
+  it('lists pages', async () => {
+    const labels = { list: 'a&b c' }
+    const older = await client.submit({ prompt: 'calculate 1 + 1', labels, wait: '60s' })
+    const newer = await client.submit({ prompt: 'calculate 1 + 2', labels, wait: '60s' })
+    assert.deepEqual(await client.list({ labels, status: 'completed', limit: 1 }), [newer])
+    assert.deepEqual(await client.list({ labels, before: newer }), [older])
+  })
+
+  it('returns the whole value when it is a payload', async () => {
+    const run = await client.wait(await client.submit({ steps: [repeat.step('a', { text: 'ü', times: 1e6 })] }))
+    assert.ok(run.result === 'ü'.repeat(1e6), run.error ?? 'the result differs')
+    assert.ok((await client.output(run, 'a')) === run.result)
+    assert.deepEqual(Object.keys((await client.get(run)).result as object), ['$payload'])
+  })
+})
+
+describe('following and changing runs', () => {
+  after(() => node.close())
+
+  it('continues a run when its waits are answered', async () => {
+    const waits = { yes: { approval: 'Pay?' }, no: { approval: 'Ship?' }, who: { ask: 'Who?' } }
+    const run = await client.submit({ steps: Object.entries(waits).map(([id, wait]) => ({ id, wait })) })
+    for await (const { type, step } of client.events(run)) if (type === 'step_waiting' && step === 'who') break
+    assert.equal((await client.waits({ kind: 'ask' }))[0]?.text, 'Who?')
+    await client.approve(run, 'yes', { comment: 'fine' })
+    await client.answer(run, 'who', 'Ada')
+    await client.reject(run, 'no')
+    const [yes, no, who] = (await client.wait(run)).execution_log
+    assert.deepEqual([yes?.status, no?.status, who?.output], ['completed', 'failed', 'Ada'])
+  })
+
+  it('waits for the new round when a run was retried', async () => {
+    const run = await client.submit({ steps: signalled })
+    await assert.rejects(client.wait(run, { signal: AbortSignal.timeout(100) }), { name: 'TimeoutError' })
+    const cancelled = await client.wait(await client.cancel(run))
+    await client.retry(run)
+    await client.signal(run, 'go', 7)
+    assert.equal((await client.wait(cancelled)).result, 7)
+  })
+
+  it('reports progress', async () => {
+    const run = await client.submit({ steps: [{ id: 'a', tool: 'sleep', input: { milliseconds: 25_000 } }] })
+    const seen = new AbortController()
+    const events = client.events(run, { signal: seen.signal, onProgress: (progress) => seen.abort(progress) })
+    await assert.rejects(
+      async () => {
+        for await (const _ of events);
+      },
+      { step: 'a', attempt: 1 },
+    )
+  })
+
+  it('yields each event once when the node restarts', async () => {
+    const run = await client.submit({ steps: signalled })
+    let last = 0
+    for await (const { seq, type } of client.events(run)) {
+      assert.equal(seq, ++last)
+      if (type !== 'step_waiting') continue
+      await node.kill()
+      await assert.rejects(new Client({ server: node.url, retryForMs: 0 }).get(run), Unreachable)
+      await node.start()
+      await client.signal(run, 'go')
+    }
+    assert.equal(last, (await client.wait(run)).seq)
+  })
+})
