@@ -1,4 +1,4 @@
-// Submits runs to the node at argv[2] with the generated types, and reads one back.
+// Submits runs to the node at argv[2] with the generated types, reads one back, and serves a tool.
 import type { components } from "./api.js";
 
 type NewRun = components["schemas"]["NewRun"];
@@ -34,3 +34,19 @@ const again = await read(fetch(`${runs}/${run.run_id}`));
 check(again, input);
 if (again.plan?.steps[0]?.timeout !== "5s") throw new Error(JSON.stringify(again));
 console.log(`submitted and read ${run.run_id}`);
+
+async function send(method: string, path: string, body: unknown): Promise<unknown> {
+    const request = { method, headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+    return read(fetch(`${process.argv[2]}/api/v1${path}`, request));
+}
+
+async function work(request: components["schemas"]["WorkRequest"]) {
+    return (await send("POST", "/work", request)) as components["schemas"]["WorkResponse"];
+}
+
+const declaration: components["schemas"]["ToolDeclaration"] = { input_schema: { type: "object" } };
+await send("PUT", "/tools/copy", declaration);
+const served = submit({ plan: { steps: [{ id: "a", tool: "copy", input }] } });
+const { tasks } = await work({ tools: ["copy"], wait: "30s" });
+await work({ results: tasks.map(({ task, input }) => ({ task, output: input })) });
+check(await served, input);

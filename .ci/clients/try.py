@@ -1,11 +1,13 @@
-"""Submits runs to the node at argv[1] with the generated client."""
+"""Submits runs to the node at argv[1] with the generated client, and serves a tool."""
 
 import sys
 
 from crane_client import Client
 from crane_client.api.plans import put_plan
 from crane_client.api.runs import get_run, submit_run
+from crane_client.api.workers import declare_tool, work
 from crane_client.models import PlanDocument, PlanRun, PromptRun, Run, StoredPlanRun
+from crane_client.models import TaskResult, ToolDeclaration, VersionedTool, WorkRequest
 
 client = Client(base_url=sys.argv[1], raise_on_unexpected_status=True)
 
@@ -31,3 +33,10 @@ assert (run.status, run.result) == ("completed", 2.0), run
 read = get_run.sync(run.run_id, client=client)
 assert isinstance(read, Run) and read.plan.steps[0].timeout == "5s", read
 print(f"submitted and read {run.run_id}")
+
+tool = declare_tool.sync("shout", client=client, body=ToolDeclaration(description="Shouts."))
+plan = PlanDocument.from_dict({"steps": [{"id": "a", "tool": "shout", "input": {"text": "hi"}}]})
+run = submit_run.sync(client=client, body=PlanRun(plan=plan))
+[task] = work.sync(client=client, body=WorkRequest(tools=[VersionedTool("shout", tool.schema)], wait="30s")).tasks
+work.sync(client=client, body=WorkRequest(results=[TaskResult(task.task, output=task.input_["text"].upper())]))
+assert get_run.sync(run.run_id, client=client).execution_log[0].output == "HI"

@@ -25,6 +25,8 @@ log = logging.getLogger("crane")
 # A response that vanishes is noticed after the sum of both, well within a step's default timeout.
 _WAIT_SECONDS = 10
 _MARGIN_SECONDS = 5
+# A body that is still in the buffers of a slow network looks like silence, so it gets time of its own.
+_BYTES_PER_SECOND = 100_000
 _QUICK_RESULT_SECONDS = 0.001
 _PROGRESS_SECONDS = 0.1
 _PROGRESS_BYTES = 64 * 1024
@@ -194,6 +196,7 @@ class Session:
         return Connection(self._nodes.current)
 
     def _exchange(self, connection: Connection, batch: Batch, timeout: float) -> dict[str, Any] | None:
+        timeout += len(batch.body) // _BYTES_PER_SECOND
         try:
             response: dict[str, Any] = from_json(connection.request("POST", "/work", batch.body, timeout))
         except Error as error:

@@ -14,6 +14,8 @@ import { Wakeup } from './wakeup.js'
 // A response that vanishes is noticed after the sum of both, well within a step's default timeout.
 const WAIT_MS = 10_000
 const MARGIN_MS = 5_000
+// A body that is still in the buffers of a slow network looks like silence, so it gets time of its own.
+const BYTES_PER_MS = 100
 const QUICK_RESULT_MS = 1
 const PROGRESS_MS = 100
 const OVERTAKING_MS = 50
@@ -147,6 +149,7 @@ export class Session {
 
   async #exchange(batch: Batch, timeoutMs: number): Promise<WorkResponse | undefined> {
     const node = this.nodes.current
+    timeoutMs += Math.floor(batch.body.length / BYTES_PER_MS)
     let response: WorkResponse
     try {
       response = JSON.parse((await node.request({ method: 'POST', path: '/work', body: batch.body, timeoutMs })).body)

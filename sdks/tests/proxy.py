@@ -1,0 +1,104 @@
+"""A proxy between a worker and its server that records, changes and drops what passes."""
+
+import http.client
+import json
+import select
+import socket
+import threading
+from collections.abc import Callable
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+
+
+@dataclass
+class Exchange:
+    """A successful `POST /work`; `size` is the request's, in bytes."""
+
+    request: dict[str, Any]
+    response: dict[str, Any]
+    size: int
+
+
+class Proxy(ThreadingHTTPServer):
+    """Forwards requests. It replaces `nodes` in responses, so that a worker finds no way around it."""
+
+    def __init__(self, target: str) -> None:
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.target = target.removeprefix("http://")
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.nodes: list[str] = []
+        self.exchanges: list[Exchange] = []
+        self.changed = threading.Condition()
+        self.drops: Callable[[Exchange], bool] = lambda _: False
+        """Decides whether the connection is closed in place of a response."""
+        self.refuses: Callable[[dict[str, Any]], bool] = lambda _: False
+        """Decides whether the connection is closed before a request is forwarded."""
+        self.connected = threading.Event()
+        """While this is clear, nothing passes and nothing is closed, as on a cut network."""
+        self.connected.set()
+        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
+
+    def server_close(self) -> None:
+        self.shutdown()
+        self.connected.set()
+        super().server_close()
+
+    def drop_first(self, matches: Callable[[Exchange], object]) -> None:
+        """Drops the response of the first exchange that matches."""
+        self.drops = lambda exchange: exchange is next(filter(matches, self.exchanges), None)
+
+    def expect(self, matches: Callable[[Exchange], object], count: int = 1) -> list[Exchange]:
+        """Waits until so many exchanges match, and returns them."""
+        with self.changed:
+            self.changed.wait_for(lambda: len(list(filter(matches, self.exchanges))) >= count)
+            return list(filter(matches, self.exchanges))
+
+
+class _Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    connection: socket.socket
+
+    def handle(self) -> None:
+        with suppress(OSError, http.client.HTTPException):
+            super().handle()
+
+    def log_message(self, format: str, *args: Any) -> None:
+        pass
+
+    def forward(self) -> None:
+        proxy = self.server
+        assert isinstance(proxy, Proxy)
+        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        is_work = self.path.endswith("/work")
+        if is_work and proxy.refuses(json.loads(body)):
+            raise ConnectionAbortedError
+        status, data = self.ask_server(proxy, body)
+        if is_work and status == 200:
+            exchange = Exchange(json.loads(body), json.loads(data), len(body))
+            with proxy.changed:
+                proxy.exchanges.append(exchange)
+                proxy.changed.notify_all()
+                if proxy.drops(exchange):
+                    raise ConnectionAbortedError
+            data = json.dumps({**exchange.response, "nodes": proxy.nodes}).encode()
+        self.send_response(status)
+        self.send_header("content-length", str(len(data)))
+        self.end_headers()
+        self.wfile.write(data)
+
+    def ask_server(self, proxy: Proxy, body: bytes) -> tuple[int, bytes]:
+        proxy.connected.wait()
+        with closing(http.client.HTTPConnection(proxy.target)) as upstream:
+            upstream.request(self.command, self.path, body, dict(self.headers))
+            readable, _, _ = select.select([upstream.sock, self.connection], [], [])
+            proxy.connected.wait()
+            # Like real proxies, it abandons a request whose client has gone.
+            if self.connection in readable:
+                raise ConnectionAbortedError
+            response = upstream.getresponse()
+            return response.status, response.read()
+
+    do_GET = do_POST = do_PUT = forward

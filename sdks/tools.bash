@@ -1,0 +1,37 @@
+# shellcheck shell=bash
+# Sourced by scripts that generate or check the SDKs. Installs pinned tools under ~/.cache.
+#   python_environment PYTHON PACKAGE...    prints the directory of an environment with these packages
+#   use_tools                               puts generators, compilers and formatters on the PATH; sets node_modules
+
+sdks=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
+cache=$HOME/.cache/crane-ci/sdks
+
+python_environment() {
+    local directory
+    directory=$cache/python-$({ "$1" --version; echo "${@:2}"; } | sha256sum | cut -c -12)
+    if [[ ! -f $directory/complete ]]; then
+        "$1" -m venv --clear --without-pip "$directory" >&2 || return
+        "$1" -m pip --python "$directory" install -q --disable-pip-version-check --no-compile "${@:2}" >&2 || return
+        touch "$directory/complete"
+    fi
+    echo "$directory"
+}
+
+install_node_tools() {
+    [[ ! -f $1/complete ]] || return 0
+    mkdir -p "$1"
+    cp "$sdks"/typescript/package{,-lock}.json "$1"
+    (cd "$1" && npm ci --loglevel error --no-audit --no-fund --ignore-scripts)
+    touch "$1/complete"
+}
+
+use_tools() {
+    local node_tools python_tools
+    node_tools=$cache/node-$(cat "$sdks"/typescript/package{,-lock}.json | sha256sum | cut -c -12)
+    install_node_tools "$node_tools" &
+    python_tools=$(python_environment python3 datamodel-code-generator==0.114.0 pydantic==2.14.4 ruff==0.17.8 \
+        build==1.6.1 hatchling==1.33.0)
+    wait $!
+    node_modules=$node_tools/node_modules
+    export PATH=$python_tools/bin:$node_modules/.bin:$PATH
+}
