@@ -31,7 +31,8 @@ def test_repeats_step_with_same_key_when_worker_is_killed(system: Harness):
 
 def test_poisons_step_when_it_kills_three_workers(system: Harness):
     workers = [system.worker(lease=3) for _ in range(3)]
-    assert system.error_kind(system.submit("misbehave", {"how": "crash"})) == "poisoned"
+    run = system.submit("misbehave", {"how": "crash"})
+    assert system.event(run, "run_failed").data["reason"] == "poisoned"
     assert [worker.wait() for worker in workers] == [-signal.SIGKILL] * 3
 
 

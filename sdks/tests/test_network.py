@@ -145,3 +145,25 @@ def test_works_when_behind_nginx(system: Harness, tmp_path: Path):
     # nginx's own limit also proves that the worker still uses it.
     error = system.client.wait(system.submit("repeat", {"text": "x", "times": 2_000_000})).error
     assert "413 http_error" in str(error)
+
+
+def test_connects_by_tls_only_when_certificate_is_trusted(system: Harness, monkeypatch: pytest.MonkeyPatch):
+    directory, url = system.server.directory, system.server.url.replace("http:", "https:")
+    make = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem"
+    subprocess.run(f"{make} -subj /CN=test -addext subjectAltName=IP:127.0.0.1".split(), cwd=directory, check=True)
+    (directory / "crane.toml").write_text('[api]\ntls_cert = "cert.pem"\ntls_key = "key.pem"')
+    system.server.kill()
+    system.server.start()
+    system.spawn(url=url).expect_log("certificate")
+    for name in ("SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS"):
+        monkeypatch.setenv(name, str(directory / "cert.pem"))
+    worker = system.worker(url=url)
+
+    async def repeat() -> str:
+        async with crane.Client(url) as client:
+            run = await client.submit([{"id": "a", "tool": "repeat", "input": {"text": "x" * 100_000}}])
+            return (await client.wait(run)).result
+
+    assert len(asyncio.run(repeat())) == 100_000
+    worker.expect("started")
+    worker.expect_nothing_more()

@@ -70,7 +70,7 @@ export class Server {
       child.on('error', (error) => fail(new CraneError(`${error.message}; set CRANE_BIN or add crane to the PATH`)))
       child.on('close', () => fail(new CraneError(`crane did not start: ${log}`)))
       createInterface(child.stdout).on('line', (line) => {
-        const found = /http:\/\/127\.0\.0\.1:\d+/.exec(line)
+        const found = /https?:\/\/127\.0\.0\.1:\d+/.exec(line)
         if (found) done(found[0])
       })
     }).finally(() => clearTimeout(watchdog))

@@ -1,7 +1,6 @@
-"""Blocking HTTP with the standard library, for the worker's threads and the synchronous client."""
+"""Addresses and requests, and blocking connections for the worker's threads and the synchronous client."""
 
 import functools
-import http.client
 import os
 import selectors
 import socket
@@ -11,14 +10,15 @@ from contextlib import suppress
 from urllib.parse import quote, urlsplit
 
 from ._errors import ApiError, Unreachable
+from ._response import Response
 
 CONNECT_SECONDS = 3.0
-_PIECE_BYTES = 64 * 1024
-_FAILURES = (OSError, http.client.HTTPException)
+PIECE_BYTES = 64 * 1024
 
 
 @functools.cache
-def _tls() -> ssl.SSLContext:
+def _tls(_certificates: str | None) -> ssl.SSLContext:
+    # Loading certificates is slow. The argument only keys the cache: OpenSSL reads the variable itself.
     return ssl.create_default_context()
 
 
@@ -41,102 +41,103 @@ class Endpoint:
         parts = urlsplit(self.url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
             raise ValueError(f'invalid server "{self.url}"; use a URL such as http://127.0.0.1:8080')
-        self.tls = _tls() if parts.scheme == "https" else None
+        self.tls = _tls(os.environ.get("SSL_CERT_FILE")) if parts.scheme == "https" else None
         self.host = parts.hostname
         self.port = parts.port or (443 if self.tls else 80)
-        self.base = parts.path + "/api/v1"
-        self.headers = {"Host": parts.netloc, "Content-Type": "application/json"}
+        self._base = parts.path + "/api/v1"
+        headers = {"Host": parts.netloc, "User-Agent": "crane-python", "Content-Type": "application/json"}
         if self.token:
-            self.headers["Authorization"] = f"Bearer {self.token}"
+            headers["Authorization"] = f"Bearer {self.token}"
+        self._headers = _header_lines(headers)
+
+    def encode(self, method: str, path: str, body: bytes, headers: Mapping[str, str]) -> bytes:
+        """Returns the bytes of a request to a path below /api/v1."""
+        lines = f"{self._headers}{_header_lines(headers)}Content-Length: {len(body)}\r\n"
+        return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode() + body
+
+
+def _header_lines(headers: Mapping[str, str]) -> str:
+    lines = ""
+    for name, value in headers.items():
+        if not value.isprintable():
+            raise ValueError(f'invalid header "{name}"; remove its control characters')
+        lines += f"{name}: {value}\r\n"
+    return lines
 
 
 class Connection:
-    """One kept-alive connection, opened on demand. Only `abort` may be called by a second thread."""
+    """One kept-alive connection, opened on demand. Only `abort` may be called by a second thread.
+
+    Timeouts are the longest silence, in seconds. Failures raise `Unreachable`.
+    """
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.endpoint = endpoint
-        host, port, tls = endpoint.host, endpoint.port, endpoint.tls
-        self._http = (
-            http.client.HTTPSConnection(host, port, context=tls) if tls else http.client.HTTPConnection(host, port)
-        )
         self._socket: socket.socket | None = None
-        self._response: http.client.HTTPResponse | None = None
 
     def request(self, method: str, path: str, body: bytes, timeout: float) -> bytes:
-        """Returns the body of a successful response. `timeout` is the longest silence, in seconds."""
-        response = self.send(method, path, body, {}, timeout)
-        try:
-            data = response.read()
-        except _FAILURES as error:
-            raise self._failed(error) from error
-        if response.status >= 300:
+        """Returns the body of a successful response, or raises `ApiError`."""
+        self.send(self.endpoint.encode(method, path, body, {}), timeout)
+        response = Response()
+        while not response.is_complete:
+            self.receive(response, timeout)
+        if not response.keeps_alive:
             self.close()
-            raise ApiError(response.status, data)
-        return data
+        if response.status >= 300:
+            raise ApiError(response.status, response.take())
+        return response.take()
 
-    def send(
-        self, method: str, path: str, body: bytes, headers: Mapping[str, str], timeout: float
-    ) -> http.client.HTTPResponse:
-        """Sends a request and reads the head of its response."""
-        sent = False
+    def send(self, request: bytes, timeout: float) -> None:
+        """Sends an encoded request."""
         try:
-            if not self._http.sock:
-                self._http.timeout = min(timeout, CONNECT_SECONDS)
-                self._http.connect()
-                self._socket = self._http.sock
-            self._set_timeout(timeout)
-            sent = True
-            headers = {**self.endpoint.headers, **headers, "Content-Length": str(len(body))}
-            # In pieces, because the timeout applies to each write as a whole.
-            pieces = (body[at : at + _PIECE_BYTES] for at in range(0, len(body), _PIECE_BYTES))
+            connection = self._open(timeout)
             # A server that refuses a large body stops reading it, and its response has the reason.
             with suppress(BrokenPipeError, ConnectionResetError):
-                self._http.request(method, self.endpoint.base + path, pieces, headers)
-            self._response = self._http.getresponse()
-            return self._response
-        except _FAILURES as error:
-            raise self._failed(error, sent) from error
+                # In pieces, because the timeout applies to each call as a whole.
+                for at in range(0, len(request), PIECE_BYTES):
+                    connection.sendall(request[at : at + PIECE_BYTES])
+        except OSError as error:
+            raise self._failed(error) from error
 
-    def read(self, timeout: float) -> bytes:
-        """Returns the next bytes of the response's body, and no bytes at its end."""
-        response = self._response
-        if response is None or response.isclosed():
-            return b""
+    def receive(self, response: Response, timeout: float) -> None:
+        """Waits for more of a response."""
         try:
-            self._set_timeout(timeout)
-            data = response.read1(_PIECE_BYTES)
-            if not data:
-                if response.length:
-                    raise http.client.IncompleteRead(data, response.length)
-                response.close()
-            return data
-        except _FAILURES as error:
+            response.feed(self._open(timeout).recv(PIECE_BYTES))
+        except (OSError, ValueError) as error:
             raise self._failed(error) from error
 
     def is_reusable(self) -> bool:
         """Whether this idle connection is still open at both ends."""
-        if not self._http.sock:
+        if not self._socket:
             return False
         with selectors.DefaultSelector() as selector:
-            selector.register(self._http.sock, selectors.EVENT_READ)
+            selector.register(self._socket, selectors.EVENT_READ)
             return not selector.select(0)
 
     def abort(self) -> None:
         """Makes the request in progress fail."""
-        if self._socket:
+        if connection := self._socket:
             with suppress(OSError):
-                self._socket.shutdown(socket.SHUT_RDWR)
+                # The method of a TLS socket would switch its encryption off before it shuts down.
+                socket.socket.shutdown(connection, socket.SHUT_RDWR)
 
     def close(self) -> None:
         """Closes the connection. The next request opens a new one."""
-        if self._response:
-            self._response.close()
-        self._http.close()
+        if self._socket:
+            self._socket.close()
+            self._socket = None
 
-    def _set_timeout(self, timeout: float) -> None:
-        if self._socket and self._socket.gettimeout() != timeout:
+    def _open(self, timeout: float) -> socket.socket:
+        if not self._socket:
+            to = self.endpoint
+            plain = socket.create_connection((to.host, to.port), min(timeout, CONNECT_SECONDS))
+            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self._socket = to.tls.wrap_socket(plain, server_hostname=to.host) if to.tls else plain
+        if self._socket.gettimeout() != timeout:
             self._socket.settimeout(timeout)
+        return self._socket
 
-    def _failed(self, error: Exception, sent: bool = True) -> Unreachable:
+    def _failed(self, error: Exception) -> Unreachable:
+        sent = self._socket is not None
         self.close()
         return Unreachable(self.endpoint.url, error, sent)

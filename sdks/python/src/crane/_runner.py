@@ -50,7 +50,7 @@ class Runner:
         # Requests that cross each other can bring more tasks than there are slots.
         self._slots = asyncio.Semaphore(ledger.slots)
         self._jobs: dict[str, _Job] = {}
-        self._running: set[asyncio.Task[None]] = set()
+        self._running: dict[str, asyncio.Task[None]] = {}
         self._is_closing = False
         self._failure: asyncio.Future[Exception] = self._loop.create_future()
 
@@ -65,7 +65,7 @@ class Runner:
             if self._running and not self._failure.done():
                 log.info("waiting up to %gs for running tasks; press Ctrl-C again to stop now", grace)
             while self._running and self._loop.time() < deadline and not (hurry.done() or self._failure.done()):
-                await _first([*self._running, hurry, self._failure], deadline - self._loop.time())
+                await _first([*self._running.values(), hurry, self._failure], deadline - self._loop.time())
         finally:
             await self._close(0 if hurry.done() else deadline)
         if self._failure.done():
@@ -86,7 +86,7 @@ class Runner:
         for job in self._jobs.values():
             _cancel(job, "shutdown")
         if self._running:
-            await asyncio.wait(self._running, timeout=_CLEANUP_SECONDS)
+            await asyncio.wait(self._running.values(), timeout=_CLEANUP_SECONDS)
         timeout = max(deadline - self._loop.time(), _CLEANUP_SECONDS)
         await self._threads.run(lambda: self._session.close(timeout))
 
@@ -108,9 +108,7 @@ class Runner:
                 on_progress=functools.partial(self._session.progress, task["task"]),
             )
             job = self._jobs[task["task"]] = _Job(task["task"], task, context)
-            running = self._loop.create_task(self._run(job, timeout))
-            self._running.add(running)
-            running.add_done_callback(self._running.discard)
+            self._running[job.id] = self._loop.create_task(self._run(job, timeout))
         for stop in stops:
             if job := self._jobs.get(stop["task"]):
                 job.is_stopped_by_server = True
@@ -129,7 +127,7 @@ class Runner:
                 result = _failure(job, error)
         finally:
             timer.cancel()
-            del self._jobs[job.id]
+            del self._jobs[job.id], self._running[job.id]
             self._session.finish(job.id, result)
 
     async def _execute(self, job: _Job) -> bytes | None:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from ._channel import Channel
 from ._errors import ApiError, Error, Unreachable, is_retryable
 from ._http import Endpoint, backoff
+from ._response import Response
 
 # The server may take 60 s for a request, and 60 s more for its `wait`.
 _REQUEST_SECONDS = 130.0
@@ -56,14 +57,13 @@ class Transport:
             channel = self._take()
             try:
                 headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
-                status, _ = await channel.send("GET", path, b"", headers, _left(deadline, _STREAM_SECONDS))
+                request = self._endpoint.encode("GET", path, b"", headers)
+                response = await _begin(channel, request, deadline, _STREAM_SECONDS)
                 # Only this status marks the end: a run that was retried has events behind a terminal one.
-                if status == 204:
+                if response.status == 204:
                     return
-                if status != 200:
-                    raise ApiError(status, await _read_all(channel, deadline))
                 give_up, rest = math.inf, b""
-                while data := await channel.read(_left(deadline, _STREAM_SECONDS)):
+                while data := await _read(channel, response, deadline, _STREAM_SECONDS):
                     *frames, rest = (rest + data).split(b"\n\n")
                     for frame in map(_fields, frames):
                         if b"id" in frame:
@@ -89,18 +89,17 @@ class Transport:
     ) -> tuple[bytes, dict[str, str]]:
         channel = self._take()
         try:
-            status, head = await channel.send(method, path, body, headers, _left(deadline, _REQUEST_SECONDS))
-            data = await _read_all(channel, deadline)
-            if status >= 300:
-                raise ApiError(status, data, head.get("retry-after", ""))
+            request = self._endpoint.encode(method, path, body, headers)
+            response = await _begin(channel, request, deadline, _REQUEST_SECONDS)
+            data = await _read_all(channel, response, deadline)
         except BaseException:
             channel.close()
             raise
-        if len(self._idle) < _IDLE_CONNECTIONS:
+        if response.keeps_alive and len(self._idle) < _IDLE_CONNECTIONS:
             self._idle.append((channel, time.monotonic()))
         else:
             channel.close()
-        return data, head
+        return data, response.headers
 
     def _take(self) -> Channel:
         # Another thread may take the last one between a check and the pop.
@@ -124,11 +123,27 @@ def _left(deadline: float, most: float) -> float:
     return min(left, most)
 
 
-async def _read_all(channel: Channel, deadline: float) -> bytes:
-    pieces: list[bytes] = []
-    while piece := await channel.read(_left(deadline, _REQUEST_SECONDS)):
-        pieces.append(piece)
-    return b"".join(pieces)
+async def _begin(channel: Channel, request: bytes, deadline: float, silence: float) -> Response:
+    await channel.send(request, _left(deadline, silence))
+    response = Response()
+    while not response.status:
+        await channel.receive(response, _left(deadline, silence))
+    if response.status >= 300:
+        body = await _read_all(channel, response, deadline)
+        raise ApiError(response.status, body, response.headers.get("retry-after", ""))
+    return response
+
+
+async def _read(channel: Channel, response: Response, deadline: float, silence: float) -> bytes:
+    while not (data := response.take()) and not response.is_complete:
+        await channel.receive(response, _left(deadline, silence))
+    return data
+
+
+async def _read_all(channel: Channel, response: Response, deadline: float) -> bytes:
+    while not response.is_complete:
+        await channel.receive(response, _left(deadline, _REQUEST_SECONDS))
+    return response.take()
 
 
 def _fields(frame: bytes) -> dict[bytes, bytes]:

@@ -62,7 +62,7 @@ class Server:
         """Starts the server. After `kill` it has the same address and data as before."""
         # The developer's own settings could point a test at a real database.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
-        command = [binary(), "serve", "--listen", self.url.removeprefix("http://")]
+        command = [binary(), "serve", "--listen", self.url.partition("//")[2]]
         log = self.directory / "log"
         with log.open("a") as errors:
             self._process = subprocess.Popen(
@@ -72,7 +72,7 @@ class Server:
         watchdog.start()
         try:
             for line in self._process.stdout or ():
-                if found := re.search(r"http://127\.0\.0\.1:\d+", line):
+                if found := re.search(r"https?://127\.0\.0\.1:\d+", line):
                     self.url = found[0]
                     return
         finally:
