@@ -15,6 +15,7 @@ def test_keeps_lease_when_event_loop_is_blocked(system: Harness):
     worker.expect_nothing_more()
 
 
+@pytest.mark.server_rule
 def test_repeats_step_with_same_key_when_worker_is_killed(system: Harness):
     first = system.worker()
     run = system.submit("hold")
@@ -29,6 +30,7 @@ def test_repeats_step_with_same_key_when_worker_is_killed(system: Harness):
     assert system.count(run, "step_attempt_lost") == 1
 
 
+@pytest.mark.server_rule
 def test_poisons_step_when_it_kills_three_workers(system: Harness):
     workers = [system.worker(lease=3) for _ in range(3)]
     run = system.submit("misbehave", {"how": "crash"})
@@ -36,6 +38,7 @@ def test_poisons_step_when_it_kills_three_workers(system: Harness):
     assert [worker.wait() for worker in workers] == [-signal.SIGKILL] * 3
 
 
+@pytest.mark.server_rule
 def test_reports_unknown_outcome_when_worker_is_killed(system: Harness):
     first = system.worker(lease=3)
     run = system.submit("once")
@@ -48,6 +51,7 @@ def test_reports_unknown_outcome_when_worker_is_killed(system: Harness):
     second.expect_nothing_more()
 
 
+@pytest.mark.server_rule
 def test_runs_step_once_when_paused_beyond_lease(system: Harness):
     first = system.worker(lease=3)
     run = system.submit("once")
@@ -63,6 +67,7 @@ def test_runs_step_once_when_paused_beyond_lease(system: Harness):
     second.expect_nothing_more()
 
 
+@pytest.mark.server_rule
 def test_counts_current_result_when_two_workers_send_one(system: Harness):
     """Also the control of the test above: without at-most-once, the same pause runs the step twice."""
     first = system.worker(lease=4)
@@ -155,6 +160,7 @@ def test_stops_function_when_run_is_cancelled(system: Harness, tool: str):
     assert system.result(system.submit("repeat", {"text": "x"})) == "x"
 
 
+@pytest.mark.server_rule
 def test_gets_only_fitting_input_when_schema_changed(system: Harness):
     system.worker("first")
     system.worker("second").expect_nothing_more()

@@ -57,6 +57,7 @@ def test_runs_each_step_once_when_many_requests_fail(system: Harness):
     worker.expect_nothing_more()
 
 
+@pytest.mark.server_rule
 def test_repeats_step_when_worker_dies_between_questions(system: Harness):
     proxy = system.proxy()
     proxy.refuses = lambda request: bool(request["holding"])
@@ -82,6 +83,7 @@ def test_loses_nothing_when_cut_is_shorter_than_lease(system: Harness):
     worker.expect_nothing_more()
 
 
+@pytest.mark.server_rule
 def test_stops_old_attempt_when_cut_outlasts_lease(system: Harness):
     proxy = system.proxy()
     first = system.worker(url=proxy.url, lease=4)

@@ -53,6 +53,7 @@ def test_keeps_requests_small_when_values_are_large(system: Harness):
     assert any("input" not in task for exchange in proxy.exchanges for task in exchange.response.get("tasks", []))
 
 
+@pytest.mark.server_rule
 def test_returns_whole_value_when_it_is_a_payload(system: Harness):
     system.worker()
     make = {"id": "make", "tool": "repeat", "input": {"text": "x", "times": 5_000_000}}
