@@ -141,7 +141,7 @@ fn is_known(label: &str, value: &str) -> bool {
         ]),
         "unit" => among(&["request_bytes", "response_bytes"]),
         "to" => among(&["closed", "half_open", "open"]),
-        "class" => among(&["journal", "snapshots", "export", "history"]),
+        "class" => among(&["journal", "snapshots", "export", "history", "payloads"]),
         "op" => among(&[
             "journal_space",
             "checkpoint_space",
