@@ -107,6 +107,8 @@ fn every_field_is_read_from_the_file() {
         cluster,
         tools,
         secrets,
+        secret_variables,
+        workers,
         log,
     } = read(text, &[], &[]).unwrap().config;
     assert_eq!(
@@ -125,7 +127,7 @@ fn every_field_is_read_from_the_file() {
     assert_eq!(store.postgres, None);
     assert_eq!(cluster, Config::default().cluster);
     assert_eq!(tools.http.allow.len(), 2);
-    assert!(secrets.is_empty());
+    assert!(secrets.is_empty() && secret_variables.is_empty() && workers.is_empty());
     assert_eq!(
         tools.http.response_bytes, 65_536,
         "the default is the payload's limit"
