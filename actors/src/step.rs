@@ -30,7 +30,7 @@ use crate::services::{ActorGuard, Services};
 use crate::term::ShardTerm;
 use crate::tool::{self, Followers, Origin};
 use crate::tools::call::{self, Call};
-use crate::tools::entry::{Patience, ToolEntry};
+use crate::tools::entry::{ToolEntry, WaitLimit};
 
 /// The actor that carries out attempts.
 #[derive(Debug)]
@@ -211,7 +211,7 @@ impl Work {
                 trace_id: self.trace_id.clone(),
                 followers: self.followers.clone(),
                 timeout: self.start.timeout,
-                patience: Patience::of_step(self.start.start_within).after(waited),
+                wait_limit: WaitLimit::of_step(self.start.start_within).after(waited),
             },
         )
         .await;

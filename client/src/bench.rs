@@ -17,7 +17,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use super::request::Answer;
+use super::request::BufferedResponse;
 use super::{Client, Error, Refusal};
 
 /// The longest time that the API waits for the end of a run.
@@ -90,7 +90,7 @@ impl BenchConnection {
         }
     }
 
-    async fn exchange(&mut self, run: Bytes) -> Result<Answer, Error> {
+    async fn exchange(&mut self, run: Bytes) -> Result<BufferedResponse, Error> {
         if self.client.0.server.scheme() == "https" {
             let mut url = self.client.route(&["runs"]);
             url.set_query(Some(WAIT));
@@ -107,7 +107,7 @@ impl BenchConnection {
         let response = sender.send_request(request).await;
         let (head, body) = response.map_err(lost)?.into_parts();
         let body = body.collect().await.map_err(lost)?;
-        Ok(Answer {
+        Ok(BufferedResponse {
             status: head.status,
             headers: head.headers,
             body: body.to_bytes().into(),

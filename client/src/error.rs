@@ -10,7 +10,7 @@ use reqwest::StatusCode;
 use reqwest::header::{LOCATION, RETRY_AFTER};
 use rustls::CertificateError;
 
-use super::request::{Answer, SILENCE};
+use super::request::{BufferedResponse, SILENCE};
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -98,7 +98,7 @@ pub struct Refusal {
 
 impl Refusal {
     /// The refusal in a response.
-    pub(crate) fn read(answer: &Answer) -> Self {
+    pub(crate) fn read(answer: &BufferedResponse) -> Self {
         let header = |name| answer.headers.get(name)?.to_str().ok();
         let seconds = header(RETRY_AFTER).and_then(|value| value.parse().ok());
         let error: Option<ApiError> = serde_json::from_slice(&answer.body).ok();
@@ -262,7 +262,7 @@ mod tests {
     }
 
     fn read_with(status: u16, body: &str, headers: HeaderMap) -> Refusal {
-        Refusal::read(&Answer {
+        Refusal::read(&BufferedResponse {
             status: StatusCode::from_u16(status).unwrap(),
             headers,
             body: body.into(),

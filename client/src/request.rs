@@ -19,7 +19,7 @@ const REPEAT: Duration = Duration::from_secs(30);
 
 /// A whole response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct BufferedResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Vec<u8>,
@@ -55,7 +55,7 @@ impl Client {
 
     /// Sends a request until there is a response, or until it has been repeated for too long. A repeat
     /// of the request must have no further effect.
-    pub(crate) async fn repeat(&self, request: RequestBuilder) -> Result<Answer, Error> {
+    pub(crate) async fn repeat(&self, request: RequestBuilder) -> Result<BufferedResponse, Error> {
         let next = request.try_clone();
         match (self.once(request).await, next) {
             (Err(error), Some(next)) => self.repeat_after(error, next).await,
@@ -68,7 +68,7 @@ impl Client {
         &self,
         mut error: Error,
         request: RequestBuilder,
-    ) -> Result<Answer, Error> {
+    ) -> Result<BufferedResponse, Error> {
         let mut outage = Outage::new(self.0.notify, REPEAT);
         while self.was_reached()
             && let Some(next) = request.try_clone()
@@ -86,7 +86,7 @@ impl Client {
     }
 
     /// Sends a request once.
-    pub(crate) async fn once(&self, request: RequestBuilder) -> Result<Answer, Error> {
+    pub(crate) async fn once(&self, request: RequestBuilder) -> Result<BufferedResponse, Error> {
         let response = self.open(request).await?;
         self.collect(response).await
     }
@@ -114,10 +114,10 @@ impl Client {
     }
 
     /// The whole of a response.
-    pub(crate) async fn collect(&self, response: Response) -> Result<Answer, Error> {
+    pub(crate) async fn collect(&self, response: Response) -> Result<BufferedResponse, Error> {
         let (status, headers) = (response.status(), response.headers().clone());
         let body = response.bytes().await;
-        Ok(Answer {
+        Ok(BufferedResponse {
             status,
             headers,
             body: body

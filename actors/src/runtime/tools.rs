@@ -18,7 +18,7 @@ use crate::lease::is_loss;
 use crate::services::Services;
 use crate::tool::{Followers, Origin, Outcome, Tool};
 use crate::tools::call::{self, Call};
-use crate::tools::entry::{Patience, ToolEntry, ToolMsg};
+use crate::tools::entry::{ToolEntry, ToolMsg, WaitLimit};
 use crate::tools::{self, EndpointView, rows};
 use crate::workers::declaration::ToolRecord;
 use crate::workers::messages::Staffing;
@@ -155,7 +155,7 @@ impl Runtime {
                 trace_id: None,
                 followers: Followers::default(),
                 timeout: None,
-                patience: Patience::TRY,
+                wait_limit: WaitLimit::TRY,
             };
             let _ = sender.send(call::call(&services, None, &tool, call).await);
         });

@@ -10,7 +10,7 @@ use crane_core::tool::{ErrorKind, ToolError};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::entry::{CallPermit, Patience, Refused, ToolEntry};
+use super::entry::{CallPermit, Refused, ToolEntry, WaitLimit};
 use super::gate::Verdict;
 use super::gates::Endpoint;
 use crate::metrics::{CallEnd, Refusal};
@@ -33,7 +33,7 @@ pub(crate) struct Call {
     pub(crate) followers: Followers,
     /// Longest time inside the tool; `None` means what the tool declares.
     pub(crate) timeout: Option<Duration>,
-    pub(crate) patience: Patience,
+    pub(crate) wait_limit: WaitLimit,
 }
 
 /// How a call ended.
@@ -100,8 +100,8 @@ pub(crate) async fn call(
             None => {
                 let origin = call.origin.as_ref();
                 let _shown = origin.map(|of| services.waiting.enter(of, entry, &endpoint));
-                let patience = call.patience.after(begun.elapsed());
-                Box::pin(admit(services, term, entry, &endpoint, patience)).await
+                let wait_limit = call.wait_limit.after(begun.elapsed());
+                Box::pin(admit(services, term, entry, &endpoint, wait_limit)).await
             }
         };
         let permit = match admitted {
@@ -121,7 +121,7 @@ pub(crate) async fn call(
         let called = once(services, term, entry, permit, input, &call).await;
         match &called.result {
             Err(error) if error.kind == ErrorKind::RateLimited && endpoint.is_some() => {
-                if !call.patience.allows(begun.elapsed(), pause(error)) {
+                if !call.wait_limit.allows(begun.elapsed(), pause(error)) {
                     return match call.origin {
                         Some(_) => Called::refused(entry.paused(&endpoint, &services.clock)),
                         None => called,
@@ -205,10 +205,10 @@ async fn admit(
     term: Option<&ShardTerm>,
     entry: &Arc<ToolEntry>,
     endpoint: &Endpoint,
-    patience: Patience,
+    wait_limit: WaitLimit,
 ) -> Result<CallPermit, Refused> {
     loop {
-        let permit = entry.acquire(endpoint, patience, &services.clock).await?;
+        let permit = entry.acquire(endpoint, wait_limit, &services.clock).await?;
         match term {
             // Looked at last: waiting for a permit may have taken longer than the lease lasts.
             Some(term) if !term.may_call() => {

@@ -95,13 +95,13 @@ impl From<ToolError> for Refused {
 
 /// How long a call may wait before it has a permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Patience {
+pub(crate) struct WaitLimit {
     limit: Duration,
     /// Whether the limit also holds for a call that waits for nothing but a free permit or the rate.
     for_all: bool,
 }
 
-impl Patience {
+impl WaitLimit {
     /// A try waits for permits and not for breakers.
     pub(crate) const TRY: Self = Self {
         limit: Duration::ZERO,
@@ -198,20 +198,20 @@ impl ToolEntry {
     pub(crate) async fn acquire(
         self: &Arc<Self>,
         endpoint: &Endpoint,
-        patience: Patience,
+        wait_limit: WaitLimit,
         clock: &Clock,
     ) -> Result<CallPermit, Refused> {
         match self.admit(endpoint, clock, false) {
             Ok(permit) => return Ok(permit),
-            Err(wait) if patience.limit.is_zero() && patience.ends_with(wait.cause) => {
+            Err(wait) if wait_limit.limit.is_zero() && wait_limit.ends_with(wait.cause) => {
                 return Err(self.unavailable(endpoint, wait, clock).into());
             }
             Err(_) => {}
         }
         let _place = self.queue(endpoint, clock)?;
         tokio::select! {
-            granted = self.granted(endpoint, !patience.limit.is_zero()) => granted,
-            refused = self.overdue(endpoint, patience, clock) => Err(refused),
+            granted = self.granted(endpoint, !wait_limit.limit.is_zero()) => granted,
+            refused = self.overdue(endpoint, wait_limit, clock) => Err(refused),
         }
     }
 
@@ -240,18 +240,18 @@ impl ToolEntry {
 
     /// Ends when a call has waited for longer than it may, or when it is clear that the endpoint is cut
     /// off for a while: a run that sleeps meanwhile leaves its slot to others.
-    async fn overdue(&self, endpoint: &Endpoint, patience: Patience, clock: &Clock) -> Refused {
-        if patience.limit.is_zero() {
+    async fn overdue(&self, endpoint: &Endpoint, wait_limit: WaitLimit, clock: &Clock) -> Refused {
+        if wait_limit.limit.is_zero() {
             return std::future::pending().await;
         }
-        let end = Instant::now() + patience.limit;
+        let end = Instant::now() + wait_limit.limit;
         loop {
             let left = end.saturating_duration_since(Instant::now());
             let look = limits::PASSIVATE_AFTER;
             tokio::time::sleep(if left.is_zero() { look } else { look.min(left) }).await;
             let now = clock.now();
             let wait = self.gates.obstacle(endpoint, now);
-            if Instant::now() >= end && patience.ends_with(wait.cause) {
+            if Instant::now() >= end && wait_limit.ends_with(wait.cause) {
                 return self.unavailable(endpoint, wait, clock).into();
             }
             if !is_cut_off(wait.cause) {
