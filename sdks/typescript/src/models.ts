@@ -207,18 +207,6 @@ export interface components {
             steps?: components["schemas"]["PlanSteps"] | null;
             /** @description The plan to carry out: its name under plans, or that of a stored plan. */
             plan?: string | null;
-            /** @description Carry the step out once for each item of this list, which is called item. */
-            for_each?: unknown[] | string | null;
-            /** @description Most items in progress. */
-            max_parallel?: number | null;
-            /** @description Items that may fail: a number, a share such as 10%, or all. */
-            tolerate?: number | string | null;
-            /** @description Repeat the step until this holds of its output. */
-            until?: string | boolean | null;
-            /** @description The pause between two turns. */
-            every?: components["schemas"]["PlanDuration"];
-            /** @description Most turns; after them the step fails. */
-            max_turns?: number | null;
             /** @description Input of the tool or plan, with ${...}. */
             input?: {
                 [key: string]: unknown;
@@ -233,16 +221,6 @@ export interface components {
             when?: string | boolean | null;
             /** @description Longest time of one attempt, by default that of the tool; of a wait or a group, by default without limit. */
             timeout?: components["schemas"]["PlanDuration"];
-            /** @description Longest time to wait until the tool is called; by default 10 minutes behind an open breaker, and as long as it takes for a free place. */
-            start_within?: components["schemas"]["PlanDuration"];
-            retry?: components["schemas"]["PlanRetry"];
-            /**
-             * @description Whether an attempt of unknown outcome may be repeated.
-             * @enum {unknown}
-             */
-            delivery?: "at_least_once" | "at_most_once" | null;
-            /** @description Whether a repeat changes nothing and costs nothing; by default as the tool declares. */
-            pure?: boolean | null;
             /**
              * @description What a failure of the step means for the run.
              * @enum {unknown}
@@ -257,6 +235,28 @@ export interface components {
              * @enum {unknown}
              */
             kind?: "tool" | "wait" | "group" | "plan" | null;
+            /** @description Carry the step out once for each item of this list, which is called item. */
+            for_each?: unknown[] | string | null;
+            /** @description Most items in progress. */
+            max_parallel?: number | null;
+            /** @description Items that may fail: a number, a share such as 10%, or all. */
+            tolerate?: number | string | null;
+            /** @description Repeat the step until this holds of its output. */
+            until?: string | boolean | null;
+            /** @description The pause between two turns. */
+            every?: components["schemas"]["PlanDuration"];
+            /** @description Most turns; after them the step fails. */
+            max_turns?: number | null;
+            /** @description Longest time to wait until the tool is called; by default 10 minutes behind an open breaker, and as long as it takes for a free place. */
+            start_within?: components["schemas"]["PlanDuration"];
+            retry?: components["schemas"]["PlanRetry"];
+            /**
+             * @description Whether an attempt of unknown outcome may be repeated.
+             * @enum {unknown}
+             */
+            delivery?: "at_least_once" | "at_most_once" | null;
+            /** @description Whether a repeat changes nothing and costs nothing; by default as the tool declares. */
+            pure?: boolean | null;
         } & (({
             tool: string;
         } | {
@@ -394,6 +394,10 @@ export interface components {
             started_at?: string | null;
             /** @description Its status. */
             status: components["schemas"]["RunStatus"];
+            /** @description The number of signals that no wait has taken, by name, if there are any. */
+            unused_signals?: {
+                [key: string]: number;
+            };
             waiting_for?: components["schemas"]["Waiting"] | null;
         };
         /** @description The plan of a run. */

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field
+from typing_extensions import TypeAliasType
 
 
 class OpenWait(BaseModel):
@@ -42,6 +43,9 @@ class PartCounts(BaseModel):
     running: Annotated[int, Field(description="At least one of its steps is running, or could.", ge=0)]
     total: Annotated[int, Field(description="All; of a `for_each` also those that have not begun.", ge=0)]
     waiting: Annotated[int, Field(description="Everything in it that has begun waits.", ge=0)]
+
+
+UnusedSignalsAdditionalProperty = TypeAliasType("UnusedSignalsAdditionalProperty", Annotated[int, Field(ge=0)])
 
 
 class StepCounts(BaseModel):
@@ -246,4 +250,8 @@ class Run(BaseModel):
     status: Annotated[
         Literal["pending", "running", "waiting", "completed", "failed", "cancelled"], Field(description="Its status.")
     ]
+    unused_signals: Annotated[
+        dict[str, UnusedSignalsAdditionalProperty] | None,
+        Field(description="The number of signals that no wait has taken, by name, if there are any."),
+    ] = None
     waiting_for: Waiting | None = None
