@@ -286,6 +286,7 @@ impl RuntimeMetrics {
             ErrorKind::RateLimited => 6,
             ErrorKind::InvalidInput
             | ErrorKind::Permanent
+            | ErrorKind::Poisoned
             | ErrorKind::OutcomeUnknown
             | ErrorKind::Expression
             | ErrorKind::Limit

@@ -118,11 +118,13 @@ pub enum ErrorKind {
     Disconnected,
     /// A person has rejected it.
     Rejected,
+    /// Too many attempts in a row were lost with their workers: the call seems to kill them.
+    Poisoned,
 }
 
 impl ErrorKind {
     /// All kinds.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::InvalidInput,
         Self::Transient,
         Self::Permanent,
@@ -136,6 +138,7 @@ impl ErrorKind {
         Self::RateLimited,
         Self::Disconnected,
         Self::Rejected,
+        Self::Poisoned,
     ];
 
     /// The kind as users read it in events.
@@ -154,6 +157,7 @@ impl ErrorKind {
             Self::RateLimited => "rate_limited",
             Self::Disconnected => "disconnected",
             Self::Rejected => "rejected",
+            Self::Poisoned => "poisoned",
         }
     }
 
@@ -172,7 +176,8 @@ impl ErrorKind {
             | Self::OutcomeUnknown
             | Self::Expression
             | Self::Limit
-            | Self::Rejected => false,
+            | Self::Rejected
+            | Self::Poisoned => false,
         }
     }
 }

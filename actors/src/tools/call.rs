@@ -248,6 +248,7 @@ fn verdict(result: &Result<Outcome, ToolError>) -> Verdict {
         | ErrorKind::Disconnected
         | ErrorKind::Unavailable
         | ErrorKind::Panic
+        | ErrorKind::Poisoned
         | ErrorKind::OutcomeUnknown => Verdict {
             outcome: CallOutcome::Failure {
                 retry_after: error.retry_after,

@@ -104,6 +104,7 @@ impl Run {
                     | ErrorKind::Timeout
                     | ErrorKind::Unavailable
                     | ErrorKind::Panic
+                    | ErrorKind::Poisoned
                     | ErrorKind::OutcomeUnknown
                     | ErrorKind::Expression
                     | ErrorKind::Interrupted
@@ -123,19 +124,16 @@ impl Run {
     }
 
     fn step_failure(&self) -> Event {
-        let error = match self.first_failure() {
-            Some(step) => {
-                let message = self
-                    .step(step)
-                    .and_then(|state| state.error.as_ref())
-                    .map_or("failed", |error| &error.message);
-                self.blame(step, message)
-            }
+        let step = self.first_failure();
+        let cause = step.and_then(|step| self.step(step)?.error.as_ref());
+        let error = match step {
+            Some(step) => self.blame(step, cause.map_or("failed", |error| &error.message)),
             None => "a step failed".into(),
         };
-        Event::RunFailed {
-            reason: FailureReason::Step,
-            error,
-        }
+        let reason = match cause.is_some_and(|error| error.kind == ErrorKind::Poisoned) {
+            true => FailureReason::Poisoned,
+            false => FailureReason::Step,
+        };
+        Event::RunFailed { reason, error }
     }
 }

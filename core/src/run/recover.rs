@@ -106,7 +106,7 @@ impl Run {
         let Some((poison, _, state)) = lost.iter().find(is_poisonous).filter(|_| !failing) else {
             return;
         };
-        let error = self.poison(*poison, CRASHED, state, decision);
+        let error = self.poison(*poison, state, decision);
         let mut ended: Vec<StepIndex> = vec![*poison];
         ended.extend(lost.iter().filter(|lost| once(lost.0)).map(|lost| lost.0));
         self.cancel_active(|step| !ended.contains(&step), decision);

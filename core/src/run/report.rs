@@ -197,7 +197,11 @@ impl Run {
         if self.delivery(step) == Delivery::AtMostOnce {
             decision.note(unknown(step, attempt, how));
         } else if !self.part_of(step).is_stopped && is_poison(state, limits) {
-            let error = self.poison(step, how, state, decision);
+            if how == SILENT {
+                // It is no danger to the node, so the plan decides what its failure means.
+                return decision.note(poisoned(step, state));
+            }
+            let error = self.poison(step, state, decision);
             self.end_at_once(FailureReason::Poisoned, error, Some(step), decision);
         }
     }
@@ -258,15 +262,11 @@ impl Run {
     pub(super) fn poison(
         &self,
         step: StepIndex,
-        how: &str,
         state: &StepState,
         decision: &mut Decision,
     ) -> Arc<str> {
         let lost = state.lost_attempts + 1;
-        let message = match how {
-            SILENT => format!("poisoned: lost {lost} attempts in a row with their workers"),
-            _ => format!("lost {lost} attempts to crashes"),
-        };
+        let message = format!("lost {lost} attempts to crashes");
         let text = self.blame(step, &message);
         let event = Event::StepFailed {
             error: ToolError::new(ErrorKind::OutcomeUnknown, message),
@@ -316,6 +316,17 @@ impl Run {
             None => message.into(),
         }
     }
+}
+
+/// The failure of a step whose attempts were lost with their workers too often.
+fn poisoned(step: StepIndex, state: &StepState) -> Fact {
+    let lost = state.lost_attempts + 1;
+    let message = format!("poisoned: lost {lost} attempts in a row with their workers");
+    let event = Event::StepFailed {
+        error: ToolError::new(ErrorKind::Poisoned, message),
+        duration_us: 0,
+    };
+    event.of(step, state.attempt)
 }
 
 pub(super) fn is_poison(state: &StepState, limits: &Limits) -> bool {

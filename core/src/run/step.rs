@@ -299,7 +299,7 @@ impl StepState {
         match kind {
             ErrorKind::Timeout
             | ErrorKind::Panic
-            | ErrorKind::OutcomeUnknown
+            | ErrorKind::Poisoned | ErrorKind::OutcomeUnknown
             | ErrorKind::Interrupted
             | ErrorKind::Disconnected
             // The output was too large to be kept, and the call succeeded.

@@ -185,6 +185,7 @@ impl<'a> AttemptEnd<'a> {
                 let is_unknown = error.kind == ErrorKind::OutcomeUnknown;
                 let outcome = match error.kind {
                     ErrorKind::Interrupted => TaskOutcome::Released,
+                    ErrorKind::Poisoned => TaskOutcome::Lost,
                     _ if is_unknown && error.message.contains(crane_core::tool::RELEASED) => {
                         TaskOutcome::Released
                     }

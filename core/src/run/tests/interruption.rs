@@ -100,3 +100,28 @@ fn counts_a_failure_when_a_tool_reports_an_interruption() {
     assert_eq!(state.failed_attempts, 1);
     assert_eq!(state.error.as_ref().unwrap().kind, ErrorKind::Transient);
 }
+
+#[test]
+fn a_step_that_kills_three_workers_fails_as_its_plan_says() {
+    for (on_error, failure) in [("fail", Some("poisoned")), ("continue", None)] {
+        let plan = with(
+            echoes(&[("a", &[])]),
+            &[("a", json!({"on_error": on_error}))],
+        );
+        let mut bench = Bench::started(&plan);
+        for _ in 0..3 {
+            let report = bench.report("a", Outcome::Lost);
+            bench.turn([report]);
+        }
+        let error = bench.run.step(StepIndex(0)).unwrap().error.clone();
+        assert_eq!(error.unwrap().kind.as_str(), "poisoned");
+        assert_eq!(
+            bench.run.failure.map(crate::event::FailureReason::as_str),
+            failure
+        );
+        assert_eq!(
+            bench.run.status() == RunStatus::Completed,
+            failure.is_none()
+        );
+    }
+}
