@@ -27,7 +27,7 @@ ENV CRANE__API__LISTEN=0.0.0.0:8080
 # The API; gossip (UDP) and the gateway (TCP) between nodes.
 EXPOSE 8080/tcp 7946/udp 7946/tcp
 
-# The program works as process 1 without an init: it handles signals and starts no other processes.
+# The program works as process 1 without an init, unless it starts workers: it handles signals.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/local/bin/crane"]
 CMD ["serve"]

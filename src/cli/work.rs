@@ -39,6 +39,14 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
 
+    /// Longest time of a command, such as 10m, for steps without a timeout [default: 30s]
+    #[arg(long, value_name = "TIME")]
+    timeout: Option<String>,
+
+    /// A repeat would have its effect again: steps are `at_most_once` unless the plan says otherwise
+    #[arg(long)]
+    not_idempotent: bool,
+
     /// Commands that run at once
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u16).range(1..=limits::WORKER_PARALLEL as i64))]
@@ -68,6 +76,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     let mut worker = Worker::new(arguments.tool);
     worker.parallel = arguments.parallel.into();
     worker.declaration.description = arguments.description;
+    worker.declaration.timeout = arguments.timeout;
+    worker.declaration.idempotent = arguments.not_idempotent.then_some(false);
     if let Some(path) = &arguments.schema {
         let schema = request::read_document(path, &request::server_limits())?;
         worker.declaration.input_schema = Some(schema.value);

@@ -150,3 +150,14 @@ fn keeps_its_result_when_the_node_restarts() {
     assert_eq!(run.end().code, Some(0));
     assert_eq!(std::fs::read(home.path("begun")).unwrap().len(), 1);
 }
+
+#[test]
+fn does_not_repeat_a_command_that_is_not_idempotent() {
+    let home = home_with("sleep 100");
+    let node = Serving::start(&home);
+    let _worker = worker(&home, &node, "--not-idempotent --timeout 1s");
+    let id = node.submit(&json!({ "plan": plan(&json!({})) }));
+    let events = node.follow(&id, "").frames().concat();
+    assert!(events.contains("outcome_unknown"), "{events}");
+    assert!(!events.contains("step_attempt_failed"), "{events}");
+}
