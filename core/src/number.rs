@@ -31,7 +31,10 @@ pub fn is_exact(text: &str) -> bool {
         return true;
     }
     let kept = format!("{:.*e}", count - 1, value.abs());
-    count <= MOST_DIGITS && Digits::of(&kept) == Some(written)
+    // At a power of two, the shortest form is not always the nearest one.
+    let shortest = format!("{:e}", value.abs());
+    let is_written = |form: &str| Digits::of(form).as_ref() == Some(&written);
+    count <= MOST_DIGITS && (is_written(&kept) || is_written(&shortest))
 }
 
 /// A positive number as its digits, without zeros at either end, and the power of ten of the first one.
@@ -150,6 +153,7 @@ mod tests {
             "18446744073709551615",
             "-9223372036854775808",
             "52.520006599999995",
+            "5.960464477539063e-08",
             "0.30000000000000004",
             "100000000000000000000.0",
             "1.7976931348623157e308",
