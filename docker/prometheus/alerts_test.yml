@@ -351,12 +351,18 @@ tests:
   - name: tasks without a worker and tasks that keep being lost, but not busy workers or one crash
     interval: 1m
     input_series:
-      - { series: 'crane_tasks_waiting{job="crane",instance="a",tool="bad"}', values: "5x20" }
-      - { series: 'crane_tasks_waiting{job="crane",instance="a",tool="good"}', values: "5x20" }
-      - { series: 'crane_worker_slots{job="crane",instance="a",tool="bad",state="busy"}', values: "0x20" }
-      - { series: 'crane_worker_slots{job="crane",instance="a",tool="good",state="busy"}', values: "8x20" }
-      - { series: 'crane_tasks_total{instance="a",tool="bad",outcome="lost"}', values: "0+1x20" }
-      - { series: 'crane_tasks_total{instance="a",tool="good",outcome="lost"}', values: "0x10 8x10" }
+      - series: 'crane_tasks_waiting{job="crane",instance="a",tool="bad"}'
+        values: "5x20"
+      - series: 'crane_tasks_waiting{job="crane",instance="a",tool="good"}'
+        values: "5x20"
+      - series: 'crane_worker_slots{job="crane",instance="a",tool="bad",state="busy"}'
+        values: "0x20"
+      - series: 'crane_worker_slots{job="crane",instance="a",tool="good",state="busy"}'
+        values: "8x20"
+      - series: 'crane_tasks_total{instance="a",tool="bad",outcome="lost"}'
+        values: "0+1x20"
+      - series: 'crane_tasks_total{instance="a",tool="good",outcome="lost"}'
+        values: "0x10 8x10"
     alert_rule_test:
       - alertname: CraneTasksHaveNoWorker
         eval_time: 2m

@@ -40,7 +40,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// Asks for tasks, and sends results, progress and heartbeats.
 #[utoipa::path(
     post, path = "/work", tag = "workers", operation_id = "work",
-    request_body(content = WorkRequest, content_type = "application/json"),
+    request_body(content = Option<WorkRequest>, content_type = "application/json"),
     responses(
         (status = OK, body = WorkResponse, description = "The results that are not refused are saved"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many workers have sessions"),

@@ -34,7 +34,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 #[utoipa::path(
     put, path = "/tools/{name}", tag = "workers", operation_id = "declare_tool",
     params(("name" = String, Path, description = "The tool")),
-    request_body(content = ToolDeclaration, content_type = "application/json"),
+    request_body(content = Option<ToolDeclaration>, content_type = "application/json"),
     responses(
         (status = OK, body = Tool, description = "The tool is saved; `schema` is that of this declaration"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The name is that of a built-in tool, or too many tools are declared"),
