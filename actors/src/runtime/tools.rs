@@ -104,6 +104,11 @@ impl Runtime {
         self.services.tools.put(tool)
     }
 
+    /// The text with all secrets and links hidden, for what tools in other processes print.
+    pub fn mask(&self, text: String) -> String {
+        self.services.secrets.mask_text(text)
+    }
+
     /// Removes a tool while the node runs; `false` when the node has no such tool. From now on new
     /// plans that name it are refused, and steps that were to call it fail. Calls in progress end.
     pub fn remove_tool(&self, tool: &str) -> bool {

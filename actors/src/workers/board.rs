@@ -111,7 +111,7 @@ pub(crate) struct Board {
     due: BTreeSet<(Timestamp, TaskId)>,
     /// What the sweeper has to do besides.
     chores: Vec<Chore>,
-    /// Tasks whose results have become durable lately, in two generations. Their workers may still name them.
+    /// Tasks whose outputs have become durable lately, in two generations. Their workers may still name them.
     acknowledged: [HashSet<TaskId>; 2],
     swept_at: Timestamp,
     /// Since when this node has been running without a pause: silence before that is not the workers' fault.
@@ -213,7 +213,7 @@ impl Board {
         };
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         match (end.stop(), session, &task.token) {
-            (None, ..) if end.outcome != TaskOutcome::Released => self.acknowledge(id),
+            (None, ..) if end.outcome == TaskOutcome::Completed => self.acknowledge(id),
             (Some(reason), Some(session), Some(token)) => session.stop(token, reason),
             _ => {}
         }

@@ -229,6 +229,14 @@ fn install(services: &Services, record: ToolRecord) {
         record.clone(),
         &queue.metrics.label,
     ));
+    // A deploy must not close a breaker, least of all one that an operator has opened.
+    if let Some(old) = &queue.tool {
+        let now = services.clock.now();
+        let view = old.entry.gates.view(&None, now);
+        entry
+            .gates
+            .restore(&None, &view.breaker, view.last_error, now);
+    }
     match record.is_deleted {
         true => drop(services.tools.remove(name.as_str())),
         false => services.tools.replace(entry.clone()),

@@ -38,7 +38,8 @@ impl Sweeper {
             return;
         }
         let (id, mut content) = (task.id, content_of(run, &start));
-        if services.slots.available_permits() == 0 {
+        // A later attempt is recorded at once, so that crashes in a row do not poison a step that only waits.
+        if services.slots.available_permits() == 0 || id.attempt.0 > 1 {
             task.due = task.since;
         }
         if start.secrets.is_empty() && start.links.is_empty() {
@@ -207,8 +208,12 @@ fn surviving(
             known_at: services.clock.now(),
             permit: None,
         });
-    let is_once =
-        |tool: Arc<DeclaredTool>| task.is_once.unwrap_or(!tool.record.declaration.idempotent);
+    let is_once = |tool: Arc<DeclaredTool>| {
+        // Under an earlier declaration the task may have left without a record.
+        let was_declared = tool.record.revision <= task.since.0;
+        task.is_once
+            .unwrap_or(was_declared && !tool.record.declaration.idempotent)
+    };
     (task.is_recorded || services.board.tool(&task.tool).is_some_and(is_once)).then_some(task)
 }
 
@@ -260,20 +265,30 @@ async fn fill(
     Ok(filled.value)
 }
 
-/// Checks an input against the newest declaration.
+/// Checks an input against the newest declaration, and then against older ones that workers still serve.
 fn check(
     services: &Services,
     tool: &DeclaredTool,
     input: &Value,
     content: &mut TaskContent,
 ) -> Result<(), ToolError> {
-    if !tool.entry.schema().accepts(input) {
+    let is_served = |hash: &Arc<str>| {
+        let now = services.clock.now();
+        services
+            .board
+            .lock()
+            .is_schema_served(&tool.record.name, hash, now)
+    };
+    let mut older = tool.schemas.iter().skip(1);
+    let fitting = match tool.entry.schema().accepts(input) {
+        true => tool.schemas.first(),
+        false => older.find(|(hash, schema)| schema.accepts(input) && is_served(hash)),
+    };
+    let Some((hash, _)) = fitting else {
         tool.entry.metrics.refused(Refusal::InvalidInput);
         let error = ToolError::invalid_input(call::describe(&tool.entry, input));
         return Err(services.secrets.mask_error(error));
-    }
-    content
-        .fits
-        .extend(tool.schemas.first().map(|(hash, _)| (hash.clone(), true)));
+    };
+    content.fits.push((hash.clone(), true));
     Ok(())
 }

@@ -17,6 +17,7 @@ impl Sweeper {
     /// Ends a task as its worker reports. The future must not be dropped.
     pub(super) async fn accept(&self, id: TaskId, token: &str, end: TaskEnd) -> Acknowledgment {
         let is_release = matches!(end, TaskEnd::Release);
+        let is_error = matches!(end, TaskEnd::Error { .. });
         let (is_known, is_repeated) = {
             let board = self.services.board.lock();
             (board.task(id).is_some(), board.is_acknowledged(id))
@@ -36,7 +37,8 @@ impl Sweeper {
             };
         }
         match stored {
-            Ok(Some(TaskOutcome::Completed | TaskOutcome::Failed)) => Acknowledgment::Durable,
+            Ok(Some(TaskOutcome::Completed)) => Acknowledgment::Durable,
+            Ok(Some(TaskOutcome::Failed)) if is_error => Acknowledgment::Durable,
             Ok(Some(TaskOutcome::Released)) if is_release => Acknowledgment::Durable,
             Ok(_) => {
                 tracing::info!(run_id = %id.run, attempt = %id.attempt, "a result came after the end of its attempt");

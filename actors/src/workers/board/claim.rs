@@ -171,13 +171,16 @@ impl Board {
             let id = self.next_waiting(session)?;
             let task = self.tasks.get(&id)?;
             let queue = self.queues.get_mut(&task.tool)?;
-            match queue.declared()?.entry.admit(&None, clock, true) {
-                Ok(permit) => {
+            let entry = &queue.declared()?.entry;
+            // Its gate does not count the tasks that were taken under an earlier declaration.
+            let has_room = queue.held < entry.spec().concurrency;
+            match has_room.then(|| entry.admit(&None, clock, true)) {
+                Some(Ok(permit)) => {
                     queue.metrics.waited.record(now.since(task.since));
                     self.hand_to(id, session, Some(permit), now);
                     return Some(id);
                 }
-                Err(_) => queue.is_blocked = true,
+                Some(Err(_)) | None => queue.is_blocked = true,
             }
         }
     }

@@ -139,7 +139,8 @@ fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Opt
         };
         return Some(Chore::End(task.id, Outcome::Failed(error)));
     }
-    let is_soon = reason != WaitKind::NoWorker && waited < limits::PASSIVATE_AFTER;
+    let is_soon =
+        reason != WaitKind::NoWorker && waited < limits::PASSIVATE_AFTER && task.id.attempt.0 == 1;
     if task.holder.is_none() && task.token.is_none() && is_soon && !is_full {
         task.look_at(task.due);
         return None;

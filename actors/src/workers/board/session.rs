@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::{NodeName, Timestamp, limits};
+use crane_core::{NodeName, Timestamp, ToolName, limits};
 use tokio::sync::Notify;
 
 use super::Board;
@@ -106,6 +106,15 @@ impl Board {
         self.sessions.len() < limits::WORKER_SESSIONS || self.sessions.contains_key(session)
     }
 
+    /// Whether a worker asks for tasks of this version of a tool.
+    pub(crate) fn is_schema_served(&self, tool: &ToolName, hash: &str, now: Timestamp) -> bool {
+        let sessions = self.sessions.values();
+        sessions
+            .filter(|session| !session.is_closing && session.is_alive(now))
+            .flat_map(|session| &session.tools)
+            .any(|served| served.name == *tool && served.schema.as_deref() == Some(hash))
+    }
+
     /// Lets all open questions look at the queues again.
     pub(crate) fn wake_sessions(&self) {
         for session in self.sessions.values() {
@@ -190,7 +199,7 @@ impl Board {
         let (missing, slots, is_closing) =
             (session.missing.clone(), session.slots, session.is_closing);
         for id in missing.into_iter().skip(slots) {
-            self.take_back(id, is_closing, now);
+            self.take_back(id, is_closing && visit.holding.is_some(), now);
         }
         unknown
     }

@@ -128,3 +128,36 @@ async fn limits_a_token_to_its_tools() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn keeps_limit_and_breaker_when_a_tool_is_declared_again() {
+    let shop = Shop::open(json!({ "max_parallel": 1 })).await;
+    let question = json!({ "session": "second", "wait": "1s" });
+    shop.start(json!({})).await;
+    shop.start(json!({})).await;
+    let first = shop.take("first").await;
+    shop.declare(json!({ "max_parallel": 1, "description": "new" }))
+        .await;
+    assert_eq!(count(&shop.question(question.clone()).await), 0);
+    let forced = shop
+        .post("/tools/t/breaker", &json!({ "state": "open" }))
+        .await;
+    assert_eq!(forced.status, 200, "{forced:?}");
+    assert!(shop.complete(&first).await);
+    shop.declare(json!({})).await;
+    assert_eq!(count(&shop.question(question).await), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn continues_an_old_run_while_a_worker_serves_its_schema() {
+    let shop = Shop::open(requiring("old")).await;
+    let old = shop.declare(requiring("old")).await["schema"].take();
+    let steps = json!([
+        { "id": "pause", "wait": "2s" },
+        { "id": "a", "depends_on": ["pause"], "tool": "t", "input": { "old": 1 } },
+    ]);
+    shop.submit(&json!({ "plan": { "steps": steps } })).await;
+    shop.declare(requiring("new")).await;
+    let question = json!({ "tools": [{ "name": "t", "schema": old }] });
+    assert_eq!(count(&shop.question(question).await), 1);
+}

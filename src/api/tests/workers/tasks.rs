@@ -180,3 +180,16 @@ async fn hides_secrets_in_progress_and_output() {
         "{frames}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn refuses_an_output_for_an_attempt_that_has_failed() {
+    let shop = Shop::open(json!({})).await;
+    shop.start(json!({})).await;
+    let first = shop.take("s").await;
+    let failed = json!({ "results": [{ "task": first["task"], "error": { "message": "down" } }] });
+    for _ in 0..2 {
+        assert_eq!(shop.work(failed.clone()).await["refused"], json!([]));
+    }
+    assert!(!shop.complete(&first).await);
+    assert!(shop.complete(&shop.take("s").await).await);
+}
