@@ -143,7 +143,11 @@ pub(super) fn ending(status: ExitStatus) -> String {
 }
 
 /// Copies a stream to the log, each line behind `name`. Returns the last line that is not empty.
-pub(super) async fn log_lines(name: &str, stream: Receiver) -> String {
+pub(super) async fn log_lines(
+    name: &str,
+    stream: Receiver,
+    mask: impl Fn(String) -> String,
+) -> String {
     let (mut stream, mut last) = (BufReader::new(stream), String::new());
     loop {
         let mut line = Vec::new();
@@ -153,7 +157,7 @@ pub(super) async fn log_lines(name: &str, stream: Receiver) -> String {
         }
         let line = String::from_utf8_lossy(line.trim_ascii_end());
         if !line.is_empty() {
-            last = line.replace(char::is_control, " ");
+            last = mask(line.into_owned()).replace(char::is_control, " ");
             output::note(&format!("[{name}] {last}"));
         }
         // A flood of lines must not delay a deadline.

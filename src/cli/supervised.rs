@@ -100,7 +100,13 @@ impl SupervisedWorkers {
         for worker in workers.commands.iter() {
             for number in 1..=worker.config.instances {
                 let command = worker.command(&url, &config.secret_variables);
-                let mut instance = Instance::new(worker.clone(), number, command, guard.clone());
+                let mut instance = Instance::new(
+                    worker.clone(),
+                    number,
+                    command,
+                    guard.clone(),
+                    node.runtime().clone(),
+                );
                 let first = instance
                     .spawn()
                     .map_err(|problem| worker.failure(&problem))?;

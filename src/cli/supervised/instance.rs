@@ -4,6 +4,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_actors::Runtime;
 use crane_core::limits;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -86,6 +87,8 @@ pub(super) struct Instance {
     name: String,
     command: Command,
     guard: ProcessGuard,
+    /// Hides secrets in what the process prints.
+    runtime: Runtime,
 }
 
 impl Instance {
@@ -94,6 +97,7 @@ impl Instance {
         number: usize,
         command: Command,
         guard: ProcessGuard,
+        runtime: Runtime,
     ) -> Self {
         let name = match worker.config.instances {
             1 => worker.config.name.clone(),
@@ -104,6 +108,7 @@ impl Instance {
             name,
             command,
             guard,
+            runtime,
         }
     }
 
@@ -151,8 +156,9 @@ impl Instance {
         drop(pipes.stdin);
         let mut logs = JoinSet::new();
         for stream in [pipes.stdout, pipes.stderr] {
-            let name = self.name.clone();
-            logs.spawn(async move { process::log_lines(&name, stream).await });
+            let (name, runtime) = (self.name.clone(), self.runtime.clone());
+            let mask = move |line| runtime.mask(line);
+            logs.spawn(async move { process::log_lines(&name, stream, mask).await });
         }
         let status = tokio::select! {
             biased;

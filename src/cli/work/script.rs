@@ -1,10 +1,12 @@
 //! The command of `crane work`: its environment, its streams and its exit codes.
 
+use std::convert::identity;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::Path;
-use std::process::Command;
+use std::pin::pin;
+use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 
 use crane_client::{Json, Task, TaskError, TaskErrorKind};
@@ -12,9 +14,10 @@ use crane_core::limits;
 use rustix::fs::{Access, access};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe::Receiver;
+use tokio::time::timeout;
 
 use super::super::failure::Failure;
-use super::super::process::{self, Pipes, ProcessGuard};
+use super::super::process::{self, Pipes, ProcessGroup, ProcessGuard};
 use crate::output;
 
 /// With `--env`, this variable has the idempotency key of the task.
@@ -81,13 +84,20 @@ impl Script {
         } = pipes;
         let input = format!("{}\n", task.input.as_ref().map_or("null", Json::as_str));
         let name = format!("{} {}", task.run_id, task.step);
-        let (status, printed, last_line, _) = tokio::try_join!(
-            async { group.wait().await.map_err(|error| self.broken(&error)) },
-            self.read(stdout),
-            async { Ok(process::log_lines(&name, stderr).await) },
-            // A command need not read its input.
-            async move { Ok(stdin.write_all(input.as_bytes()).await) },
-        )?;
+        let (mut printed, mut last_line) = (Vec::new(), String::new());
+        let streams = async {
+            tokio::try_join!(
+                self.read(stdout, &mut printed),
+                async {
+                    last_line = process::log_lines(&name, stderr, identity).await;
+                    Ok(())
+                },
+                // A command need not read its input.
+                async move { Ok(stdin.write_all(input.as_bytes()).await) },
+            )
+            .map(drop)
+        };
+        let status = self.wait(&mut group, streams).await?;
         let kind = match status.code() {
             Some(0) => return Ok(output_of(&printed)),
             Some(code) if PERMANENT.contains(&code) => TaskErrorKind::Permanent,
@@ -100,9 +110,30 @@ impl Script {
         ))
     }
 
-    async fn read(&self, stdout: Receiver) -> Result<Vec<u8>, TaskError> {
-        let (mut printed, most) = (Vec::new(), limits::COMMAND_OUTPUT_BYTES);
-        let read = stdout.take(most as u64 + 1).read_to_end(&mut printed).await;
+    /// Waits for the end of the command and of its streams.
+    async fn wait(
+        &self,
+        group: &mut ProcessGroup,
+        streams: impl Future<Output = Result<(), TaskError>>,
+    ) -> Result<ExitStatus, TaskError> {
+        let (mut streams, mut exit) = (pin!(streams), pin!(group.wait()));
+        let status = tokio::select! {
+            copied = &mut streams => {
+                copied?;
+                exit.await
+            }
+            status = &mut exit => {
+                // A process that has left the group may keep the pipes open.
+                timeout(limits::WORKER_CLOSE, streams).await.unwrap_or(Ok(()))?;
+                status
+            }
+        };
+        status.map_err(|error| self.broken(&error))
+    }
+
+    async fn read(&self, stdout: Receiver, printed: &mut Vec<u8>) -> Result<(), TaskError> {
+        let most = limits::COMMAND_OUTPUT_BYTES;
+        let read = stdout.take(most as u64 + 1).read_to_end(printed).await;
         if read.map_err(|error| self.broken(&error))? > most {
             let problem = format!(
                 "printed more than {} MiB; write a file and print its name",
@@ -110,7 +141,7 @@ impl Script {
             );
             return Err(self.failure(TaskErrorKind::Permanent, &problem));
         }
-        Ok(printed)
+        Ok(())
     }
 
     fn broken(&self, error: &io::Error) -> TaskError {
@@ -129,7 +160,9 @@ impl Script {
 /// The JSON that was printed; anything else as a string, without the line breaks at its end.
 fn output_of(printed: &[u8]) -> Json {
     let printed = String::from_utf8_lossy(printed);
-    serde_json::from_str(&printed)
+    // Text such as the hash 12e4567 has the grammar of a number, and no value.
+    serde_json::from_str::<serde_json::Value>(&printed)
+        .and_then(|_| serde_json::from_str(&printed))
         .unwrap_or_else(|_| Json::from_value(&printed.trim_end_matches(['\r', '\n']).into()))
 }
 
