@@ -138,12 +138,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         return Err(detach_needs_a_server());
     }
     let has_workers = !arguments.work.commands.is_empty();
-    if let (true, Found::Server(server)) = (has_workers, &found) {
-        return Err(Failure::usage(format!(
-            "--work needs a node in this process, but the run would go to {}; use `crane serve --work` \
-             there, or another directory with --data DIR",
-            server.client.server()
-        )));
+    if let Found::Server(server) = &found {
+        arguments.work.refuse_for(&server.client)?;
     }
     let order = match &found {
         Found::Data(data) => {
@@ -209,7 +205,7 @@ async fn here(
     })
     .await;
     match outcome {
-        Ok(run) => watch::report(&run, LOCAL_NAME, shape, &data.option()),
+        Ok(run) => watch::report(&run, LOCAL_NAME, shape, &(data.option() + &work.option())),
         Err(failure) => {
             if let (Failure::Interrupted, Some(id)) = (&failure, accepted.get()) {
                 note_resumable(&format!("run {id} is"), &format!(" {id}"), data, work);

@@ -18,6 +18,7 @@ use serde_json::value::RawValue;
 use super::failure::{FAILED, Failure};
 use super::format::{Format, Shape};
 use super::remote::{Found, Place};
+use super::supervised::WorkOptions;
 use super::{request, watch};
 use crate::output;
 use send::{Answer, Decide, SendSignal, Sending};
@@ -154,6 +155,9 @@ pub(super) struct Retry {
     #[arg(long, value_name = "STEP")]
     repeat: Vec<String>,
 
+    #[command(flatten)]
+    work: WorkOptions,
+
     /// `json` prints the whole run instead of its result
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
     output: Shape,
@@ -245,7 +249,10 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
         },
         Command::Retry(arguments) => match arguments.place.clone().find()? {
             Found::Data(data) => local::retry(&arguments, &data).await,
-            Found::Server(server) => remote::retry(&arguments, &server).await,
+            Found::Server(server) => {
+                arguments.work.refuse_for(&server.client)?;
+                remote::retry(&arguments, &server).await
+            }
         },
         Command::Result(Outcome { id, place, .. }) => match place.find()? {
             Found::Data(data) => local::result(&id, &data).await,

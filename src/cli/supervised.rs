@@ -49,6 +49,18 @@ pub(super) struct WorkOptions {
 }
 
 impl WorkOptions {
+    /// Fails if there are workers, since the run is at this server.
+    pub(super) fn refuse_for(&self, client: &crane_client::Client) -> Result<(), Failure> {
+        match self.commands.is_empty() {
+            true => Ok(()),
+            false => Err(Failure::usage(format!(
+                "--work needs a node in this process, but the run would go to {}; use `crane serve --work` \
+                 there, or another directory with --data DIR",
+                client.server()
+            ))),
+        }
+    }
+
     /// The options that another command needs to start the same workers.
     pub(super) fn option(&self) -> String {
         let option = |worker: &WorkerConfig| {

@@ -75,7 +75,12 @@ pub(super) async fn resume(
         Shape::Text => match runs.as_slice() {
             [] => {}
             [run] => {
-                watch::report(run, LOCAL_NAME, Shape::Text, &data.option())?;
+                watch::report(
+                    run,
+                    LOCAL_NAME,
+                    Shape::Text,
+                    &(data.option() + &work.option()),
+                )?;
             }
             several => output::print(&results(several))?,
         },

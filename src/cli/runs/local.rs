@@ -15,7 +15,6 @@ use super::super::failure::Failure;
 use super::super::format::{Format, raw};
 use super::super::place::Data;
 use super::super::screen::Screen;
-use super::super::supervised::WorkOptions;
 use super::super::{request, session, watch};
 use super::reference::{Reference, only};
 use super::send::Sending;
@@ -267,10 +266,10 @@ pub(super) async fn send(sending: &Sending, data: &Data) -> Result<u8, Failure> 
 }
 
 pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure> {
-    let option = data.option();
+    let option = data.option() + &arguments.work.option();
     let retried = Cell::new(None);
     session::require_existing(data)?;
-    let run = session::with_workers(data, &WorkOptions::default(), async |node, _| {
+    let run = session::with_workers(data, &arguments.work, async |node, _| {
         let id = find(node, &arguments.id).await?;
         let before = loaded(node, id).await?;
         // Checked before the command is sent, since the command wakes the run, and an unfinished

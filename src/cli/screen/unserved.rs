@@ -29,6 +29,7 @@ pub(super) async fn report(node: &Node, url: Option<String>, option: &str) -> In
             if *count == 2 {
                 output::note(&format!(
                     "no worker serves {name}; listening on {url}, with the token in {}\n\
+                     the tool was declared earlier; if you have renamed it, change the plan\n\
                      to start one: crane work --tool {name}{option} -- COMMAND\n\
                      or press Ctrl-C, and then: crane run --resume{option} --work \"COMMAND\"",
                     data.join("node.json").display()

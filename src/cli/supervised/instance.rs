@@ -73,7 +73,8 @@ impl WorkerCommand {
         self.startup.send_modify(|startup| {
             if *startup == Startup::Pending {
                 *startup = Startup::Failed(format!(
-                    "{ending} before it asked for tasks, in {} tries; check its command and its output above",
+                    "{ending} before it asked for tasks, in {} tries; check its command and its output above, \
+                     and that it calls worker.run()",
                     limits::WORKER_STARTS
                 ));
             }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crane_client::{Json, Task, TaskError, TaskErrorKind};
 use crane_core::limits;
 use rustix::fs::{Access, access};
+use rustix::io::Errno;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe::Receiver;
 use tokio::time::timeout;
@@ -145,7 +146,14 @@ impl Script {
     }
 
     fn broken(&self, error: &io::Error) -> TaskError {
-        self.failure(TaskErrorKind::Transient, &format!("cannot be run: {error}"))
+        let hint = match Errno::from_io_error(error) {
+            Some(Errno::NOEXEC) => "; a script needs a first line such as #!/bin/sh",
+            _ => "",
+        };
+        self.failure(
+            TaskErrorKind::Transient,
+            &format!("cannot be run: {error}{hint}"),
+        )
     }
 
     fn failure(&self, kind: TaskErrorKind, problem: &str) -> TaskError {

@@ -128,3 +128,29 @@ fn a_server_restarts_workers_and_keeps_its_secrets() {
         7
     );
 }
+
+#[test]
+fn retries_a_run_with_its_mended_worker() {
+    let home = home("", "exit 64");
+    let failed = home.run(RUN);
+    assert!(
+        failed.stderr.contains("--work 'sh worker.sh'"),
+        "{failed:?}"
+    );
+    home.file("tool.sh", "echo 7");
+    let retried = home.run(["runs", "retry", "last", "--work", "sh worker.sh"]);
+    assert_eq!(retried.stdout.trim(), "7", "{retried:?}");
+}
+
+#[test]
+fn hides_secrets_in_what_a_worker_prints() {
+    let home = home("cat key.txt", "cat");
+    home.file("key.txt", "open sesame\n");
+    home.file(
+        "crane.toml",
+        "[secrets]\nkey = { file = \"key.txt\", tools = [\"own\"] }",
+    );
+    let ended = home.run(RUN);
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    assert!(!ended.stderr.contains("sesame"), "{ended:?}");
+}
