@@ -63,6 +63,25 @@ def test_refuses_tool_when_name_is_taken():
         worker.tool(order.function)
 
 
+def test_refuses_tool_when_name_is_positional():
+    name: Any = "buy"
+    with pytest.raises(TypeError, match='name="buy"'):
+        worker.tool(name)
+
+
+def test_logs_only_frames_of_tool_when_it_raises(caplog: pytest.LogCaptureFixture):
+    other = crane.Worker()
+
+    @other.tool
+    def broken() -> None:
+        raise KeyError("x")
+
+    with crane.testing.server(other) as server, server.client() as client:
+        client.wait(client.submit([broken.step("a").options(retry={"max_attempts": 1})]))
+    assert "in broken" in caplog.text
+    assert caplog.text.count('File "') == 1
+
+
 def test_serves_worker_when_given_to_test_server():
     before = os.environ.get("CRANE_SERVER")
     with crane.testing.server(worker) as server, crane.sync.Client() as client:

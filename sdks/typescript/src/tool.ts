@@ -1,7 +1,7 @@
 // A function as a tool: its declaration, its input, and steps that call it. Nothing here uses the network.
 
 import { z } from 'zod'
-import { Permanent } from './errors.js'
+import { CraneError, Permanent } from './errors.js'
 import { type Duration, duration, type Step } from './values.js'
 
 /** The attempt that a tool executes. */
@@ -78,6 +78,9 @@ export function testContext(): Context {
 /** Makes a tool of a function and its settings. */
 export function defineTool<S extends z.ZodType, O>(name: string, options: ToolOptions<S, O>): Tool<z.input<S>, O> {
   const { input, output, run, description = name, timeout, lease, maxParallel, rateLimit, ...rest } = options
+  if (!(input instanceof z.core.$ZodType)) {
+    throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)
+  }
   const call = async (value: z.input<S>, context = testContext()) => {
     const result = await run(await check('input', input, value), context)
     return output ? check('output', output, result) : result

@@ -38,6 +38,11 @@ describe('a tool', () => {
     await assert.rejects(client.submit({ steps: [step] }), { status: 422, message: /times/ })
   })
 
+  it('is refused when its input is not a schema', () => {
+    // @ts-expect-error: fields without z.object
+    assert.throws(() => new Worker().tool('a', { input: { text: z.string() }, run() {} }), /use z\.object/)
+  })
+
   it('is refused when its name is built in', async () => {
     const other = new Worker()
     other.tool('calculator', { input: z.object({}), run() {} })

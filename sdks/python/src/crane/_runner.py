@@ -8,6 +8,7 @@ import time
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from types import TracebackType
 from typing import Any
 
 from pydantic_core import from_json
@@ -187,5 +188,14 @@ def _failure(job: _Job, error: BaseException) -> bytes:
         return failure(job.id, "permanent", str(error) or name)
     if isinstance(error, Transient):
         return failure(job.id, "transient", str(error) or name, error.retry_after)
-    job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=error)
+    details = (type(error), error, _tool_traceback(error))
+    job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
     return failure(job.id, "transient", f"{name}: {error}" if str(error) else name)
+
+
+def _tool_traceback(error: BaseException) -> TracebackType | None:
+    """Skips the SDK's frames that lead to the tool. An error of the SDK itself keeps all of them."""
+    entry = error.__traceback__
+    while entry and entry.tb_frame.f_globals.get("__package__") == __package__:
+        entry = entry.tb_next
+    return entry or error.__traceback__

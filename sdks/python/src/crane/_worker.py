@@ -90,6 +90,8 @@ class Worker:
 
     def tool(self, function: Callable[..., Any] | None = None, /, **options: Any) -> Any:
         """Makes a function a tool. Its type hints are the schema; a function without `async` runs in a thread."""
+        if isinstance(function, str):
+            raise TypeError(f'invalid argument "{function}"; to name a tool, use @worker.tool(name="{function}")')
         known = ToolOptions.__annotations__
         for option in options:
             if option not in known:
