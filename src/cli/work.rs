@@ -43,7 +43,7 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "TIME")]
     timeout: Option<String>,
 
-    /// A repeat would have its effect again: steps are `at_most_once` unless the plan says otherwise
+    /// A repeat would have its effect again: steps are `at_most_once` unless they set a delivery
     #[arg(long)]
     not_idempotent: bool,
 

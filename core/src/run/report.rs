@@ -198,7 +198,7 @@ impl Run {
             decision.note(unknown(step, attempt, how));
         } else if !self.part_of(step).is_stopped && is_poison(state, limits) {
             if how == SILENT {
-                // It is no danger to the node, so the plan decides what its failure means.
+                // It cannot harm the node, so the plan decides what its failure means.
                 return decision.note(poisoned(step, state));
             }
             let error = self.poison(step, state, decision);
