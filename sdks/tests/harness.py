@@ -21,10 +21,10 @@ COMMANDS = {
 }
 
 
-def eventually(condition: Callable[[], object]) -> None:
+def eventually(condition: Callable[[], object], pause: float = 0.05) -> None:
     """Polls for a state that has no event."""
     while not condition():
-        time.sleep(0.05)
+        time.sleep(pause)
 
 
 def reserve_port() -> socket.socket:
@@ -62,6 +62,13 @@ class WorkerProcess(subprocess.Popen[str]):
                 return
         raise AssertionError(f'the worker ended without logging "{phrase}"')
 
+    def skip_log(self) -> None:
+        """Skips the messages that the SDK has written so far."""
+        assert self.stderr
+        os.set_blocking(self.stderr.fileno(), False)
+        print(self.pid, *self.stderr)
+        os.set_blocking(self.stderr.fileno(), True)
+
     def open_gate(self) -> None:
         """Lets the tools that hold return, now and later."""
         assert self.stdin
@@ -77,10 +84,10 @@ class WorkerProcess(subprocess.Popen[str]):
 class Harness:
     """One test's server, with workers in one language."""
 
-    def __init__(self, language: str, stack: ExitStack) -> None:
+    def __init__(self, language: str, stack: ExitStack, server: crane.testing.Server | None = None) -> None:
         self.language = language
         self.stack = stack
-        self.server = stack.enter_context(crane.testing.server())
+        self.server = server or stack.enter_context(crane.testing.server())
         self.client = stack.enter_context(self.server.client())
 
     def spawn(self, name: str = "first", url: str | None = None, token: str = "", **settings: float) -> WorkerProcess:

@@ -38,6 +38,13 @@ async def hold(ctx: crane.Context) -> str:
     return worker.name
 
 
+@worker.tool(lease=settings["lease"], timeout=600)
+async def quiet(ctx: crane.Context) -> str:
+    report("started", ctx)
+    await asyncio.shield(asyncio.wrap_future(gate))
+    return worker.name
+
+
 @tool
 def stubborn(ctx: crane.Context) -> str:
     report("started", ctx)

@@ -26,6 +26,16 @@ worker.tool('hold', {
   },
 })
 
+worker.tool('quiet', {
+  ...common,
+  timeout: '600s',
+  async run(_, context) {
+    report('started', context)
+    await gate
+    return name
+  },
+})
+
 worker.tool('stubborn', {
   ...common,
   async run(_, context) {
