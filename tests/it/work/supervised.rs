@@ -131,7 +131,7 @@ fn a_server_restarts_workers_and_keeps_its_secrets() {
 
 #[test]
 fn retries_a_run_with_its_mended_worker() {
-    let home = home("", "exit 64");
+    let home = home("", "exit 1");
     let failed = home.run(RUN);
     assert!(
         failed.stderr.contains("--work 'sh worker.sh'"),
