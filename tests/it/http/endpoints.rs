@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::*;
 
 /// Every operation of the document, with a request of it and the status it answers, alone on one node.
-/// `ID` stands for a run that ended as failed, `LIVE` for one that runs, `OPEN` for one that waits.
+/// `ID` stands for a run that ended as failed, `LIVE` for one that runs, `OPEN` for one that waits,
+/// `TASK` for a task that a worker holds.
 const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/runs", "/runs?limit=1", "", 200),
     (
@@ -97,6 +98,12 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         r#"{"state":"auto"}"#,
         200,
     ),
+    ("PUT", "/tools/{name}", "/tools/own", "{}", 200),
+    ("POST", "/work", "/work", "{}", 200),
+    ("GET", "/workers", "/workers", "", 200),
+    ("GET", "/work/{task}/input", "/work/TASK/input", "", 200),
+    ("PUT", "/work/{task}/output", "/work/TASK/output", "1", 200),
+    ("DELETE", "/tools/{name}", "/tools/own", "", 204),
     ("GET", "/health", "/health", "", 200),
     ("GET", "/health/live", "/health/live", "", 200),
     ("GET", "/health/ready", "/health/ready", "", 200),
@@ -144,9 +151,15 @@ fn every_operation_of_the_document_answers_as_it_should() {
         .json();
     assert_eq!(failed["status"], "failed");
     let failed = failed["run_id"].as_str().unwrap();
+    serving.ask("PUT", &format!("{BASE}/tools/own"), "", b"");
+    serving.submit(&one("own", &json!({})));
+    let taken = serving
+        .post("/work", &json!({ "tools": ["own"], "wait": "20s" }))
+        .json();
+    let task = taken["tasks"][0]["task"].as_str().unwrap();
     for (method, _, path, body, status) in ALL {
         let path = path.replace("ID", failed).replace("LIVE", &live);
-        let path = path.replace("OPEN", open);
+        let path = path.replace("OPEN", open).replace("TASK", task);
         let headers = match body.is_empty() {
             true => "",
             false => "content-type: application/json\r\n",
