@@ -40,7 +40,7 @@ pub enum ReadError {
     #[error("{0}")]
     Damaged(String),
     /// The run's shard is not open on this node, or was closed while somebody listened; only with
-    /// [`Owning::Leased`].
+    /// [`crate::Owning::Leased`].
     #[error("shard {0} is not owned by this node")]
     NotOwner(ShardId),
 }
@@ -89,11 +89,11 @@ pub enum ChangeError {
     /// No answer; the change may or may not have been made.
     #[error("no answer from run {0}; the change may or may not have been made")]
     Lost(RunId),
-    /// The run's shard is not this node's, or closes; nothing was done. Only with [`Owning::Leased`].
+    /// The run's shard is not this node's, or closes; nothing was done. Only with [`crate::Owning::Leased`].
     #[error("shard {0} is not owned by this node")]
     Elsewhere(ShardId),
     /// The run's shard was closed before the answer; the change may have been made. Only with
-    /// [`Owning::Leased`].
+    /// [`crate::Owning::Leased`].
     #[error("shard {0} is not owned by this node any more")]
     NotOwner(ShardId),
     /// Reading the run failed.
