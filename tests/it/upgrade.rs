@@ -8,7 +8,7 @@ use crate::program::serving::Serving;
 use crate::program::{Home, repository};
 
 /// The archives in `tests/stores`, oldest first.
-const STORES: [&str; 1] = ["loops-and-waits"];
+const STORES: [&str; 2] = ["loops-and-waits", "workers"];
 
 #[test]
 fn runs_of_earlier_versions_continue() {
