@@ -287,6 +287,10 @@ impl RuntimeMetrics {
             ErrorKind::InvalidInput
             | ErrorKind::Permanent
             | ErrorKind::Poisoned
+            | ErrorKind::OutOfMoney
+            | ErrorKind::ContextFull
+            | ErrorKind::InvalidAnswer
+            | ErrorKind::Budget
             | ErrorKind::OutcomeUnknown
             | ErrorKind::Expression
             | ErrorKind::Limit

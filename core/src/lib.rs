@@ -19,6 +19,8 @@ pub mod expr;
 pub mod ids;
 pub mod json;
 pub mod limits;
+pub mod model;
+pub mod money;
 mod names;
 pub mod number;
 pub mod payload;

@@ -2,6 +2,7 @@
 //! the actors crate; here is only the data.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use serde_json::Value;
 use crate::breaker::BreakerPolicy;
 use crate::ids::ToolName;
 use crate::limits;
+use crate::model::Models;
 use crate::names::named;
 
 /// What a tool declares about itself.
@@ -32,6 +34,8 @@ pub struct ToolSpec {
     /// other's records to reach the disk, and may run again after a crash if their end was not
     /// published.
     pub pure: bool,
+    /// Whether a call may do harm, so that an agent asks a person first.
+    pub destructive: bool,
     /// Longest time of one call; a step may ask for less or more.
     pub timeout: Duration,
     /// Calls that may run at once on a node.
@@ -53,6 +57,7 @@ impl ToolSpec {
             stateful: false,
             idempotent: true,
             pure: false,
+            destructive: false,
             timeout: limits::STEP_TIMEOUT,
             concurrency: 256,
             rate_limit: None,
@@ -78,6 +83,15 @@ pub trait ToolCatalog {
     /// # Errors
     /// What is wrong with it.
     fn check_schema(&self, schema: &Value) -> Result<(), String>;
+
+    /// The models that steps can use.
+    fn models(&self) -> &Models {
+        static NONE: Models = Models {
+            specs: BTreeMap::new(),
+            default: Vec::new(),
+        };
+        &NONE
+    }
 }
 
 /// How the message of [`ErrorKind::Unavailable`] begins when a tool or its endpoint could not be called.
@@ -120,11 +134,19 @@ pub enum ErrorKind {
     Rejected,
     /// Too many attempts in a row were lost with their workers: the call seems to kill them.
     Poisoned,
+    /// The account at the provider of a model has no credit left.
+    OutOfMoney,
+    /// The conversation is longer than the context of the model.
+    ContextFull,
+    /// The answer of a model does not fit its schema, or cannot be used for another reason.
+    InvalidAnswer,
+    /// The call does not fit into a budget.
+    Budget,
 }
 
 impl ErrorKind {
     /// All kinds.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 18] = [
         Self::InvalidInput,
         Self::Transient,
         Self::Permanent,
@@ -139,6 +161,10 @@ impl ErrorKind {
         Self::Disconnected,
         Self::Rejected,
         Self::Poisoned,
+        Self::OutOfMoney,
+        Self::ContextFull,
+        Self::InvalidAnswer,
+        Self::Budget,
     ];
 
     /// The kind as users read it in events.
@@ -158,6 +184,10 @@ impl ErrorKind {
             Self::Disconnected => "disconnected",
             Self::Rejected => "rejected",
             Self::Poisoned => "poisoned",
+            Self::OutOfMoney => "out_of_money",
+            Self::ContextFull => "context_full",
+            Self::InvalidAnswer => "invalid_answer",
+            Self::Budget => "budget_exhausted",
         }
     }
 
@@ -177,7 +207,11 @@ impl ErrorKind {
             | Self::Expression
             | Self::Limit
             | Self::Rejected
-            | Self::Poisoned => false,
+            | Self::Poisoned
+            | Self::OutOfMoney
+            | Self::ContextFull
+            | Self::InvalidAnswer
+            | Self::Budget => false,
         }
     }
 }

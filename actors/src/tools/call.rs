@@ -237,6 +237,9 @@ fn verdict(result: &Result<Outcome, ToolError>) -> Verdict {
         | ErrorKind::Expression
         | ErrorKind::Limit
         | ErrorKind::Rejected
+        | ErrorKind::ContextFull
+        | ErrorKind::InvalidAnswer
+        | ErrorKind::Budget
         | ErrorKind::Interrupted => CallOutcome::Ignored.into(),
         ErrorKind::RateLimited => Verdict {
             outcome: CallOutcome::Ignored,
@@ -249,6 +252,7 @@ fn verdict(result: &Result<Outcome, ToolError>) -> Verdict {
         | ErrorKind::Unavailable
         | ErrorKind::Panic
         | ErrorKind::Poisoned
+        | ErrorKind::OutOfMoney
         | ErrorKind::OutcomeUnknown => Verdict {
             outcome: CallOutcome::Failure {
                 retry_after: error.retry_after,

@@ -81,6 +81,7 @@ impl Tool for ToolRecord {
         breaker.permit_deadline = breaker.permit_deadline.max(declared.timeout);
         ToolSpec {
             idempotent: declared.idempotent,
+            destructive: !declared.idempotent,
             pure: declared.pure,
             timeout: declared.timeout,
             concurrency: declared.max_parallel.unwrap_or(limits::HELD_TASKS),

@@ -98,19 +98,7 @@ impl Run {
             Err(error) => Event::RunFailed {
                 reason: match error.kind {
                     ErrorKind::Limit => FailureReason::Limit,
-                    ErrorKind::InvalidInput
-                    | ErrorKind::Transient
-                    | ErrorKind::Permanent
-                    | ErrorKind::Timeout
-                    | ErrorKind::Unavailable
-                    | ErrorKind::Panic
-                    | ErrorKind::Poisoned
-                    | ErrorKind::OutcomeUnknown
-                    | ErrorKind::Expression
-                    | ErrorKind::Interrupted
-                    | ErrorKind::RateLimited
-                    | ErrorKind::Disconnected
-                    | ErrorKind::Rejected => FailureReason::Output,
+                    _ => FailureReason::Output,
                 },
                 error: error.message,
             },

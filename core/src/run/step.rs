@@ -304,13 +304,17 @@ impl StepState {
             | ErrorKind::Disconnected
             // The output was too large to be kept, and the call succeeded.
             | ErrorKind::Limit => self.is_unanswered = true,
-            ErrorKind::InvalidInput | ErrorKind::Transient | ErrorKind::Permanent => {
-                self.is_unanswered = false;
-            }
+            ErrorKind::InvalidInput
+            | ErrorKind::Transient
+            | ErrorKind::Permanent
+            | ErrorKind::OutOfMoney
+            | ErrorKind::ContextFull
+            | ErrorKind::InvalidAnswer => self.is_unanswered = false,
             // The tool was not called, so what was unknown before still is.
             ErrorKind::Unavailable
             | ErrorKind::RateLimited
             | ErrorKind::Expression
+            | ErrorKind::Budget
             | ErrorKind::Rejected => {}
         }
     }

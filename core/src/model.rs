@@ -1,0 +1,249 @@
+//! What is sent to a language model and what it answers, in a form that does not depend on its provider.
+//!
+//! ```text
+//!   run ── ModelCall { model, request } ──> a wire ──> provider ──> Completion { reply, usage } or ModelFailure
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::money::Usd;
+use crate::names::named;
+use crate::tool::ToolError;
+
+/// The tool that gets one answer from a model.
+pub const LLM: &str = "llm";
+/// The tool that lets a model call tools until it has an answer.
+pub const AGENT: &str = "agent";
+
+/// What runs need to know about a configured model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ModelSpec {
+    /// Tokens of input and output that fit into one call, if configured.
+    pub context: Option<u64>,
+    /// Most tokens of one answer, if configured.
+    pub max_output: Option<u64>,
+    /// What it costs, if configured.
+    pub price: Option<Price>,
+}
+
+/// The models of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Models {
+    /// By the name that plans use.
+    pub specs: BTreeMap<Arc<str>, ModelSpec>,
+    /// The models of a step that names none, in the order of failover.
+    pub default: Vec<Arc<str>>,
+}
+
+/// The price of a million tokens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Price {
+    /// Of input that is not in the provider's cache.
+    pub input: Usd,
+    /// Of input that is.
+    pub cached: Usd,
+    /// Of output, reasoning included.
+    pub output: Usd,
+}
+
+impl Price {
+    /// What these tokens cost, rounded up.
+    pub fn of(&self, usage: &TokenUsage) -> Usd {
+        let cached = usage.cached.min(usage.input);
+        let parts = [
+            (usage.input - cached, self.input),
+            (cached, self.cached),
+            (usage.output, self.output),
+        ];
+        let costs = parts.map(|(tokens, price)| u128::from(tokens) * u128::from(price.0));
+        let sum = costs.into_iter().fold(0, u128::saturating_add);
+        Usd(u64::try_from(sum.div_ceil(1_000_000)).unwrap_or(u64::MAX))
+    }
+}
+
+/// The tokens of a call, as its provider reports them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenUsage {
+    /// All input, cached or not.
+    pub input: u64,
+    /// The part of the input that came from the provider's cache.
+    pub cached: u64,
+    /// All output, reasoning included.
+    pub output: u64,
+    /// The part of the output that is reasoning.
+    pub reasoning: u64,
+}
+
+impl TokenUsage {
+    /// Input and output together.
+    pub fn total(&self) -> u64 {
+        self.input.saturating_add(self.output)
+    }
+
+    /// The tokens of both.
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            input: self.input.saturating_add(other.input),
+            cached: self.cached.saturating_add(other.cached),
+            output: self.output.saturating_add(other.output),
+            reasoning: self.reasoning.saturating_add(other.reasoning),
+        }
+    }
+}
+
+/// One request to one model.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ModelCall {
+    /// The name of the model in the configuration.
+    pub model: Arc<str>,
+    /// What it is asked.
+    pub request: ModelRequest,
+    /// The estimated input and the longest output; the run has reserved them.
+    pub estimate: TokenUsage,
+    /// Whether another model can take the call at once, so that it does not wait for an open breaker or a pause.
+    pub has_fallback: bool,
+}
+
+/// What a model is asked.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ModelRequest {
+    /// The system prompt.
+    pub instructions: Option<String>,
+    /// The conversation. The results of an answer's calls follow it at once, one for each call and in their order.
+    pub messages: Vec<Message>,
+    /// The tools, sorted by name.
+    pub tools: Vec<ToolOffer>,
+    /// Whether the model must answer without calling one of them.
+    pub forbids_calls: bool,
+    /// JSON Schema of the answer, with its members in the user's order.
+    pub schema: Option<Value>,
+    /// Most tokens of the answer.
+    pub max_output: u64,
+}
+
+/// A tool as a model sees it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ToolOffer {
+    /// Matches `[A-Za-z0-9_-]{1,64}`.
+    pub name: String,
+    /// What it does.
+    pub description: String,
+    /// JSON Schema of its arguments.
+    pub schema: Value,
+}
+
+/// A message of a conversation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Message {
+    /// Of a person or a plan.
+    User(String),
+    /// Of the model.
+    Assistant(Reply),
+    /// The result of a call.
+    Tool(CallResult),
+}
+
+/// An answer of a model. It is the output of an agent's model step.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Reply {
+    /// All of its text, without reasoning.
+    pub text: String,
+    /// The tools that it calls.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<ToolCall>,
+    /// What only its provider understands.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub opaque: Option<Opaque>,
+}
+
+/// Reasoning and signatures of an answer, and their places between its text and calls.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Opaque {
+    /// Identifies wire, provider and model. No other gets the parts.
+    pub source: String,
+    /// In the form of the wire.
+    pub parts: Value,
+}
+
+/// A model's call of a tool.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ToolCall {
+    /// Given by the run from the place of the call; empty in an answer that has just arrived.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub id: String,
+    /// The name of the tool.
+    pub name: String,
+    /// As the model wrote them; in a request always a JSON object.
+    pub arguments: String,
+}
+
+/// The result of a call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallResult {
+    /// As [`ToolCall::id`].
+    pub id: String,
+    /// As [`ToolCall::name`].
+    pub name: String,
+    /// The output, or the error.
+    pub text: String,
+    /// Whether the call has failed.
+    pub is_error: bool,
+}
+
+/// A whole answer, and what it took.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Completion {
+    /// The answer.
+    pub reply: Reply,
+    /// Why it ends.
+    pub stop: StopReason,
+    /// `None` if the provider has not reported it.
+    pub usage: Option<TokenUsage>,
+}
+
+/// Why an answer ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StopReason {
+    /// It is complete, with or without calls.
+    #[default]
+    End,
+    /// It has reached the limit of the output.
+    Length,
+    /// The model or a filter of its provider refuses to answer.
+    Refusal,
+}
+
+impl StopReason {
+    /// All reasons.
+    pub const ALL: [Self; 3] = [Self::End, Self::Length, Self::Refusal];
+
+    /// The reason as users read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::End => "end",
+            Self::Length => "length",
+            Self::Refusal => "refusal",
+        }
+    }
+}
+
+named!(StopReason, or StopReason::End);
+
+/// Why a call of a model has no answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ModelFailure {
+    /// Its kind is `RateLimited`, `Transient` (overloaded or unreachable), `OutOfMoney`, `ContextFull`, `Permanent`
+    /// (refused), `Disconnected` or `Timeout` (broken), `Unavailable` (not called: breaker or pause) or `Budget` (not
+    /// called: the budget of a label).
+    pub error: ToolError,
+    /// Whether the provider may charge for it: it has neither refused the request nor missed it for certain.
+    pub is_billed: bool,
+}
