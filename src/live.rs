@@ -16,6 +16,7 @@ mod loops;
 mod sentence;
 #[cfg(test)]
 mod tests;
+mod text;
 
 use crane_core::event::Event;
 use crane_core::{Record, Run, StepIndex};
@@ -23,6 +24,8 @@ use crane_core::{Record, Run, StepIndex};
 use crate::output::{self, Paint};
 use bars::Bars;
 use loops::{Shown, Standing};
+use text::StepText;
+pub use text::harmless;
 
 /// A view of one run, or of several.
 #[derive(Debug)]
@@ -37,6 +40,8 @@ pub struct Live {
     /// Steps of the plan that have ended and all of them, of a single run.
     progress: (usize, usize),
     loops: Shown,
+    /// Of running steps, oldest first.
+    texts: Vec<StepText>,
     bars: Option<Bars>,
     /// Lines that wait until a person has answered; the events of a run bound their number.
     held: Option<Vec<String>>,
@@ -67,6 +72,7 @@ impl Live {
             progress: (0, 0),
             loops: Shown::default(),
             bars,
+            texts: Vec::new(),
             held: None,
         }
     }
@@ -118,6 +124,7 @@ impl Live {
 
     /// Shows an event; `run` is the run right after it.
     pub fn event(&mut self, run: &Run, record: &Record) {
+        self.end_text(run, record);
         let step = record.step.map(|(step, _)| step);
         let index = step.and_then(|step| loops::outermost(run, step));
         let standing = index.and_then(|index| Standing::of(run, index));

@@ -27,6 +27,9 @@ static READER_GONE: AtomicBool = AtomicBool::new(false);
 /// Set where standard error is a log in JSON.
 static IS_JSON_LOG: AtomicBool = AtomicBool::new(false);
 
+/// Set while the last line of standard error is one that [`note_part`] may continue.
+static IS_LINE_OPEN: AtomicBool = AtomicBool::new(false);
+
 /// The progress bars on the terminal; they are hidden while a line is written.
 static BARS: Mutex<Option<MultiProgress>> = Mutex::new(None);
 
@@ -117,7 +120,25 @@ fn log_line(text: &str) -> String {
 /// # Errors
 /// As the stream reports them.
 pub fn write_stderr(bytes: &[u8]) -> io::Result<()> {
-    beside_bars(|| io::stderr().lock().write_all(bytes))
+    beside_bars(|| {
+        let mut stream = io::stderr().lock();
+        if IS_LINE_OPEN.swap(false, Ordering::Relaxed) {
+            stream.write_all(b"\n")?;
+        }
+        stream.write_all(bytes)
+    })
+}
+
+/// Writes a part of a line to standard error, where there are no bars. If it `continues` the last part and nothing has
+/// come between, it goes on the same line; otherwise on a new one that begins with `prefix`.
+pub fn note_part(prefix: &str, text: &str, continues: bool) {
+    let mut stream = io::stderr().lock();
+    let part = match IS_LINE_OPEN.swap(!text.ends_with('\n'), Ordering::Relaxed) {
+        true if continues => text.to_owned(),
+        true => format!("\n{prefix}{text}"),
+        false => format!("{prefix}{text}"),
+    };
+    let _ = stream.write_all(part.as_bytes());
 }
 
 fn beside_bars(write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {

@@ -10,9 +10,11 @@
 
 mod progress;
 mod tail;
+mod text;
 
 use std::sync::Arc;
 
+use crane_core::delta::StepDelta;
 use crane_core::{Record, Run, RunId, Seq};
 
 use crate::error::{LoadError, ReadError};
@@ -21,6 +23,7 @@ use crate::services::Services;
 pub use crate::hub::{EventBatch, StepProgress};
 pub use progress::ProgressReader;
 pub use tail::{Piece, Tail, TailItem};
+pub use text::TextCursor;
 
 /// Reads the events of one run as they become durable. One that falls behind reads the store again
 /// and misses nothing.
@@ -70,12 +73,34 @@ impl Follower {
     /// When the store fails, what it holds does not fold, or the run's shard is not this node's any
     /// more.
     pub async fn next(&mut self) -> Result<Option<Record>, ReadError> {
+        self.read(drop).await
+    }
+
+    /// As [`Follower::next`]; the text that running steps produce before that event goes to `on_text`.
+    ///
+    /// # Errors
+    /// As [`Follower::next`].
+    pub async fn next_with_text(
+        &mut self,
+        on_text: impl FnMut(StepDelta),
+    ) -> Result<Option<Record>, ReadError> {
+        if self.tail.text_cursor().is_none() {
+            self.tail.resume_text(Some(TextCursor::default()));
+        }
+        self.read(on_text).await
+    }
+
+    async fn read(
+        &mut self,
+        mut on_text: impl FnMut(StepDelta),
+    ) -> Result<Option<Record>, ReadError> {
         loop {
             if self.piece.is_some() {
                 return self.step();
             }
             match self.tail.next().await? {
                 TailItem::Events(piece) => self.piece = Some((piece, 0)),
+                TailItem::Text(deltas) => deltas.into_iter().for_each(&mut on_text),
                 // The next look finds the gap and reads the store.
                 TailItem::Lagged => {}
                 TailItem::Ended => return Ok(None),

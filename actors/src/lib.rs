@@ -35,6 +35,7 @@ pub mod secrets;
 pub mod stored_plans;
 pub mod submit;
 pub mod supervision;
+mod texts;
 pub mod tool;
 pub mod tools;
 pub mod workers;

@@ -10,6 +10,7 @@
 //!   step_completed  {"json":{"you_sent":"Bearer ***"}}                     recorded
 //! ```
 
+pub(crate) mod filter;
 mod masker;
 
 use std::collections::BTreeMap;
@@ -98,7 +99,7 @@ pub struct Secret {
 pub struct Secrets {
     configured: BTreeMap<String, Secret>,
     /// Finds the values of the configuration, and all that its files have had since the start.
-    masker: RwLock<Arc<Masker>>,
+    masker: Arc<RwLock<Arc<Masker>>>,
 }
 
 impl fmt::Debug for Secrets {
@@ -177,7 +178,7 @@ impl Secrets {
             });
         let masker = Masker::new(values.collect());
         Self {
-            masker: RwLock::new(Arc::new(masker)),
+            masker: Arc::new(RwLock::new(Arc::new(masker))),
             configured,
         }
     }
@@ -306,7 +307,12 @@ impl Secrets {
         self.masked(&text).unwrap_or(text)
     }
 
-    /// The same; `None` when the text has none of them.
+    /// Hides every secret and link in a text that arrives in pieces.
+    pub(crate) fn text_filter(&self) -> filter::TextFilter {
+        filter::TextFilter::new(self.masker.clone())
+    }
+
+    /// As [`Secrets::mask_text`]; `None` when the text has none of them.
     fn masked(&self, text: &str) -> Option<String> {
         let masked = self.masker().text(text);
         links::hidden(masked.as_deref().unwrap_or(text)).or(masked)

@@ -25,6 +25,7 @@ use crate::plans::{self, PlanCache};
 use crate::runs::Runs;
 use crate::secrets::Secrets;
 use crate::term::{ShardTerm, ShardTerms};
+use crate::texts::Texts;
 use crate::tools::{Registry, ToolSet};
 use crate::waiting::WaitingCalls;
 use crate::workers::board::SharedBoard;
@@ -43,6 +44,8 @@ pub(crate) struct Services {
     pub(crate) hub: Arc<Hub>,
     /// The same for what steps report while they run.
     pub(crate) progress: Arc<Hub<StepProgress>>,
+    /// The text that attempts have produced so far.
+    pub(crate) texts: Arc<Texts>,
     pub(crate) metrics: RuntimeMetrics,
     /// Attempts that wait for their tools.
     pub(crate) waiting: WaitingCalls,
@@ -76,6 +79,7 @@ impl Services {
         Ok(Self {
             places: Places::new(options.limits.pending_runs),
             slots: Arc::new(Semaphore::new(options.limits.active_runs)),
+            texts: Texts::new(options.secrets.text_filter()),
             payloads: PayloadReader(options.store.clone()),
             store: options.store,
             clock: options.clock,

@@ -25,6 +25,7 @@ mod owning;
 mod plans;
 mod shared;
 mod supervision;
+mod text;
 mod tools;
 mod turned_away;
 mod twins;

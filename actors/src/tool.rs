@@ -13,6 +13,8 @@ use serde_json::Value;
 use crate::hub::{Hub, StepProgress};
 use crate::links;
 use crate::secrets::GivenSecret;
+pub use crate::texts::TextWriter;
+use crate::texts::Texts;
 
 /// Something that steps can call.
 ///
@@ -99,6 +101,7 @@ pub struct Followers(Option<Audience>);
 #[derive(Clone)]
 struct Audience {
     hub: Arc<Hub<StepProgress>>,
+    texts: Arc<Texts>,
     /// The run's last event that is durable.
     durable: Arc<AtomicU64>,
     /// The one that must be before anybody may know that the attempt runs.
@@ -109,14 +112,28 @@ impl Followers {
     /// Those who hear of an attempt once the run is durable up to `start`.
     pub(crate) fn behind(
         hub: &Arc<Hub<StepProgress>>,
+        texts: &Arc<Texts>,
         durable: &Arc<AtomicU64>,
         start: Seq,
     ) -> Self {
         Self(Some(Audience {
             hub: hub.clone(),
+            texts: texts.clone(),
             durable: durable.clone(),
             start,
         }))
+    }
+
+    /// Begins the text of an attempt, which has one at most.
+    pub(crate) fn text(&self, origin: &Origin) -> TextWriter {
+        let Some(Audience { texts, start, .. }) = &self.0 else {
+            return TextWriter::default();
+        };
+        texts.writer(
+            (origin.run, origin.index, *start),
+            origin.step.clone(),
+            origin.attempt,
+        )
     }
 }
 
@@ -127,6 +144,15 @@ impl fmt::Debug for Followers {
 }
 
 impl CallContext {
+    /// Begins the text of this call, which followers get as `step_delta`, also those that connect later. Call it once at
+    /// most. The text is stored nowhere; what counts is the output of the call.
+    pub fn text(&self) -> TextWriter {
+        self.origin
+            .as_ref()
+            .map(|origin| self.followers.text(origin))
+            .unwrap_or_default()
+    }
+
     /// Sends partial output to those who follow the run at the moment. It is stored nowhere, and a
     /// reader that is too slow misses some; what counts is the output of the call. More than
     /// [`limits::PROGRESS_BYTES`] of JSON are not sent.
@@ -138,6 +164,7 @@ impl CallContext {
             hub,
             durable,
             start,
+            ..
         } = audience;
         if !hub.is_watched() || durable.load(Ordering::Acquire) < start.0 {
             return;

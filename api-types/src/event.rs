@@ -46,10 +46,10 @@ impl Event {
 /// A message of the event stream.
 #[derive(Clone, Debug, PartialEq, Eq, ToSchema)]
 pub struct EventMessage {
-    /// The `seq` of the event, for `Last-Event-ID`. `lagged` has none.
+    /// The `seq` of the event, for `Last-Event-ID`. `step_delta`, `step_progress` and `lagged` have no id.
     #[schema(pattern = "^[0-9]+$")]
     pub id: Option<String>,
-    /// The type of the event; or `lagged`: the reader was too slow, and the stream ends.
+    /// The type of the event; `step_delta`; `step_progress`; or `lagged`: the reader was too slow, and the stream ends.
     pub event: String,
     /// The event as JSON text.
     pub data: String,

@@ -18,7 +18,8 @@ use sse_stream::{Sse, SseByteStream};
 use tokio::time::Instant;
 
 use super::outage::Outage;
-use super::{Client, Error, Event};
+use super::text::SeenText;
+use super::{Client, Error, Event, StepDelta};
 
 /// How long a stream tries to reconnect: long enough for a restart of the node's machine.
 const RECONNECT: Duration = Duration::from_secs(300);
@@ -37,6 +38,7 @@ pub struct Events {
     is_terminal: bool,
     stream: Option<Messages>,
     outage: Outage,
+    text: SeenText,
 }
 
 /// An open stream.
@@ -62,6 +64,7 @@ impl Client {
             last: Seq(0),
             is_terminal: false,
             stream: None,
+            text: SeenText::default(),
             outage: Outage::new(self.0.notify, RECONNECT),
         }
     }
@@ -78,14 +81,29 @@ impl Events {
     /// # Errors
     /// When the server refuses, cannot be reached for minutes, or sends what a node never sends.
     pub async fn next(&mut self) -> Result<Option<Event>, Error> {
-        match self.next_json().await? {
+        self.next_with_text(drop).await
+    }
+
+    /// As [`Events::next`]; the text that running steps produce before that event goes to `on_text`, each piece once.
+    /// A piece with `from` 0 replaces the text of its step.
+    ///
+    /// # Errors
+    /// As [`Events::next`].
+    pub async fn next_with_text(
+        &mut self,
+        on_text: impl FnMut(StepDelta),
+    ) -> Result<Option<Event>, Error> {
+        match self.next_json(on_text).await? {
             Some(json) => self.client.read(json.as_bytes()).map(Some),
             None => Ok(None),
         }
     }
 
     /// The next event as the server sent it.
-    pub(crate) async fn next_json(&mut self) -> Result<Option<String>, Error> {
+    pub(crate) async fn next_json(
+        &mut self,
+        mut on_text: impl FnMut(StepDelta),
+    ) -> Result<Option<String>, Error> {
         loop {
             let Some(stream) = &mut self.stream else {
                 match self.connect().await {
@@ -103,6 +121,7 @@ impl Events {
                 Some(Ok(message)) if message.id.is_some() => {
                     self.outage.over();
                     if let Some(json) = self.accept(message)? {
+                        self.text.note(&json);
                         return Ok(Some(json));
                     }
                 }
@@ -114,6 +133,14 @@ impl Events {
                             self.give_up(self.client.ended("this reader was too slow"))
                                 .await?
                         }
+                    }
+                }
+                Some(Ok(message)) if message.event.as_deref() == Some(StepDelta::NAME) => {
+                    let delta = self
+                        .client
+                        .read(message.data.unwrap_or_default().as_bytes())?;
+                    if let Some(delta) = self.text.fresh(delta) {
+                        on_text(delta);
                     }
                 }
                 Some(Ok(_)) => {}

@@ -6,7 +6,7 @@ use crane_core::run::read::{Unreadable, record_of};
 use crane_core::{Event, Record, Run, RunId, StepIndex};
 
 use super::events::Events;
-use super::{Client, Error};
+use super::{Client, Error, StepDelta};
 
 /// Follows one run from its first event on.
 #[derive(Debug)]
@@ -81,7 +81,18 @@ impl Follower {
     /// # Errors
     /// As [`Events::next`], or when the events do not make a run.
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
-        while let Some(json) = self.events.next_json().await? {
+        self.next_with_text(drop).await
+    }
+
+    /// As [`Follower::next`], with text as in [`Events::next_with_text`].
+    ///
+    /// # Errors
+    /// As [`Follower::next`].
+    pub async fn next_with_text(
+        &mut self,
+        mut on_text: impl FnMut(StepDelta),
+    ) -> Result<Option<Record>, Error> {
+        while let Some(json) = self.events.next_json(&mut on_text).await? {
             let record = self.events.client().fold(&mut self.run, &json).await?;
             if record.is_some() {
                 return Ok(record);

@@ -44,6 +44,7 @@ mod signals;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod text;
 mod tls;
 mod tools;
 mod waits;
@@ -62,6 +63,7 @@ pub use crane_api_types::{
     TaskErrorKind, ToolDeclaration, WorkerSession,
 };
 pub use crane_core::Json;
+pub use crane_core::delta::StepDelta;
 pub use error::{Error, Refusal};
 pub use events::Events;
 pub use follow::Follower;

@@ -95,6 +95,12 @@ pub const PLAN_CACHE: usize = 256;
 pub const STREAM_BACKLOG: usize = 128;
 /// Largest report of a running step's progress, in bytes of JSON text.
 pub const PROGRESS_BYTES: usize = 64 << 10;
+/// Bytes of an attempt's text that are streamed; its output has the whole text.
+pub const TEXT_BYTES: usize = 256 << 10;
+/// Bytes of the texts of ended attempts that a node keeps for readers that are behind.
+pub const ENDED_TEXT_BYTES: usize = 8 << 20;
+/// How long text gathers between two polls for the events of a run in a cluster.
+pub const TEXT_POLL_PAUSE: Duration = Duration::from_millis(20);
 /// Bytes of stored events that a reader of a run takes at a time.
 pub const STREAM_PIECE_BYTES: usize = 256 << 10;
 /// Longest `?wait=` of a request.

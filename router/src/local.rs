@@ -102,7 +102,7 @@ impl Local {
         }
     }
 
-    async fn events(&self, run: RunId, after: After) -> Answered {
+    async fn events(&self, run: RunId, after: &After) -> Answered {
         let live = !after.wait.is_zero();
         let tail = match self.cache.take(run, after.seq, live) {
             Some(tail) => Ok(Some(tail)),
@@ -115,6 +115,7 @@ impl Local {
             Err(error) => return self.of_read(error),
         };
         tail.show_values(after.budget);
+        tail.resume_text(after.text.clone().filter(|_| live));
         let mut written = Written::new(run, after.form);
         // The events before one that does not exist yet were not asked for.
         let is_there = tail.seen() >= after.seq;
@@ -132,6 +133,7 @@ impl Local {
             ended,
             more: written.more,
             bytes: written.bytes(),
+            text: tail.text_cursor(),
         };
         if is_there && (live && !ended || events.more) {
             self.cache.put(run, live, tail);
@@ -233,7 +235,7 @@ impl Responder for Local {
                     self.read(run, waits).await
                 }
                 Request::End { wait } => self.end(run, *wait, node).await,
-                Request::Events(after) => self.events(run, *after).await,
+                Request::Events(after) => self.events(run, after).await,
                 Request::Link(link) => self.link(link).await,
             }
         })
@@ -286,10 +288,13 @@ impl Written {
             Form::Frames => render::frames(self.run, piece),
             Form::Elements => render::elements(self.run, piece),
         };
-        let bytes = bytes.map_err(Unreadable::Write)?;
+        self.push(bytes.map_err(Unreadable::Write)?);
+        Ok(())
+    }
+
+    fn push(&mut self, bytes: Bytes) {
         self.size += bytes.len();
         self.pieces.push(bytes);
-        Ok(())
     }
 
     fn is_full(&self) -> bool {
@@ -315,6 +320,7 @@ impl Written {
             match timeout_at(until, tail.next()).await {
                 Ok(item) => match item.map_err(Unreadable::Read)? {
                     TailItem::Events(piece) => self.add(&piece)?,
+                    TailItem::Text(text) => self.push(render::deltas(&text)),
                     // The next look finds the gap and reads the store.
                     TailItem::Lagged => {}
                     TailItem::Ended => return Ok(()),
@@ -327,6 +333,7 @@ impl Written {
             let item = { pin!(tail.next()).now_or_never() };
             match item {
                 Some(Ok(TailItem::Events(piece))) => self.add(&piece)?,
+                Some(Ok(TailItem::Text(text))) => self.push(render::deltas(&text)),
                 Some(Ok(TailItem::Lagged)) => {}
                 // An error comes again with the next question.
                 Some(Ok(TailItem::Ended) | Err(_)) | None => return Ok(()),

@@ -190,7 +190,11 @@ impl Owners {
             }
             Request::Events(after) => {
                 let wait = Duration::ZERO;
-                let stored = Request::Events(After { wait, ..*after });
+                let stored = Request::Events(After {
+                    wait,
+                    text: None,
+                    ..*after
+                });
                 if let Response::Events(events) = self.stored(run, &stored).await?
                     && (events.seen > after.seq || events.ended)
                 {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use crane_actors::follow::TextCursor;
 use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
 use crane_core::event::WaitKind;
@@ -138,7 +139,7 @@ impl Wait {
 }
 
 /// Which events, and how.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct After {
     /// Only events behind this one.
     pub(crate) seq: Seq,
@@ -148,6 +149,8 @@ pub(crate) struct After {
     pub(crate) form: Form,
     /// For the values in them.
     pub(crate) budget: ValueBudget,
+    /// How much text of running steps the reader has, if it wants more. Only for frames, and with a wait.
+    pub(crate) text: Option<TextCursor>,
 }
 
 /// How events are written.
@@ -194,6 +197,8 @@ pub(crate) struct Events {
     pub(crate) more: bool,
     /// The events, rendered; empty when there are no new ones.
     pub(crate) bytes: Bytes,
+    /// How much text of running steps the reader has now, if it has asked the owner for text.
+    pub(crate) text: Option<TextCursor>,
 }
 
 /// A page of the runs of one node, newest first.

@@ -1,15 +1,16 @@
 //! A cache of readers that other nodes follow runs with: their next poll continues where the last one
 //! ended, with the events since then, and without reading the store.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crane_actors::follow::Tail;
 use crane_core::{RunId, Seq, limits};
 use tokio::time::Instant;
 
-/// A run, the last event that was returned, and whether the reader follows new events.
-type Key = (RunId, Seq, bool);
+/// A run, the last event that was returned, whether the reader follows new events, and a number: several readers may
+/// be at the same place.
+type Key = (RunId, Seq, bool, u64);
 
 /// Readers by run and position. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -17,7 +18,9 @@ pub(crate) struct ReaderCache(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    readers: HashMap<Key, (Instant, Tail)>,
+    readers: BTreeMap<Key, (Instant, Tail)>,
+    /// The number of the newest reader.
+    newest: u64,
     /// Whether a task is running that drops unused readers.
     swept: bool,
 }
@@ -25,7 +28,11 @@ struct State {
 impl ReaderCache {
     /// Takes the reader of `run` that continues after `seq`, if there is one.
     pub(crate) fn take(&self, run: RunId, seq: Seq, live: bool) -> Option<Tail> {
-        let (_, tail) = self.lock().readers.remove(&(run, seq, live))?;
+        let readers = &mut self.lock().readers;
+        let (&key, _) = readers
+            .range((run, seq, live, 0)..=(run, seq, live, u64::MAX))
+            .next_back()?;
+        let (_, tail) = readers.remove(&key)?;
         Some(tail)
     }
 
@@ -33,7 +40,9 @@ impl ReaderCache {
     pub(crate) fn put(&self, run: RunId, live: bool, tail: Tail) {
         let now = Instant::now();
         let mut state = self.lock();
-        state.readers.insert((run, tail.seen(), live), (now, tail));
+        state.newest += 1;
+        let key = (run, tail.seen(), live, state.newest);
+        state.readers.insert(key, (now, tail));
         while state.readers.len() > limits::PARKED_READERS {
             let oldest = state.readers.iter().min_by_key(|(_, (since, _))| *since);
             let Some(oldest) = oldest.map(|(key, _)| *key) else {

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use crane_actors::follow::Piece;
+use crane_core::delta::StepDelta;
 use crane_core::ids::PartIndex;
 use crane_core::run::view::{
     any_step_view, event_view_with, run_view, run_view_as, summary_view, wait_view,
@@ -167,6 +168,12 @@ fn write(run: RunId, piece: &Piece, records: &[Record]) -> Result<Bytes, serde_j
         out.extend_from_slice(b"\n\n");
     }
     Ok(out.into())
+}
+
+/// Text of running steps as frames of an event stream. Like all that is not stored, they have no id.
+pub(crate) fn deltas(deltas: &[StepDelta]) -> Bytes {
+    let frame = |delta| format!("event: {}\ndata: {}\n\n", StepDelta::NAME, json!(delta));
+    deltas.iter().map(frame).collect::<String>().into()
 }
 
 /// JSON allows line ends between its tokens, and a frame does not. Inside a text they are escaped.

@@ -315,6 +315,7 @@ impl Router {
             seq: after,
             wait: Duration::ZERO,
             form,
+            text: None,
             budget: ValueBudget::default(),
         });
         match Box::pin(self.routing.send(id, &request)).await? {

@@ -6,7 +6,8 @@
 //! ```
 //! A remote reader holds one number, the last event that it has returned. It asks the present owner of
 //! the run for the events after that one, so that a run that moves, or whose owner dies, leaves no gap
-//! in the stream. It never lags: it polls only when all earlier events were returned.
+//! in the stream. It never lags: it polls only when all earlier events were returned. Its position in the text of
+//! running steps travels with each poll in the same way.
 
 use std::fmt;
 use std::time::Duration;
@@ -54,6 +55,7 @@ impl Tail {
     pub(crate) fn local(run: RunId, mut tail: follow::Tail) -> Self {
         let budget = ValueBudget::default();
         tail.show_values(budget);
+        tail.show_text();
         let source = Source::Local(run, Box::new(tail));
         Self { source, budget }
     }
@@ -67,6 +69,8 @@ impl Tail {
             ended: events.ended,
             more: events.more,
             ready: events.bytes,
+            text: follow::TextCursor::default(),
+            is_gathering: false,
             flight: None,
         }));
         let budget = ValueBudget::default();
@@ -100,6 +104,7 @@ impl Tail {
                     let frames = render::frames(*run, &piece);
                     frames.map(StreamItem::Frames).map_err(RouteError::internal)
                 }
+                follow::TailItem::Text(text) => Ok(StreamItem::Frames(render::deltas(&text))),
                 follow::TailItem::Lagged => Ok(StreamItem::Lagged),
                 follow::TailItem::Ended => Ok(StreamItem::Ended),
             },
@@ -138,6 +143,9 @@ struct RemoteTail {
     more: bool,
     /// Written, up to `seen`, and not handed on yet.
     ready: Bytes,
+    text: follow::TextCursor,
+    /// Whether the last poll has brought only text. A short pause then saves a poll for each word.
+    is_gathering: bool,
     /// A poll in progress. It is kept when the future of [`Tail::next`] is dropped.
     flight: Option<BoxFuture<'static, Result<Response, RouteError>>>,
 }
@@ -197,10 +205,17 @@ impl RemoteTail {
                 seq: self.seen,
                 wait,
                 form: self.form,
+                text: Some(self.text.clone()),
                 budget,
             };
             let (routing, run) = (self.routing.clone(), self.run);
-            Box::pin(async move { routing.send(run, &Request::Events(after)).await })
+            let is_gathering = self.is_gathering;
+            Box::pin(async move {
+                if is_gathering {
+                    tokio::time::sleep(limits::TEXT_POLL_PAUSE).await;
+                }
+                routing.send(run, &Request::Events(after)).await
+            })
         });
         let response = flight.await;
         self.flight = None;
@@ -213,6 +228,10 @@ impl RemoteTail {
                 ));
             }
             Response::Events(events) => {
+                self.is_gathering = events.seen == self.seen && !events.bytes.is_empty();
+                if let Some(text) = events.text {
+                    self.text = text;
+                }
                 self.seen = events.seen;
                 self.ended = events.ended;
                 self.more = events.more;

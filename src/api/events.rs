@@ -43,6 +43,10 @@ const LAST_EVENT_ID: &str = "Last-Event-ID";
 /// was too slow; it can continue with a new request that has its last id in `Last-Event-ID`. There is a
 /// comment every 15 seconds, and `event: step_progress`, without an id, when a running step reports its
 /// progress. With `Accept: application/json` the response is the list of events so far.
+///
+/// `event: step_delta`, without an id, has the text of a model as it comes: `{step, attempt, from, text}`, where `from`
+/// counts the Unicode characters before this piece. Each connection gets the text of a running attempt from 0, and a new
+/// attempt replaces it. Deltas are not stored; `step_completed` has the whole text.
 #[utoipa::path(
     get, path = "/runs/{id}/events", tag = "runs", operation_id = "follow_run",
     params(

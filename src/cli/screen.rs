@@ -18,8 +18,9 @@ use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crane_actors::runtime::ChangeError;
+use crane_core::delta::StepDelta;
 use crane_core::run::{Signal, SignalKind, SignalTo};
-use crane_core::{Json, Record, Run};
+use crane_core::{Json, Record, Run, RunId};
 
 use super::door::{self, Door};
 use super::failure::Failure;
@@ -61,6 +62,11 @@ impl Screen {
     pub(super) fn event(&self, run: &Run, record: &Record) {
         self.live().event(run, record);
         self.questions.event(run, record);
+    }
+
+    /// Shows text of a running step.
+    pub(super) fn text(&self, run: RunId, delta: &StepDelta) {
+        self.live().text(run, delta);
     }
 
     /// Does `work`, which follows runs of `node` on this screen. Meanwhile their questions are asked on the

@@ -27,7 +27,10 @@ pub(super) async fn to_the_end(
         .follow(id, seen)
         .await?
         .ok_or_else(|| not_found(id))?;
-    while let Some(record) = follower.next().await? {
+    while let Some(record) = follower
+        .next_with_text(|delta| screen.text(id, &delta))
+        .await?
+    {
         screen.event(follower.run(), &record);
     }
     let run = follower.run().clone();
@@ -61,7 +64,12 @@ pub(super) async fn remote_to_the_end(
     screen: Option<&Screen>,
 ) -> Result<Run, Failure> {
     let mut follower = client.follow(id);
-    while let Some(record) = follower.next().await.map_err(about(id))? {
+    let on_text = |delta| {
+        if let Some(screen) = screen {
+            screen.text(id, &delta);
+        }
+    };
+    while let Some(record) = follower.next_with_text(on_text).await.map_err(about(id))? {
         if record.seq <= seen {
             continue;
         }

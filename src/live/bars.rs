@@ -78,6 +78,19 @@ impl Bars {
         self.whole.set_position(ended as u64);
     }
 
+    /// A line above the bars that shows its message.
+    pub(super) fn add_line(&self, position: usize) -> ProgressBar {
+        self.all.insert(
+            position,
+            ProgressBar::new_spinner().with_style(style("{wide_msg}")),
+        )
+    }
+
+    pub(super) fn remove_line(&self, line: &ProgressBar) {
+        line.finish_and_clear();
+        self.all.remove(line);
+    }
+
     /// Takes the bars off the terminal, or draws them again.
     pub(super) fn hide(&self, is_hidden: bool) {
         let target = match is_hidden {

@@ -5,12 +5,14 @@
 
 use std::sync::Arc;
 
+use crane_core::delta::StepDelta;
 use crane_core::run::graph::Graph;
 use crane_core::run::view::{Rounds, ValueBudget};
 use crane_core::{Event, Json, Plan, Record, RunId, Seq, limits};
 use crane_store::{RunImage, codec};
 use tokio::sync::broadcast::error::RecvError;
 
+use super::text::{TextCursor, TextReader};
 use crate::error::ReadError;
 use crate::hub::{EventBatch, Subscription};
 use crate::services::Services;
@@ -21,6 +23,8 @@ use crate::term::ShardTerm;
 pub enum TailItem {
     /// The events that follow on what it has.
     Events(Piece),
+    /// Text of running attempts, if it has asked for text.
+    Text(Vec<StepDelta>),
     /// It was too slow for the run. Nothing is lost: from where it is, the store has the rest.
     Lagged,
     /// The current round of the run has ended, and it has every event.
@@ -61,6 +65,9 @@ pub struct Tail {
     behind: bool,
     /// For the values of each piece; `None` leaves them as they are stored.
     budget: Option<ValueBudget>,
+    /// The last event that was stored when the reader came.
+    came_at: Seq,
+    text: TextReader,
 }
 
 impl Tail {
@@ -104,10 +111,13 @@ impl Tail {
             ready: Vec::new(),
             behind: false,
             budget: None,
+            came_at: Seq(0),
+            text: TextReader::new(run),
         };
         let Some(image) = tail.services.store.load(run).await? else {
             return Ok(None);
         };
+        tail.came_at = image.summary.seq;
         tail.take(&image, after)?;
         Ok(Some(tail))
     }
@@ -115,6 +125,25 @@ impl Tail {
     /// From now on values have the form that users see; each piece has this budget for them.
     pub fn show_values(&mut self, budget: ValueBudget) {
         self.budget = Some(budget);
+    }
+
+    /// From now on the reader gets the text of all attempts that had not ended when it came.
+    pub fn show_text(&mut self) {
+        self.text.set(
+            &self.services.texts,
+            Some(TextCursor::default()),
+            self.came_at,
+        );
+    }
+
+    /// The same for a reader that came earlier, and has the text up to `cursor`; with `None` it gets no text.
+    pub fn resume_text(&mut self, cursor: Option<TextCursor>) {
+        self.text.set(&self.services.texts, cursor, Seq(0));
+    }
+
+    /// How much text the reader has, if it gets any.
+    pub fn text_cursor(&self) -> Option<TextCursor> {
+        self.text.cursor()
     }
 
     /// The last event that was handed out or skipped.
@@ -139,17 +168,26 @@ impl Tail {
         if self.ready.is_empty() {
             return Ok(None);
         }
+        let end = self.text.first_end(&self.services.texts, &self.ready[1..]);
+        let most = end.map_or(self.ready.len(), |end| end + 1);
         let records = match self.budget {
-            Some(budget) => self.shown(budget).await?,
-            None => std::mem::take(&mut self.ready),
+            Some(budget) => self.shown(budget, most).await?,
+            None => {
+                let rest = self.ready.split_off(most);
+                std::mem::replace(&mut self.ready, rest)
+            }
         };
         Ok(Some(self.hand_out(Arc::new(EventBatch::new(records)))))
     }
 
     /// Takes as many of the events that are ready as make a piece, with their values.
-    async fn shown(&mut self, mut budget: ValueBudget) -> Result<Vec<Record>, ReadError> {
+    async fn shown(
+        &mut self,
+        mut budget: ValueBudget,
+        most: usize,
+    ) -> Result<Vec<Record>, ReadError> {
         let mut bytes = 0;
-        let piece = self.ready.iter().take_while(|record| {
+        let piece = self.ready[..most].iter().take_while(|record| {
             let has_room = bytes < limits::STREAM_PIECE_BYTES;
             bytes += stored_apart(record);
             has_room
@@ -171,19 +209,39 @@ impl Tail {
     /// When the store fails, or the run's shard is not this node's any more.
     pub async fn next(&mut self) -> Result<TailItem, ReadError> {
         loop {
+            if self.ready.is_empty() && self.behind {
+                self.read_store().await?;
+            }
+            if let Some(next) = self.ready.first()
+                && let Some(delta) = self.text.before(&self.services.texts, next, self.seen)
+            {
+                return Ok(TailItem::Text(vec![delta]));
+            }
             if let Some(piece) = self.next_stored().await? {
                 return Ok(TailItem::Events(piece));
             }
             if self.ended {
                 return Ok(TailItem::Ended);
             }
-            match self.receive().await? {
+            let received = tokio::select! {
+                // What was published before the end of the term counts, and text never makes a reader lag.
+                biased;
+                received = self.subscription.recv() => received,
+                () = over(self.term.as_deref()) => return Err(ReadError::NotOwner(self.run.shard())),
+                text = self.text.next(&self.services.texts, self.seen) => return Ok(TailItem::Text(text)),
+            };
+            match received {
                 Ok(batch) => {
                     let Some(batch) = self.fresh(batch) else {
                         continue;
                     };
                     let is_whole = |record| stored_apart(record) == 0;
-                    if self.budget.is_none() || batch.records().iter().all(is_whole) {
+                    let ends_text = self
+                        .text
+                        .first_end(&self.services.texts, batch.records())
+                        .is_some();
+                    if !ends_text && (self.budget.is_none() || batch.records().iter().all(is_whole))
+                    {
                         return Ok(TailItem::Events(self.hand_out(batch)));
                     }
                     self.ready = batch.records().to_vec();
@@ -191,19 +249,6 @@ impl Tail {
                 Err(RecvError::Lagged(_)) => return Ok(TailItem::Lagged),
                 Err(RecvError::Closed) => return Ok(TailItem::Ended),
             }
-        }
-    }
-
-    /// The next batch of the hub, as long as this node owns the run.
-    async fn receive(&mut self) -> Result<Result<Arc<EventBatch>, RecvError>, ReadError> {
-        let Some(term) = &self.term else {
-            return Ok(self.subscription.recv().await);
-        };
-        tokio::select! {
-            // What was published before the end counts.
-            biased;
-            received = self.subscription.recv() => Ok(received),
-            () = term.over() => Err(ReadError::NotOwner(self.run.shard())),
         }
     }
 
@@ -283,6 +328,7 @@ impl Tail {
     /// Remembers what later events need to be shown.
     fn note(&mut self, record: &Record) {
         self.seen = record.seq;
+        self.text.note(record);
         self.ended = record.event.is_terminal();
         self.rounds.of(record);
         if let Some(source) = record.event.plan() {
@@ -294,6 +340,14 @@ impl Tail {
         {
             Arc::make_mut(&mut self.graph).add(plan, step, *numbers);
         }
+    }
+}
+
+/// Resolves when this node does not own the run any more.
+async fn over(term: Option<&ShardTerm>) {
+    match term {
+        Some(term) => term.over().await,
+        None => std::future::pending().await,
     }
 }
 

@@ -66,7 +66,12 @@ impl RunState {
             run: self.run.id,
             start,
             trace_id: self.run.accepted.as_ref().and_then(|a| a.trace_id.clone()),
-            followers: Followers::behind(&self.services.progress, &self.durable, self.run.seq),
+            followers: Followers::behind(
+                &self.services.progress,
+                &self.services.texts,
+                &self.durable,
+                self.run.seq,
+            ),
             scheduled: since,
         });
         let worker = match self.spare.take() {

@@ -18,6 +18,8 @@ const ENCODED_CHARS: usize = 8;
 #[derive(Default)]
 pub(super) struct Masker {
     values: Vec<String>,
+    /// The values in all their [`forms`].
+    forms: Vec<String>,
     /// `None` when there is nothing to find.
     patterns: Option<AhoCorasick>,
     /// The same for text whose URL encoding is removed.
@@ -40,6 +42,7 @@ impl Masker {
         Self {
             patterns: finder(&forms),
             decoded: finder(&decoded),
+            forms,
             values,
         }
     }
@@ -59,6 +62,15 @@ impl Masker {
     pub(super) fn finds(&self, text: &str) -> bool {
         let is_plain = self.patterns.as_ref().is_some_and(|p| p.is_match(text));
         is_plain || self.url_encoded(text).is_some()
+    }
+
+    /// Where a value begins that may continue behind the text; otherwise the end of the text.
+    pub(super) fn partial_at(&self, text: &str) -> usize {
+        self.forms
+            .iter()
+            .map(|form| partial_at(text, form))
+            .min()
+            .unwrap_or(text.len())
     }
 
     /// The text with the values hidden; `None` when it has none of them.
@@ -123,6 +135,14 @@ impl Masker {
             Value::Number(_) | Value::Null | Value::Bool(_) => value,
         }
     }
+}
+
+/// Where the longest end of `text` begins that is the beginning of `whole`.
+pub(super) fn partial_at(text: &str, whole: &str) -> usize {
+    let (text, whole) = (text.as_bytes(), whole.as_bytes());
+    (text.len().saturating_sub(whole.len())..text.len())
+        .find(|at| text[*at..].eq_ignore_ascii_case(&whole[..text.len() - at]))
+        .unwrap_or(text.len())
 }
 
 /// The inside of a JSON string with this text.

@@ -155,7 +155,7 @@ fn tool(
     })
 }
 
-fn spec(name: &str) -> ToolSpec {
+pub(super) fn spec(name: &str) -> ToolSpec {
     ToolSpec::new(name, "a tool for tests", json!({ "type": "object" }))
 }
 

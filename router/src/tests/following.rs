@@ -25,6 +25,7 @@ fn world() -> (World, Routing) {
 
 async fn follow(routing: &Routing, after: u64) -> Tail {
     let request = Request::Events(After {
+        text: None,
         budget: Default::default(),
         seq: Seq(after),
         wait: Duration::ZERO,

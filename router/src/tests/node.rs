@@ -105,7 +105,7 @@ impl FakeNode {
         in_time.unwrap_or(Ok(()))
     }
 
-    fn events(&self, id: RunId, after: After) -> Response {
+    fn events(&self, id: RunId, after: &After) -> Response {
         let Some(run) = self.run(id) else {
             return Response::NotFound;
         };
@@ -117,6 +117,7 @@ impl FakeNode {
             .collect();
         let more = seen < run.events;
         Response::Events(Events {
+            text: None,
             seen: Seq(seen),
             ended: !more && run.status.is_ended(),
             more,
@@ -213,7 +214,7 @@ impl Responder for FakeNode {
                     if !after.wait.is_zero() {
                         self.until(run, after.wait, news).await?;
                     }
-                    Ok(self.events(run, *after))
+                    Ok(self.events(run, after))
                 }
                 // No test asks for one.
                 Request::Link(_) => Ok(Response::NotFound),

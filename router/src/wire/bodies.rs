@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crane_actors::follow::TextCursor;
 use crane_actors::submit;
 use crane_core::event::WaitKind;
 use crane_core::run::view::ValueBudget;
@@ -52,6 +53,8 @@ pub(super) struct EventsBody {
     pub(super) elements: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) budget: Option<ValueBudget>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) text: Option<TextCursor>,
 }
 
 #[derive(Serialize, Deserialize)]

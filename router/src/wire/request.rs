@@ -88,6 +88,7 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
             };
             let body = EventsBody {
                 after: after.seq.0,
+                text: after.text.clone(),
                 wait_ms: millis(after.wait),
                 elements: after.form == Form::Elements,
                 budget: Some(after.budget).filter(|budget| *budget != ValueBudget::default()),
@@ -226,6 +227,7 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<PeerRequest, NotUnde
             parse(&message.body).map(|body: EventsBody| {
                 Request::Events(After {
                     seq: Seq(body.after),
+                    text: body.text,
                     budget: body.budget.unwrap_or_default(),
                     wait: Duration::from_millis(body.wait_ms),
                     form: match body.elements {

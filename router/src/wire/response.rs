@@ -30,9 +30,19 @@ pub(crate) fn encode_response(response: &Response) -> Vec<u8> {
         }
         Response::Events(events) => {
             let mut bytes = Vec::with_capacity(12 + events.bytes.len());
-            let flags = u8::from(events.ended) | u8::from(events.more) << 1;
+            let cursor = events
+                .text
+                .as_ref()
+                .and_then(|cursor| serde_json::to_vec(cursor).ok());
+            let flags = u8::from(events.ended)
+                | u8::from(events.more) << 1
+                | u8::from(cursor.is_some()) << 2;
             bytes.extend([VERSION, code::EVENTS, flags]);
             bytes.extend(events.seen.0.to_be_bytes());
+            if let Some(cursor) = cursor {
+                bytes.extend(cursor);
+                bytes.push(b'\n');
+            }
             bytes.extend_from_slice(&events.bytes);
             bytes
         }
@@ -61,6 +71,7 @@ pub(crate) fn decode_response(bytes: Vec<u8>) -> Result<Response, NotUnderstood>
                 ended: flags & 1 != 0,
                 more: flags & 2 != 0,
                 seen: Seq(u64::from_be_bytes(rest.take()?)),
+                text: (flags & 4 != 0).then(|| json(rest.line()?)).transpose()?,
                 bytes: bytes.slice_ref(rest.0),
             }))
         }
@@ -176,6 +187,15 @@ impl Reader<'_> {
         let (field, rest) = self.0.split_first_chunk().ok_or_else(short)?;
         self.0 = rest;
         Ok(*field)
+    }
+
+    fn line(&mut self) -> Result<&[u8], NotUnderstood> {
+        let end = self.0.iter().position(|byte| *byte == b'\n');
+        let (line, rest) = self
+            .0
+            .split_at(end.ok_or_else(|| NotUnderstood::new("a line has no end"))? + 1);
+        self.0 = rest;
+        Ok(line)
     }
 
     fn byte(&mut self) -> Result<u8, NotUnderstood> {

@@ -153,12 +153,14 @@ fn reads_arrive_as_they_were_sent() {
         }),
         Request::End { wait },
         Request::Events(After {
+            text: Some(Default::default()),
             budget,
             seq: Seq(u64::MAX),
             wait,
             form: Form::Frames,
         }),
         Request::Events(After {
+            text: None,
             budget: Default::default(),
             seq: Seq(0),
             wait: Duration::ZERO,
@@ -205,6 +207,7 @@ fn only_what_may_be_held_back_counts_as_such() {
     let waits = |request: &Request| encode(run(), request).kind >> 15 == 1;
     let events = |wait| {
         Request::Events(After {
+            text: None,
             budget: Default::default(),
             seq: Seq(0),
             wait,
@@ -222,6 +225,7 @@ fn only_what_may_be_held_back_counts_as_such() {
 #[test]
 fn the_bytes_of_this_version_never_change() {
     let request = Request::Events(After {
+        text: None,
         budget: Default::default(),
         seq: Seq(7),
         wait: Duration::from_millis(10),
@@ -238,6 +242,7 @@ fn the_bytes_of_this_version_never_change() {
     });
     assert_eq!(encode_response(&rendered), [1, 0, 3, 1, b'{', b'}']);
     let events = Response::Events(Events {
+        text: None,
         seen: Seq(258),
         ended: true,
         more: false,
@@ -304,7 +309,7 @@ proptest! {
             created,
         });
         prop_assert_eq!(decode_response(encode_response(&rendered)), Ok(rendered));
-        let events = Response::Events(Events { seen: Seq(seen), ended, more, bytes: text });
+        let events = Response::Events(Events { seen: Seq(seen), ended, more, bytes: text, text: more.then(Default::default) });
         prop_assert_eq!(decode_response(encode_response(&events)), Ok(events));
         let runs = runs.into_iter();
         let listed = Listing {

@@ -1,0 +1,34 @@
+//! Text that a running step has produced so far, in pieces. It is not an event, and is stored nowhere.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{Address, Attempt};
+
+/// A piece of the text of an attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepDelta {
+    /// The step.
+    pub step: Address,
+    /// The attempt; its text replaces that of earlier ones.
+    pub attempt: Attempt,
+    /// How many Unicode characters of the attempt's text come before this piece.
+    pub from: usize,
+    /// The piece.
+    pub text: String,
+}
+
+impl StepDelta {
+    /// Its name in an event stream.
+    pub const NAME: &str = "step_delta";
+
+    /// The types of the events after which an attempt has no more text.
+    pub const ENDED_BY: [&str; 7] = [
+        "step_completed",
+        "step_failed",
+        "step_attempt_failed",
+        "step_attempt_lost",
+        "step_cancelled",
+        "step_waiting",
+        "step_repeats",
+    ];
+}
