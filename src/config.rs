@@ -21,6 +21,7 @@ mod certificates;
 mod cluster;
 mod file;
 mod hidden;
+mod models;
 mod nearest;
 mod origin;
 mod proxy;
@@ -51,6 +52,7 @@ use secrets::Variables;
 use value::Value;
 
 pub use hidden::Hidden;
+pub use models::ModelsConfig;
 pub use origin::{Finding, Origin, Refused};
 pub use reader::Setting;
 pub(crate) use sections::DEFAULT_DATA;
@@ -77,6 +79,8 @@ pub struct Config {
     pub cluster: ClusterConfig,
     /// `[tools]`
     pub tools: ToolsConfig,
+    /// `[models]`
+    pub models: ModelsConfig,
     /// `[secrets]`
     pub secrets: BTreeMap<String, Secret>,
     /// The environment variables from which secrets are read.

@@ -284,6 +284,7 @@ impl Node {
             store: store.clone(),
             tools: crane_tools::standard(config.tools.clone()),
             secrets: Secrets::new(config.secrets.clone()),
+            models: config.models.options(),
             planner: Arc::new(RulesPlanner),
             limits: config.limits.clone(),
             clock: clock.clone(),

@@ -27,6 +27,7 @@ pub mod clock;
 pub mod follow;
 pub mod links;
 pub mod metrics;
+pub mod models;
 pub mod planner;
 pub mod probe;
 pub mod runs;

@@ -14,6 +14,7 @@
 pub(crate) mod count;
 mod describe;
 mod kinds;
+pub(crate) mod models;
 pub(crate) mod tasks;
 mod tools;
 

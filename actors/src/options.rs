@@ -7,6 +7,7 @@ use crane_core::Limits;
 use crane_store::{Fence, RunStore};
 
 use crate::clock::Clock;
+use crate::models::port::ModelOptions;
 use crate::planner::Planner;
 use crate::secrets::Secrets;
 use crate::tool::Tool;
@@ -58,6 +59,8 @@ pub struct Options {
     pub store: Arc<dyn RunStore>,
     /// The tools.
     pub tools: Vec<Arc<dyn Tool>>,
+    /// The language models, and the budgets of labels.
+    pub models: ModelOptions,
     /// The secrets that the input of tools may refer to.
     pub secrets: Secrets,
     /// Makes plans of prompts.

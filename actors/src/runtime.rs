@@ -1,6 +1,7 @@
 //! The typed handle of a node's supervision tree; it hides the actors from callers.
 
 mod links;
+mod models;
 mod observing;
 mod owning;
 mod plans;
@@ -36,6 +37,7 @@ use signal::check_signal;
 
 pub use crate::error::{ChangeError, ReadError, StartError};
 pub use crate::options::{Leased, Options, Owning, Restore};
+pub use models::{ModelTried, ModelView};
 pub use tools::{ToolView, Tried};
 
 /// A running node. Cheap to clone.

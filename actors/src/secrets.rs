@@ -12,6 +12,7 @@
 
 pub(crate) mod filter;
 mod masker;
+mod models;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -17,6 +17,7 @@ use crate::hub::{Hub, StepProgress};
 use crate::lease::Lease;
 use crate::links::Links;
 use crate::metrics::{ActorKind, RuntimeMetrics};
+use crate::models::ledger::Ledger;
 use crate::options::{Options, Owning};
 use crate::payloads::PayloadReader;
 use crate::places::Places;
@@ -37,6 +38,7 @@ pub(crate) struct Services {
     pub(crate) clock: Clock,
     pub(crate) limits: Limits,
     pub(crate) tools: Registry,
+    pub(crate) ledger: Arc<Ledger>,
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
     pub(crate) planner: Arc<dyn Planner>,
@@ -81,10 +83,15 @@ impl Services {
             slots: Arc::new(Semaphore::new(options.limits.active_runs)),
             texts: Texts::new(options.secrets.text_filter()),
             payloads: PayloadReader(options.store.clone()),
+            ledger: Ledger::new(
+                options.models.labels.clone(),
+                options.store.clone(),
+                options.clock.clone(),
+            ),
             store: options.store,
             clock: options.clock,
             limits: options.limits,
-            tools: Registry::new(ToolSet::new(options.tools)?),
+            tools: Registry::new(ToolSet::new(options.tools)?.with_models(&options.models)?),
             secrets: options.secrets,
             links: Links::default(),
             planner: options.planner,

@@ -146,6 +146,11 @@ pub(crate) async fn check(
 ) -> Result<Checked, SubmitError> {
     let mut findings = Vec::new();
     check_labels(&request.labels, &mut findings);
+    findings.extend(services.ledger.missing(&request.labels).map(|label| {
+        let message =
+            format!("missing label \"{label}\"; [budgets.labels.{label}] requires it of every run");
+        finding(&format!("labels.{label}"), message)
+    }));
     let input = check_input(request.input.as_ref(), &mut findings);
     let (prompt, plan) = check_goal(services, request, &mut findings);
     if let (Some(plan), Some(input)) = (&plan, &input) {

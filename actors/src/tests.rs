@@ -116,6 +116,7 @@ impl Node {
             store: outer,
             tools: test_tools(&world),
             secrets: Default::default(),
+            models: Default::default(),
             planner: Arc::new(NoPlanner),
             limits: limits.clone(),
             clock: Clock::new({

@@ -15,10 +15,12 @@ mod calls;
 pub(crate) mod entry;
 pub(crate) mod gate;
 pub(crate) mod gates;
+mod quota;
 mod registry;
 pub(crate) mod rows;
 pub(crate) mod schema;
 pub(crate) mod supervisor;
+mod wait_limit;
 
 pub use gate::{Cause, LastError};
 pub use gates::EndpointView;

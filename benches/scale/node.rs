@@ -58,6 +58,7 @@ impl Node {
             store: store.clone(),
             tools,
             secrets: Default::default(),
+            models: Default::default(),
             planner: Arc::new(NoPlanner),
             limits,
             clock: Clock::system(),

@@ -27,6 +27,7 @@ pub(crate) async fn runtime() -> Runtime {
         store: Arc::new(MemoryStore::new()),
         tools: crane_tools::standard(ToolsConfig::default()),
         secrets: Default::default(),
+        models: Default::default(),
         planner: Arc::new(RulesPlanner),
         limits: Limits::default(),
         clock: Clock::system(),

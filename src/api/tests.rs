@@ -43,6 +43,7 @@ fn options(store: Arc<dyn RunStore>, config: &Config, owning: Owning) -> Options
         store,
         tools: crane_tools::standard(config.tools.clone()),
         secrets: Default::default(),
+        models: config.models.options(),
         planner: Arc::new(RulesPlanner),
         limits: config.limits.clone(),
         clock: Clock::system(),

@@ -119,7 +119,9 @@ pub(super) fn check_plan(
     let tools = crane_tools::standard(config.tools.clone())
         .into_iter()
         .chain(declared);
-    let catalog = ToolSet::new(tools).map_err(|error| Failure::failed(error.to_string()))?;
+    let catalog = ToolSet::new(tools)
+        .and_then(|tools| tools.with_models(&config.models.options()))
+        .map_err(|error| Failure::failed(error.to_string()))?;
     let secrets = Secrets::new(config.secrets.clone());
     let checked = Plan::check(&document.value, &catalog, &config.limits).and_then(|plan| {
         let findings = plan.check_secrets(|name, tool| secrets.check(name, tool));

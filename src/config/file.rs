@@ -124,7 +124,10 @@ fn value_of(value: &DeValue<'_>) -> Value {
                 .map(|member: &Spanned<DeValue<'_>>| value_of(member.get_ref()))
                 .collect(),
         ),
-        DeValue::Float(_) => Value::Other("number with a fraction"),
+        DeValue::Float(number) => number
+            .as_str()
+            .parse()
+            .map_or(Value::Other("number with a fraction"), Value::Float),
         DeValue::Datetime(_) => Value::Other("date"),
         DeValue::Table(_) => Value::Other("table"),
     }

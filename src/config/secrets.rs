@@ -93,7 +93,7 @@ fn value(variable: &str, variables: &Variables) -> Result<String, String> {
 }
 
 /// Whether a plan can refer to a secret of this name.
-fn is_name(name: &str) -> bool {
+pub(super) fn is_name(name: &str) -> bool {
     let is_part = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
     !name.is_empty() && name.bytes().all(is_part)
 }

@@ -51,6 +51,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
     let breaker = breaker(reader.section("tools.http.breaker"));
     let (secrets, recipients, unusable) = secrets::read(reader, variables);
     warnings.extend(unusable);
+    let models = super::models::read(reader);
     let http = HttpConfig {
         breaker,
         recipients,
@@ -65,6 +66,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
         store,
         cluster,
         tools: ToolsConfig { http },
+        models,
         secret_variables: secrets
             .keys()
             .filter_map(|name| reader.string(&format!("secrets.{name}.env")))

@@ -6,6 +6,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use crane_core::money::Usd;
 use crane_core::plan::parse_duration;
 
 /// A value as the user wrote it.
@@ -15,6 +16,8 @@ pub(super) enum Value {
     Text(String),
     /// In a file: a whole number.
     Integer(i64),
+    /// In a file: a number with a fraction.
+    Float(f64),
     /// In a file: `true` or `false`.
     Boolean(bool),
     /// In a file: a list.
@@ -32,6 +35,7 @@ impl Value {
             Self::Text(text) | Self::Words(text) => format!("{text:?}"),
             Self::Integer(number) => number.to_string(),
             Self::Boolean(boolean) => boolean.to_string(),
+            Self::Float(_) => "a number with a fraction".to_owned(),
             Self::List(_) => "a list".to_owned(),
             Self::Other(kind) => format!("a {kind}"),
         }
@@ -60,6 +64,18 @@ impl Value {
         number
             .filter(|number| range.contains(number))
             .ok_or_else(|| self.mismatch(&kind()))
+    }
+
+    pub(super) fn dollars(&self) -> Result<Usd, String> {
+        let number = match self {
+            Self::Integer(number) => Some(*number as f64),
+            Self::Float(number) => Some(*number),
+            Self::Words(words) => words.parse().ok(),
+            _ => None,
+        };
+        let number = number.ok_or_else(|| self.mismatch("a number of US dollars, such as 2.50"))?;
+        let amount = Usd::from_dollars(number).filter(|_| number <= 1e9);
+        amount.ok_or_else(|| format!("must be from 0 to 1000000000 US dollars, got {number}"))
     }
 
     pub(super) fn size(&self, range: &RangeInclusive<u64>) -> Result<u64, String> {

@@ -14,6 +14,7 @@ const BELOW: &[(&str, &[&str])] = &[
     ("crane-api-types", &["crane-core"]),
     ("crane-store", &["crane-core"]),
     ("crane-actors", &["crane-core", "crane-store"]),
+    ("crane-models", &["crane-core", "crane-actors"]),
     (
         "crane-tools",
         &["crane-core", "crane-store", "crane-actors"],
@@ -31,6 +32,7 @@ const BELOW: &[(&str, &[&str])] = &[
             "crane-api-types",
             "crane-store",
             "crane-actors",
+            "crane-models",
             "crane-tools",
             "crane-cluster",
             "crane-router",
@@ -47,7 +49,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("ractor", &["crane-actors", "crane-cluster", "crane"]),
     ("ractor_cluster", &["crane-cluster"]),
     ("chitchat", &["crane-cluster"]),
-    ("reqwest", &["crane-client", "crane-tools"]),
+    ("reqwest", &["crane-client", "crane-models", "crane-tools"]),
     ("jsonschema", &["crane-actors"]),
 ];
 

@@ -52,6 +52,14 @@ const COUNTERS: &[(&str, &str)] = &[
         "Supervisors that gave an actor up, by kind.",
     ),
     (
+        "crane_model_calls_total",
+        "Requests sent to a model, by model and outcome.",
+    ),
+    (
+        "crane_model_tokens_total",
+        "Tokens that providers report, by model and kind; cached is part of input, reasoning of output.",
+    ),
+    (
         "crane_tool_calls_total",
         "Calls that reached their tool and ended, by tool and outcome.",
     ),
@@ -71,6 +79,10 @@ const COUNTERS: &[(&str, &str)] = &[
 
 /// Gauges with their help.
 const GAUGES: &[(&str, &str)] = &[
+    (
+        "crane_model_cost_usd_total",
+        "Cost of the reported tokens in US dollars, by model.",
+    ),
     (
         "crane_workers",
         "Sessions of workers in the cluster, by state: idle, busy, closing.",
@@ -125,6 +137,10 @@ const GAUGES: &[(&str, &str)] = &[
 
 /// Histograms, all in seconds, with their help.
 const HISTOGRAMS: &[(&str, &str)] = &[
+    (
+        "crane_model_first_token_seconds",
+        "Time from a request to its first text, or to an answer without text, by model.",
+    ),
     (
         "crane_task_wait_seconds",
         "Time a task waited until a worker took it, by tool.",

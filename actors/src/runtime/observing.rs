@@ -120,7 +120,7 @@ impl Runtime {
         let now = self.services.clock.now();
         self.services.metrics.show_waits(&waits, now);
         self.services.board.lock().show_metrics(now);
-        for tool in self.services.tools.current().entries() {
+        for tool in self.services.tools.current().guarded() {
             tool.metrics.show(tool.gates.load(now));
         }
         Ok(())

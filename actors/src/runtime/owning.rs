@@ -103,7 +103,7 @@ impl Runtime {
     /// at a time until they succeed: the tool is on trial, not refused.
     pub fn advise_breaker(&self, tool: &str, until: Timestamp) {
         let (tool, endpoint) = rows::split(tool);
-        if let Some(tool) = self.services.tools.get(tool) {
+        if let Some(tool) = self.services.tools.guarded(tool) {
             let now = self.services.clock.now();
             if tool.gates.advise(&endpoint.map(Arc::from), until, now) {
                 tool.send(ToolMsg::Look);
@@ -116,7 +116,7 @@ impl Runtime {
     pub fn breakers_open(&self) -> Vec<(String, Snapshot)> {
         let now = self.services.clock.now();
         let mut open = Vec::new();
-        for tool in self.services.tools.current().entries() {
+        for tool in self.services.tools.current().guarded() {
             for (endpoint, EndpointView { breaker, .. }) in tool.gates.views(now) {
                 if breaker.state == State::Open && breaker.mode == Mode::Auto {
                     open.push((rows::key(tool.spec().name.as_str(), &endpoint), breaker));

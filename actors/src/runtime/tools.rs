@@ -194,7 +194,7 @@ impl Runtime {
     /// Makes the breakers' counts durable; their changes are already.
     pub(super) async fn keep_breakers(&self) -> Result<(), crane_store::Error> {
         let now = self.services.clock.now();
-        for tool in self.services.tools.current().entries() {
+        for tool in self.services.tools.current().guarded() {
             let name = tool.spec().name.as_str();
             let Some(fence) = self.services.terms.fence(rows::shard(name)) else {
                 continue;
@@ -226,7 +226,7 @@ pub(super) async fn restore_breakers(services: &Services) -> Result<(), crane_st
     let stored = RowQuery::of(shards, rows::TABLE);
     for Row { key, value, .. } in services.store.rows(stored).await? {
         let (tool, endpoint) = rows::split(&key);
-        let Some(tool) = services.tools.get(tool) else {
+        let Some(tool) = services.tools.guarded(tool) else {
             continue;
         };
         match rows::read(&value) {

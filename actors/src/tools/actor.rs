@@ -9,8 +9,8 @@ use crane_store::Write;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 
 use super::entry::{ToolEntry, ToolMsg, Waiter};
-use super::gate::{Cause, Wait};
-use super::gates::{Change, Endpoint};
+use super::gate::Wait;
+use super::gates::{Change, Endpoint, is_cut_off};
 use super::rows;
 use crate::lease::is_loss;
 use crate::mailbox::{Mail, Mailbox};
@@ -69,13 +69,13 @@ impl ToolState {
             if waiter.answer.is_closed() {
                 continue;
             }
-            match entry.admit(endpoint, clock, true) {
+            match entry.admit_tokens(endpoint, waiter.tokens, clock, true) {
                 // A waiter that has gone meanwhile drops the permit, which gives it back.
                 Ok(permit) => drop(waiter.answer.send(Ok(permit))),
                 Err(wait) => {
                     queue.waiters.push_front(waiter);
                     queue.until = wait.until;
-                    if wait.cause == Cause::Breaker {
+                    if is_cut_off(wait.cause) {
                         refuse_impatient(queue, entry, wait, &self.services);
                     }
                     break;
@@ -160,7 +160,7 @@ impl ToolState {
     }
 }
 
-/// Answers the calls that do not wait for a breaker.
+/// Answers the calls that do not wait for a breaker or a pause.
 fn refuse_impatient(queue: &mut Queue, entry: &ToolEntry, wait: Wait, services: &Services) {
     let waiters = std::mem::take(&mut queue.waiters);
     for waiter in waiters {

@@ -101,7 +101,7 @@ pub(crate) async fn call(
                 let origin = call.origin.as_ref();
                 let _shown = origin.map(|of| services.waiting.enter(of, entry, &endpoint));
                 let wait_limit = call.wait_limit.after(begun.elapsed());
-                Box::pin(admit(services, term, entry, &endpoint, wait_limit)).await
+                Box::pin(admit(services, term, entry, &endpoint, 0, wait_limit)).await
             }
         };
         let permit = match admitted {
@@ -200,15 +200,18 @@ fn hide_links(
 }
 
 /// Waits until the tool may be called.
-async fn admit(
+pub(crate) async fn admit(
     services: &Services,
     term: Option<&ShardTerm>,
     entry: &Arc<ToolEntry>,
     endpoint: &Endpoint,
+    tokens: u64,
     wait_limit: WaitLimit,
 ) -> Result<CallPermit, Refused> {
     loop {
-        let permit = entry.acquire(endpoint, wait_limit, &services.clock).await?;
+        let permit = entry
+            .acquire(endpoint, tokens, wait_limit, &services.clock)
+            .await?;
         match term {
             // Looked at last: waiting for a permit may have taken longer than the lease lasts.
             Some(term) if !term.may_call() => {
@@ -228,9 +231,13 @@ async fn admit(
 /// What a result means for the endpoint: one that rejects an input is healthy, and so is one that asks
 /// for a pause.
 fn verdict(result: &Result<Outcome, ToolError>) -> Verdict {
-    let Err(error) = result else {
-        return CallOutcome::Success.into();
-    };
+    result
+        .as_ref()
+        .map_or_else(verdict_of, |_| CallOutcome::Success.into())
+}
+
+/// The same of a failure.
+pub(crate) fn verdict_of(error: &ToolError) -> Verdict {
     match error.kind {
         ErrorKind::InvalidInput
         | ErrorKind::Permanent

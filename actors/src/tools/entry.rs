@@ -24,6 +24,7 @@ use tokio::time::Instant;
 use super::gate::{Cause, Verdict, Wait};
 use super::gates::{Admitted, Endpoint, Gates, is_cut_off};
 use super::schema::Schema;
+pub(crate) use super::wait_limit::WaitLimit;
 use crate::clock::Clock;
 use crate::mailbox::Mailbox;
 use crate::metrics::{Refusal, ToolMetrics};
@@ -57,7 +58,9 @@ pub(crate) enum ToolMsg {
 #[derive(Debug)]
 pub(crate) struct Waiter {
     pub(super) endpoint: Endpoint,
-    /// Whether it also waits for a breaker that is open.
+    /// What it counts against the quota of a model.
+    pub(super) tokens: u64,
+    /// Whether it also waits for an open breaker or a pause.
     pub(super) is_patient: bool,
     pub(super) answer: oneshot::Sender<Result<CallPermit, ToolError>>,
 }
@@ -65,9 +68,9 @@ pub(crate) struct Waiter {
 /// Why a call gets no permit.
 #[derive(Debug)]
 pub(crate) struct Refused {
-    pub(super) error: ToolError,
+    pub(crate) error: ToolError,
     /// The call may still wait, but for so long that its step should sleep until then.
-    pub(super) is_put_off: bool,
+    pub(crate) is_put_off: bool,
 }
 
 impl Refused {
@@ -90,50 +93,6 @@ impl From<ToolError> for Refused {
             error,
             is_put_off: false,
         }
-    }
-}
-
-/// How long a call may wait before it has a permit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct WaitLimit {
-    limit: Duration,
-    /// Whether the limit also holds for a call that waits for nothing but a free permit or the rate.
-    for_all: bool,
-}
-
-impl WaitLimit {
-    /// A try waits for permits and not for breakers.
-    pub(crate) const TRY: Self = Self {
-        limit: Duration::ZERO,
-        for_all: false,
-    };
-
-    /// That of a step with this `start_within`.
-    pub(crate) fn of_step(start_within: Option<Duration>) -> Self {
-        Self {
-            limit: start_within.unwrap_or(limits::BREAKER_WAIT),
-            for_all: start_within.is_some(),
-        }
-    }
-
-    /// What is left of it after a time.
-    #[must_use]
-    pub(crate) fn after(self, waited: Duration) -> Self {
-        Self {
-            limit: self.limit.saturating_sub(waited),
-            ..self
-        }
-    }
-
-    /// Whether a call that has waited for so long may wait for this pause. Without a limit of its own a
-    /// step waits for one more, however long.
-    pub(crate) fn allows(self, waited: Duration, pause: Duration) -> bool {
-        let pause = if self.for_all { pause } else { Duration::ZERO };
-        waited + pause < self.limit
-    }
-
-    fn ends_with(self, cause: Cause) -> bool {
-        self.for_all || is_cut_off(cause)
     }
 }
 
@@ -198,29 +157,36 @@ impl ToolEntry {
     pub(crate) async fn acquire(
         self: &Arc<Self>,
         endpoint: &Endpoint,
+        tokens: u64,
         wait_limit: WaitLimit,
         clock: &Clock,
     ) -> Result<CallPermit, Refused> {
-        match self.admit(endpoint, clock, false) {
+        match self.admit_tokens(endpoint, tokens, clock, false) {
             Ok(permit) => return Ok(permit),
-            Err(wait) if wait_limit.limit.is_zero() && wait_limit.ends_with(wait.cause) => {
+            Err(wait) if !wait_limit.waits_for(wait.cause) => {
                 return Err(self.unavailable(endpoint, wait, clock).into());
             }
             Err(_) => {}
         }
         let _place = self.queue(endpoint, clock)?;
         tokio::select! {
-            granted = self.granted(endpoint, !wait_limit.limit.is_zero()) => granted,
+            granted = self.granted(endpoint, tokens, wait_limit.waits_for(Cause::Breaker)) => granted,
             refused = self.overdue(endpoint, wait_limit, clock) => Err(refused),
         }
     }
 
     /// The tool actor's answer to a call that waits.
-    async fn granted(&self, endpoint: &Endpoint, is_patient: bool) -> Result<CallPermit, Refused> {
+    async fn granted(
+        &self,
+        endpoint: &Endpoint,
+        tokens: u64,
+        is_patient: bool,
+    ) -> Result<CallPermit, Refused> {
         loop {
             let (answer, granted) = oneshot::channel();
             self.send(ToolMsg::Wait(Waiter {
                 endpoint: endpoint.clone(),
+                tokens,
                 is_patient,
                 answer,
             }));
@@ -276,7 +242,18 @@ impl ToolEntry {
         clock: &Clock,
         queued: bool,
     ) -> Result<CallPermit, Wait> {
-        let (admitted, changed) = self.gates.admit(endpoint, queued, clock.now());
+        self.admit_tokens(endpoint, 0, clock, queued)
+    }
+
+    /// The same for a call of a model with so many tokens.
+    pub(super) fn admit_tokens(
+        self: &Arc<Self>,
+        endpoint: &Endpoint,
+        tokens: u64,
+        clock: &Clock,
+        queued: bool,
+    ) -> Result<CallPermit, Wait> {
+        let (admitted, changed) = self.gates.admit(endpoint, tokens, queued, clock.now());
         if changed {
             self.send(ToolMsg::Look);
         }
@@ -402,6 +379,13 @@ pub(crate) struct CallPermit {
 }
 
 impl CallPermit {
+    /// Reports the tokens that the call has used.
+    pub(crate) fn used(&self, tokens: u64) {
+        if let Some(admitted) = &self.admitted {
+            self.entry.gates.used(admitted, tokens);
+        }
+    }
+
     /// Reports how the call ended and gives the permit back. Returns how long it took.
     pub(crate) fn finish(mut self, verdict: Verdict) -> Duration {
         let took = self.started.elapsed();

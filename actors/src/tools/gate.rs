@@ -19,6 +19,7 @@ use crane_core::tool::ToolSpec;
 use serde::{Deserialize, Serialize};
 
 use super::gates::EndpointView;
+use super::quota::Quota;
 
 /// Why a call has to wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +89,7 @@ pub(super) struct Gate {
     running: usize,
     pub(super) waiting: usize,
     bucket: Option<Bucket>,
+    pub(super) quota: Option<Box<Quota>>,
     paused_until: Option<Timestamp>,
     /// Calls that may run at once while the endpoint comes back.
     ramp: Option<usize>,
@@ -116,6 +118,7 @@ impl Gate {
             running: 0,
             waiting: 0,
             bucket,
+            quota: None,
             paused_until: None,
             ramp: None,
             last_error: None,
@@ -125,7 +128,7 @@ impl Gate {
     }
 
     /// Decides about one call; one that may start has taken its permit.
-    pub(super) fn admit(&mut self, now: Timestamp) -> Result<Permit, Wait> {
+    pub(super) fn admit(&mut self, tokens: u64, now: Timestamp) -> Result<Permit, Wait> {
         self.used_at = now;
         self.end_pause(now);
         self.breaker.advance(now);
@@ -134,6 +137,7 @@ impl Gate {
             return Err(self.obstacle(now));
         }
         let empty = self.bucket.as_mut().and_then(|bucket| bucket.empty(now));
+        let empty = empty.or_else(|| self.quota.as_mut()?.full(tokens, now));
         if let (Some(until), false) = (empty, is_open) {
             return Err(Wait {
                 cause: Cause::Rate,
@@ -169,6 +173,10 @@ impl Gate {
             (Cause::Pause, Some(until))
         } else if self.running < self.places()
             && let Some(until) = self.bucket.as_mut().and_then(|bucket| bucket.empty(now))
+        {
+            (Cause::Rate, Some(until))
+        } else if let Some(until) = self.quota.as_ref().and_then(|quota| quota.full_until)
+            && until > now
         {
             (Cause::Rate, Some(until))
         } else {

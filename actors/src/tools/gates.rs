@@ -15,6 +15,7 @@ use crane_core::{Timestamp, limits};
 
 use super::calls::Calls;
 use super::gate::{Cause, Gate, LastError, Verdict, Wait};
+use super::quota::Quota;
 
 /// Which endpoint a call reaches; `None` is the tool itself.
 pub(crate) type Endpoint = Option<Arc<str>>;
@@ -54,6 +55,8 @@ pub(super) struct Admitted {
     permit: Permit,
     /// Its place among the calls of the tool.
     place: usize,
+    /// Its number in the quota, if the gate has one.
+    number: Option<usize>,
 }
 
 /// A breaker that has changed since it was looked at last.
@@ -115,6 +118,7 @@ impl Gates {
     pub(super) fn admit(
         &self,
         endpoint: &Endpoint,
+        tokens: u64,
         queued: bool,
         now: Timestamp,
     ) -> (Result<Admitted, Wait>, bool) {
@@ -126,14 +130,31 @@ impl Gates {
             // A call that must not wait for the breaker has to know that it is open.
             Err(gate.obstacle(now))
         } else {
-            gate.admit(now)
+            gate.admit(tokens, now)
         };
         let changed = before != gate.breaker.state();
+        let quota = gate.quota.as_mut().filter(|_| admitted.is_ok());
+        let number = quota.map(|quota| quota.take(tokens, now));
         let admitted = admitted.map(|permit| Admitted {
+            number,
             permit,
             place: inner.calls.begin(now),
         });
         (admitted, changed)
+    }
+
+    /// Limits the requests and tokens that the tool's own gate admits in any minute.
+    pub(super) fn limit_per_minute(&self, requests: Option<u64>, tokens: Option<u64>) {
+        self.lock().own.quota = Quota::new(requests, tokens);
+    }
+
+    /// Counts the tokens that a call has used, in place of those that it was admitted with.
+    pub(super) fn used(&self, admitted: &Admitted, tokens: u64) {
+        if let Some(number) = admitted.number
+            && let Some(quota) = &mut self.lock().own.quota
+        {
+            quota.correct(number, tokens);
+        }
     }
 
     /// Takes a permit back.
@@ -145,7 +166,7 @@ impl Gates {
         took: Duration,
         now: Timestamp,
     ) -> Freed {
-        let Admitted { permit, place } = admitted;
+        let Admitted { permit, place, .. } = admitted;
         let mut inner = self.lock();
         let any = inner.calls.count() >= limits::TOOL_CALLS && inner.waiting > 0;
         inner.calls.end(place);

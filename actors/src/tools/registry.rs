@@ -6,12 +6,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crane_core::model::Models;
 use crane_core::tool::{ToolCatalog, ToolSpec};
 use serde_json::Value;
 use tokio::sync::watch;
 
 use super::entry::ToolEntry;
 use super::schema::Schema;
+use crate::metrics::models::ModelMetrics;
+use crate::models::entry::{GATE_PREFIX, ModelEntry, ModelGate};
+use crate::models::port::ModelOptions;
 use crate::tool::Tool;
 
 /// Why a tool cannot be used.
@@ -42,6 +46,8 @@ pub struct ToolSet {
     /// Grows with each change of the node's tools.
     version: u64,
     tools: BTreeMap<String, Arc<ToolEntry>>,
+    models: Models,
+    model_entries: BTreeMap<Arc<str>, Arc<ModelEntry>>,
 }
 
 impl ToolSet {
@@ -60,6 +66,36 @@ impl ToolSet {
             set.tools.insert(name, entry);
         }
         Ok(set)
+    }
+
+    /// The same tools, and these models.
+    ///
+    /// # Errors
+    /// As [`ToolSet::new`].
+    pub fn with_models(mut self, options: &ModelOptions) -> Result<Self, Error> {
+        for (name, (settings, model)) in &options.models {
+            let gate = compile(Arc::new(ModelGate(name.clone())))?;
+            gate.gates
+                .limit_per_minute(settings.requests_per_minute, settings.tokens_per_minute);
+            let entry = ModelEntry {
+                settings: settings.clone(),
+                model: model.clone(),
+                gate,
+                metrics: ModelMetrics::new(name),
+            };
+            self.model_entries.insert(name.clone(), Arc::new(entry));
+            self.models
+                .specs
+                .insert(name.clone(), settings.spec.clone());
+        }
+        self.models.default.clone_from(&options.default);
+        Ok(self)
+    }
+
+    /// All that has a gate and an actor: tools and models.
+    pub(crate) fn guarded(&self) -> impl Iterator<Item = &Arc<ToolEntry>> {
+        self.entries()
+            .chain(self.model_entries.values().map(|model| &model.gate))
     }
 
     /// The declarations, by name.
@@ -90,6 +126,10 @@ impl ToolCatalog for ToolSet {
             .get(tool)
             .map(|entry| entry.schema().findings(input))
             .unwrap_or_default()
+    }
+
+    fn models(&self) -> &Models {
+        &self.models
     }
 
     fn check_schema(&self, schema: &Value) -> Result<(), String> {
@@ -124,6 +164,18 @@ impl Registry {
 
     pub(crate) fn get(&self, tool: &str) -> Option<Arc<ToolEntry>> {
         self.0.borrow().tools.get(tool).cloned()
+    }
+
+    pub(crate) fn model(&self, name: &str) -> Option<Arc<ModelEntry>> {
+        self.0.borrow().model_entries.get(name).cloned()
+    }
+
+    /// The tool or the gate of a model with this name.
+    pub(crate) fn guarded(&self, name: &str) -> Option<Arc<ToolEntry>> {
+        match name.strip_prefix(GATE_PREFIX) {
+            Some(model) => Some(self.model(model)?.gate.clone()),
+            None => self.get(name),
+        }
     }
 
     /// Notifies of each change of the tools.

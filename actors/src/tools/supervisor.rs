@@ -116,7 +116,7 @@ impl ToolSupervisorState {
         myself: &ActorRef<ToolSupervisorMsg>,
     ) -> Result<(), ActorProcessingErr> {
         let tools = self.services.tools.current();
-        let is_current = |tool: &Arc<ToolEntry>| tools.entries().any(|t| Arc::ptr_eq(t, tool));
+        let is_current = |tool: &Arc<ToolEntry>| tools.guarded().any(|t| Arc::ptr_eq(t, tool));
         self.children.retain(|_, (actor, tool)| {
             let stays = is_current(tool);
             if !stays {
@@ -125,7 +125,7 @@ impl ToolSupervisorState {
             }
             stays
         });
-        for tool in tools.entries() {
+        for tool in tools.guarded() {
             let mut children = self.children.values();
             if !children.any(|(_, child)| Arc::ptr_eq(child, tool)) {
                 self.start(myself, tool.clone()).await?;
@@ -135,7 +135,7 @@ impl ToolSupervisorState {
     }
 
     fn is_current(&self, tool: &Arc<ToolEntry>) -> bool {
-        let current = self.services.tools.get(tool.spec().name.as_str());
+        let current = self.services.tools.guarded(tool.spec().name.as_str());
         current.is_some_and(|current| Arc::ptr_eq(&current, tool))
     }
 

@@ -91,6 +91,7 @@ pub(crate) async fn start(store: Arc<EmbeddedStore>, notes: &Path, generation: u
         store,
         tools,
         secrets: Default::default(),
+        models: Default::default(),
         planner: Arc::new(RulesPlanner),
         limits,
         clock: Clock::system(),

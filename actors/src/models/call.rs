@@ -1,0 +1,205 @@
+//! One call of a model: the same for a step, for the planner and for a try.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::breaker::CallOutcome;
+use crane_core::event::Labels;
+use crane_core::limits;
+use crane_core::model::{Completion, ModelCall, ModelFailure, TokenUsage};
+use crane_core::tool::{ErrorKind, ToolError};
+use tokio::time::Instant;
+
+use super::entry::ModelEntry;
+use super::port::{ModelContext, OnText};
+use crate::services::Services;
+use crate::term::ShardTerm;
+use crate::tool::Origin;
+use crate::tools::call::{admit, verdict_of};
+use crate::tools::entry::{Refused, WaitLimit};
+
+/// On whose behalf a model is called, and how long that may take.
+#[derive(Debug)]
+pub(crate) struct Calling<'a> {
+    /// The attempt that makes the call; `None` outside of a step.
+    pub(crate) origin: Option<&'a Origin>,
+    /// The labels of the run, whose budgets pay for the call.
+    pub(crate) labels: &'a Labels,
+    pub(crate) trace_id: Option<Arc<str>>,
+    /// Longest time of the request, up to [`limits::MODEL_REQUEST_TIME`].
+    pub(crate) timeout: Option<Duration>,
+    pub(crate) wait_limit: WaitLimit,
+}
+
+/// How a call of a model ended.
+#[derive(Debug)]
+pub(crate) struct ModelCalled {
+    pub(crate) result: Result<Completion, ModelFailure>,
+    /// Time of the request; zero when it was not sent.
+    pub(crate) took: Duration,
+    /// Whether the caller is to try again later, since it may still wait.
+    pub(crate) is_put_off: bool,
+}
+
+/// Waits until the model may be called, sends one request and reports its outcome.
+pub(crate) async fn call(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    call: &ModelCall,
+    how: Calling<'_>,
+    on_text: OnText<'_>,
+) -> ModelCalled {
+    // Boxed, so that the future of a step that calls a tool does not grow.
+    let called = Box::pin(admit_and_send(services, term, call, &how, on_text)).await;
+    called.unwrap_or_else(|refused| ModelCalled {
+        result: Err(ModelFailure {
+            error: refused.error,
+            is_billed: false,
+        }),
+        took: Duration::ZERO,
+        is_put_off: refused.is_put_off,
+    })
+}
+
+async fn admit_and_send(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    call: &ModelCall,
+    how: &Calling<'_>,
+    on_text: OnText<'_>,
+) -> Result<ModelCalled, Refused> {
+    let name = &call.model;
+    let entry = services.tools.model(name).ok_or_else(|| {
+        ToolError::permanent(format!(
+            "unknown model \"{name}\"; add [models.{name}] to the configuration of every node"
+        ))
+    })?;
+    let key = match &entry.settings.key {
+        Some(secret) => Some(
+            services
+                .secrets
+                .key(secret)
+                .await
+                .map_err(|error| named(name, &error))?,
+        ),
+        None => None,
+    };
+    let price = entry.settings.spec.price;
+    let mut reservation = services
+        .ledger
+        .reserve(call, price, how.labels, how.origin)
+        .await?;
+    let admitted = {
+        let _shown = how
+            .origin
+            .map(|of| services.waiting.enter(of, &entry.gate, &None));
+        let wait_limit = how.wait_limit.with_fallback(call.has_fallback);
+        admit(
+            services,
+            term,
+            &entry.gate,
+            &None,
+            call.estimate.total(),
+            wait_limit,
+        )
+        .await
+    };
+    let permit = match admitted {
+        Ok(permit) => permit,
+        Err(refused) => {
+            reservation.settle(&TokenUsage::default()).await;
+            return Err(refused);
+        }
+    };
+    reservation.spend();
+    let result = send(services, &entry, call, how, key.as_deref(), on_text).await;
+    let used = match &result {
+        Ok(completion) => completion.usage.unwrap_or(call.estimate),
+        Err(failure) if failure.is_billed => call.estimate,
+        Err(_) => TokenUsage::default(),
+    };
+    permit.used(used.total());
+    let took = permit.finish(match &result {
+        Ok(_) => CallOutcome::Success.into(),
+        Err(failure) => verdict_of(&failure.error),
+    });
+    reservation.settle(&used).await;
+    Ok(ModelCalled {
+        result,
+        took,
+        is_put_off: false,
+    })
+}
+
+/// Sends the request, counts it, and hides secrets in all that comes back.
+async fn send(
+    services: &Services,
+    entry: &ModelEntry,
+    call: &ModelCall,
+    how: &Calling<'_>,
+    key: Option<&str>,
+    on_text: OnText<'_>,
+) -> Result<Completion, ModelFailure> {
+    let secrets = &services.secrets;
+    let context = ModelContext {
+        key,
+        trace_id: how.trace_id.as_deref(),
+        now: services.clock.now(),
+    };
+    let counted = entry.metrics.begin();
+    let mut begun = Some(Instant::now());
+    let mut first_token = || {
+        if let Some(begun) = begun.take() {
+            entry.metrics.first_token.record(begun.elapsed());
+        }
+    };
+    let mut filter = secrets.text_filter();
+    let mut on_piece = |piece: &str| {
+        first_token();
+        let text = filter.push(piece);
+        if !text.is_empty() {
+            on_text(&text);
+        }
+    };
+    let timeout = how
+        .timeout
+        .unwrap_or(Duration::MAX)
+        .min(limits::MODEL_REQUEST_TIME);
+    let answer = entry.model.complete(&call.request, context, &mut on_piece);
+    let mut result = tokio::time::timeout(timeout, answer)
+        .await
+        .unwrap_or_else(|_| {
+            services
+                .metrics
+                .timeouts
+                .increment(u64::from(how.origin.is_some()));
+            let message = format!("no complete answer within {timeout:?}");
+            Err(ModelFailure {
+                error: ToolError::new(ErrorKind::Timeout, message),
+                is_billed: true,
+            })
+        });
+    match &mut result {
+        Ok(completion) => {
+            first_token();
+            if !filter.rest().is_empty() {
+                on_text(filter.rest());
+            }
+            secrets.mask_reply(&mut completion.reply);
+        }
+        Err(failure) => {
+            failure.error = named(&call.model, &secrets.mask_error(failure.error.clone()))
+        }
+    }
+    counted.end(&result, entry.settings.spec.price);
+    result
+}
+
+/// The error with the name of its model, short enough for an event and for the row of a breaker.
+fn named(model: &str, error: &ToolError) -> ToolError {
+    let message = &error.message[..error.message.floor_char_boundary(limits::ERROR_BYTES / 4)];
+    ToolError {
+        message: format!("model {model}: {message}").into(),
+        ..*error
+    }
+}

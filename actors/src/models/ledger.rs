@@ -1,0 +1,330 @@
+//! Budgets by label and day, in rows that all nodes of a store share.
+//!
+//! ```text
+//!   DAY/LABEL=HASH              an account: what is spent, and what is reserved
+//!   DAY/RUN/STEP/ATTEMPT        a reservation that is not settled
+//! ```
+//!
+//! One conditional write changes a reservation and its accounts together, so it counts exactly once and
+//! two nodes cannot take the same money. A reservation that a crash leaves behind stays for its day.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use crane_core::event::Labels;
+use crane_core::model::{ModelCall, Price, TokenUsage};
+use crane_core::money::Usd;
+use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::{Json, Timestamp, limits};
+use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use super::port::LabelBudget;
+use crate::background::background;
+use crate::clock::Clock;
+use crate::tool::Origin;
+
+/// The shared table, with the version of its rows.
+pub(crate) const TABLE: &str = "crane.budgets.1";
+const DAY_MICROS: i64 = 86_400_000_000;
+
+/// The budgets of labels.
+pub(crate) struct Ledger {
+    budgets: BTreeMap<String, LabelBudget>,
+    store: Arc<dyn RunStore>,
+    clock: Clock,
+    locks: [Mutex<()>; limits::LABEL_BUDGET_LOCKS],
+    /// The day on which this node has removed old rows.
+    swept: AtomicI64,
+}
+
+/// The budget of one value of a label on one day.
+struct Account {
+    key: String,
+    /// `label=value`
+    name: String,
+    limit: Usd,
+    lock: usize,
+}
+
+/// The row of an account. Amounts are billionths of a dollar.
+#[derive(Default, Serialize, Deserialize)]
+struct Balance {
+    spent: u64,
+    reserved: u64,
+    /// Until when a reservation may still be settled, in microseconds since 1970.
+    open_until: i64,
+}
+
+/// The money that one call needs.
+struct Charge {
+    ledger: Arc<Ledger>,
+    key: String,
+    accounts: Vec<Account>,
+    price: Price,
+    amount: Usd,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Booking {
+    Reserve,
+    Settle(Usd),
+}
+
+/// Why a reservation does not fit.
+struct Shortfall {
+    error: ToolError,
+    /// Whether it may fit when the calls in progress are settled.
+    may_pass: bool,
+}
+
+/// Money that is reserved for a call; empty if its run has no label with a budget. When it is dropped, it
+/// is spent as a whole if the request was sent, and returned otherwise.
+#[derive(Default)]
+pub(crate) struct LabelReservation {
+    charge: Option<Charge>,
+    cost: Usd,
+}
+
+impl Ledger {
+    pub(crate) fn new(
+        budgets: BTreeMap<String, LabelBudget>,
+        store: Arc<dyn RunStore>,
+        clock: Clock,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            budgets,
+            store,
+            clock,
+            locks: std::array::from_fn(|_| Mutex::new(())),
+            swept: AtomicI64::new(0),
+        })
+    }
+
+    /// The required labels that a run lacks.
+    pub(crate) fn missing<'a>(&'a self, labels: &'a Labels) -> impl Iterator<Item = &'a String> {
+        let required = self.budgets.iter().filter(|(_, budget)| budget.required);
+        required
+            .map(|(label, _)| label)
+            .filter(|label| labels.get(*label).is_none_or(String::is_empty))
+    }
+
+    /// Reserves the most that a call can cost; that is durable when this returns.
+    pub(crate) async fn reserve(
+        self: &Arc<Self>,
+        call: &ModelCall,
+        price: Option<Price>,
+        labels: &Labels,
+        origin: Option<&Origin>,
+    ) -> Result<LabelReservation, ToolError> {
+        let mut reservation = LabelReservation::default();
+        let day = self.clock.now().0.div_euclid(DAY_MICROS);
+        let accounts = self.accounts(day, labels);
+        let Some(Account { name, .. }) = accounts.first() else {
+            return Ok(reservation);
+        };
+        let price = price.ok_or_else(|| {
+            let model = &call.model;
+            let message = format!("{name} has a daily budget, but model {model} has no price; set models.{model}.price");
+            ToolError::new(ErrorKind::Budget, message)
+        })?;
+        let key = match origin {
+            Some(of) => format!("{day:06}/{}/{}/{}", of.run, of.index.0, of.attempt),
+            None => format!("{day:06}/{:x}", getrandom::u64().map_err(unusable)?),
+        };
+        self.sweep_once(day);
+        let charge = reservation.charge.insert(Charge {
+            ledger: self.clone(),
+            key,
+            accounts,
+            price,
+            amount: price.of(&call.estimate),
+        });
+        let end = Instant::now() + limits::LABEL_BUDGET_WAIT;
+        while let Some(shortfall) = charge.book(Booking::Reserve).await? {
+            if !shortfall.may_pass || Instant::now() >= end {
+                reservation.charge = None;
+                return Err(shortfall.error);
+            }
+            tokio::time::sleep(limits::LABEL_BUDGET_POLL).await;
+        }
+        Ok(reservation)
+    }
+
+    fn accounts(&self, day: i64, labels: &Labels) -> Vec<Account> {
+        let accounts = self.budgets.iter().filter_map(|(label, budget)| {
+            let value = labels.get(label)?;
+            // A value may have characters that a key must not have.
+            let hash = Sha256::digest(value);
+            Some(Account {
+                key: format!("{day:06}/{label}={}", URL_SAFE_NO_PAD.encode(hash)),
+                name: format!("{label}={value}"),
+                limit: budget.usd_per_day?,
+                lock: usize::from(hash[0]) % self.locks.len(),
+            })
+        });
+        accounts.collect()
+    }
+
+    /// Starts to remove old days, once a day. Yesterday stays for calls that cross midnight.
+    fn sweep_once(self: &Arc<Self>, day: i64) {
+        if self.swept.fetch_max(day, Ordering::Relaxed) >= day {
+            return;
+        }
+        let ledger = self.clone();
+        background(async move {
+            if let Err(error) = ledger.remove_before(format!("{:06}", day - 1)).await {
+                tracing::warn!(%error, "budgets of past days were not removed");
+                ledger.swept.store(0, Ordering::Relaxed);
+            }
+        });
+    }
+
+    async fn remove_before(&self, first: String) -> Result<(), Error> {
+        loop {
+            let page = RowQuery {
+                limit: limits::WRITE_ROWS,
+                ..RowQuery::shared(TABLE)
+            };
+            let rows = self.store.rows(page).await?.into_iter();
+            let old: BTreeMap<_, _> = rows
+                .filter(|row| row.key < first)
+                .map(|row| (row.key, None))
+                .collect();
+            if old.is_empty() {
+                return Ok(());
+            }
+            let write = RowWrite::new(Table::shared(TABLE), old);
+            crane_store::commit(self.store.as_ref(), Write::Rows(write)).await?;
+        }
+    }
+}
+
+impl Charge {
+    /// Makes a booking durable, unless it is already or does not fit.
+    async fn book(&self, booking: Booking) -> Result<Option<Shortfall>, ToolError> {
+        let ordered: BTreeSet<usize> = self.accounts.iter().map(|account| account.lock).collect();
+        let mut held = Vec::new();
+        for lock in ordered {
+            held.push(self.ledger.locks[lock].lock().await);
+        }
+        for _ in 0..limits::LABEL_BUDGET_TRIES {
+            match self.try_book(booking).await {
+                Err(Error::RowChanged { .. }) => {}
+                booked => return booked.map_err(unusable),
+            }
+        }
+        Err(unusable("other nodes keep changing it"))
+    }
+
+    async fn try_book(&self, booking: Booking) -> Result<Option<Shortfall>, Error> {
+        let (store, now) = (self.ledger.store.as_ref(), self.ledger.clock.now());
+        let mut write = RowWrite::new(Table::shared(TABLE), BTreeMap::new());
+        let reserves = booking == Booking::Reserve;
+        let stored = store.row(&write.table, &self.key).await?;
+        if stored.is_some() == reserves {
+            return Ok(None);
+        }
+        let amount = self.amount.0;
+        write.expected.insert(self.key.clone(), stored);
+        write.rows.insert(
+            self.key.clone(),
+            reserves.then(|| Json::from_value(&json!(amount))),
+        );
+        for account in &self.accounts {
+            let stored = store.row(&write.table, &account.key).await?;
+            let mut balance = stored.as_ref().map_or_else(Balance::default, Balance::read);
+            match booking {
+                Booking::Reserve => {
+                    if let Some(shortfall) = account.shortfall(&balance, self.amount, now) {
+                        return Ok(Some(shortfall));
+                    }
+                    balance.reserved = balance.reserved.saturating_add(amount);
+                    balance.open_until = now.after(limits::MODEL_REQUEST_TIME).0;
+                }
+                Booking::Settle(cost) => {
+                    balance.reserved = balance.reserved.saturating_sub(amount);
+                    balance.spent = balance.spent.saturating_add(cost.0);
+                }
+            }
+            write.expected.insert(account.key.clone(), stored);
+            write
+                .rows
+                .insert(account.key.clone(), Some(Json::from_value(&json!(balance))));
+        }
+        crane_store::commit(store, Write::Rows(write)).await?;
+        Ok(None)
+    }
+
+    async fn settle(&self, cost: Usd) {
+        if let Err(error) = self.book(Booking::Settle(cost)).await {
+            tracing::warn!(%error, reservation = self.key, "reservation was not settled and counts as spent");
+        }
+    }
+}
+
+impl Balance {
+    /// An unreadable row leaves nothing to spend.
+    fn read(row: &Json) -> Self {
+        serde_json::from_str(row.as_str()).unwrap_or(Self {
+            spent: u64::MAX,
+            ..Self::default()
+        })
+    }
+}
+
+impl Account {
+    fn shortfall(&self, balance: &Balance, amount: Usd, now: Timestamp) -> Option<Shortfall> {
+        let Self { name, limit, .. } = self;
+        let unspent = limit.0.saturating_sub(balance.spent);
+        let left = Usd(unspent.saturating_sub(balance.reserved));
+        (amount > left).then(|| Shortfall {
+            may_pass: amount.0 <= unspent && now.0 < balance.open_until,
+            error: ToolError::new(ErrorKind::Budget, format!(
+                "the daily budget of {name} is exhausted: {left} of {limit} is left, and the call may cost \
+                 {amount}; retry after 00:00 UTC, or raise usd_per_day"
+            )),
+        })
+    }
+}
+
+fn unusable(error: impl std::fmt::Display) -> ToolError {
+    ToolError::new(
+        ErrorKind::Unavailable,
+        format!("cannot update the budget of a label: {error}"),
+    )
+}
+
+impl LabelReservation {
+    /// The request is about to be sent.
+    pub(crate) fn spend(&mut self) {
+        self.cost = self.charge.as_ref().map_or(Usd(0), |charge| charge.amount);
+    }
+
+    /// Replaces the reservation with the cost of these tokens.
+    pub(crate) async fn settle(mut self, used: &TokenUsage) {
+        if let Some(charge) = &self.charge {
+            self.cost = charge.price.of(used);
+            charge.settle(self.cost).await;
+            self.charge = None;
+        }
+    }
+}
+
+impl Drop for LabelReservation {
+    fn drop(&mut self) {
+        if let Some(charge) = self.charge.take()
+            && tokio::runtime::Handle::try_current().is_ok()
+        {
+            let cost = self.cost;
+            background(async move { charge.settle(cost).await });
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The trait that the client of a provider implements, and the settings of models.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use crane_core::Timestamp;
+use crane_core::model::{Completion, ModelFailure, ModelRequest, ModelSpec};
+use crane_core::money::Usd;
+use futures_util::future::BoxFuture;
+
+/// Receives the text of an answer in pieces, as they arrive.
+pub type OnText<'a> = &'a mut (dyn FnMut(&str) + Send);
+
+/// A language model at its provider.
+pub trait Model: fmt::Debug + Send + Sync + 'static {
+    /// Where the model is, for operators.
+    fn location(&self) -> ModelLocation;
+
+    /// Sends exactly one request. The future may be dropped at any await. The caller hides secrets in the
+    /// result, and shortens errors.
+    fn complete<'a>(
+        &'a self,
+        request: &'a ModelRequest,
+        context: ModelContext<'a>,
+        on_text: OnText<'a>,
+    ) -> BoxFuture<'a, Result<Completion, ModelFailure>>;
+}
+
+/// Where a model is.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ModelLocation {
+    /// The format of requests and answers.
+    pub wire: String,
+    /// The provider's URL.
+    pub url: String,
+    /// The provider's name for the model.
+    pub model: String,
+}
+
+/// What a request is sent with.
+#[derive(Clone, Copy, Default)]
+pub struct ModelContext<'a> {
+    /// The key of the account, if the model has one.
+    pub key: Option<&'a str>,
+    /// W3C trace id to pass on, if the run has one.
+    pub trace_id: Option<&'a str>,
+    /// When the request starts.
+    pub now: Timestamp,
+}
+
+impl fmt::Debug for ModelContext<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ModelContext").finish_non_exhaustive()
+    }
+}
+
+/// How a node uses a model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ModelSettings {
+    /// What runs need to know about it.
+    pub spec: ModelSpec,
+    /// The name of the secret that is its key.
+    pub key: Option<String>,
+    /// Most requests that this node starts in any minute.
+    pub requests_per_minute: Option<u64>,
+    /// Most tokens of the requests that this node starts in any minute.
+    pub tokens_per_minute: Option<u64>,
+}
+
+/// The limit for all runs that have the same value of a label.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LabelBudget {
+    /// What their model calls may cost in a day (UTC).
+    pub usd_per_day: Option<Usd>,
+    /// Whether a run without the label is refused.
+    pub required: bool,
+}
+
+/// The models that a node is started with.
+#[derive(Clone, Debug, Default)]
+pub struct ModelOptions {
+    /// By the name that plans use.
+    pub models: BTreeMap<Arc<str>, (ModelSettings, Arc<dyn Model>)>,
+    /// The models of a step that names none, in the order of failover.
+    pub default: Vec<Arc<str>>,
+    /// Budgets by the name of their label.
+    pub labels: BTreeMap<String, LabelBudget>,
+}

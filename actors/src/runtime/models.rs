@@ -1,0 +1,119 @@
+//! The models of a node: looking at them, trying them, and their breakers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::breaker::Mode;
+use crane_core::event::Labels;
+use crane_core::limits;
+use crane_core::model::{Completion, Message, ModelCall, ModelRequest, TokenUsage};
+use crane_core::money::Usd;
+use crane_core::tool::{ToolCatalog, ToolError};
+
+use super::Runtime;
+use crate::models::{self, Calling, ModelCalled, ModelLocation, ModelSettings};
+use crate::tools::EndpointView;
+use crate::tools::entry::{ToolMsg, WaitLimit};
+
+/// A model as operators see it.
+#[derive(Clone, Debug)]
+pub struct ModelView {
+    /// The name that plans use.
+    pub name: Arc<str>,
+    /// Where it is.
+    pub location: ModelLocation,
+    /// How it is configured.
+    pub settings: ModelSettings,
+    /// Whether steps that name no model use it.
+    pub is_default: bool,
+    /// Its breaker and its calls.
+    pub gate: EndpointView,
+}
+
+/// How a try of a model ended.
+#[derive(Debug)]
+pub struct ModelTried {
+    /// What the model answered.
+    pub result: Result<Completion, ToolError>,
+    /// What that cost, if price and usage are known.
+    pub cost: Option<Usd>,
+    /// Time of the request.
+    pub took: Duration,
+}
+
+impl Runtime {
+    /// The models, by name.
+    pub fn models(&self) -> Vec<ModelView> {
+        let tools = self.services.tools.current();
+        tools
+            .models()
+            .specs
+            .keys()
+            .filter_map(|name| self.model(name))
+            .collect()
+    }
+
+    fn model(&self, name: &str) -> Option<ModelView> {
+        let entry = self.services.tools.model(name)?;
+        let name = Arc::from(name);
+        Some(ModelView {
+            is_default: self
+                .services
+                .tools
+                .current()
+                .models()
+                .default
+                .contains(&name),
+            name,
+            location: entry.model.location(),
+            settings: entry.settings.clone(),
+            gate: entry.gate.gates.view(&None, self.services.clock.now()),
+        })
+    }
+
+    /// Closes the breaker of a model; `None` for an unknown model.
+    pub fn reset_model(&self, name: &str) -> Option<ModelView> {
+        let gate = &self.services.tools.model(name)?.gate;
+        gate.gates.force(Mode::Auto, self.services.clock.now());
+        gate.send(ToolMsg::Look);
+        self.model(name)
+    }
+
+    /// Asks a model once, outside any run and any budget; `None` for an unknown model.
+    pub async fn try_model(&self, name: &str, prompt: String) -> Option<ModelTried> {
+        let spec = self.services.tools.model(name)?.settings.spec.clone();
+        let max_output = spec
+            .max_output
+            .unwrap_or(u64::MAX)
+            .min(limits::MODEL_TRY_TOKENS);
+        let call = ModelCall {
+            model: name.into(),
+            estimate: TokenUsage {
+                input: prompt.len() as u64 / 2,
+                output: max_output,
+                ..TokenUsage::default()
+            },
+            request: ModelRequest {
+                messages: vec![Message::User(prompt)],
+                max_output,
+                ..ModelRequest::default()
+            },
+            has_fallback: false,
+        };
+        let how = Calling {
+            origin: None,
+            labels: &Labels::new(),
+            trace_id: None,
+            timeout: None,
+            wait_limit: WaitLimit::of_step(Some(Duration::ZERO)),
+        };
+        let ModelCalled { result, took, .. } =
+            models::call(&self.services, None, &call, how, &mut |_| {}).await;
+        let usage = result.as_ref().ok().and_then(|completion| completion.usage);
+        Some(ModelTried {
+            cost: spec.price.zip(usage).map(|(price, usage)| price.of(&usage)),
+            result: result.map_err(|failure| failure.error),
+            took,
+        })
+    }
+}

@@ -1,0 +1,70 @@
+//! How long a call may wait for its permit, and for which causes.
+
+use std::time::Duration;
+
+use crane_core::limits;
+
+use super::gate::Cause;
+use super::gates::is_cut_off;
+
+/// How long a call may wait before it has a permit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WaitLimit {
+    pub(super) limit: Duration,
+    /// Whether the limit also holds for a call that waits for nothing but a free permit or the rate.
+    for_all: bool,
+    /// Whether another model can take the call, so that it waits for neither a breaker nor a pause.
+    has_fallback: bool,
+}
+
+impl WaitLimit {
+    /// A try waits for permits and not for breakers.
+    pub(crate) const TRY: Self = Self {
+        limit: Duration::ZERO,
+        for_all: false,
+        has_fallback: false,
+    };
+
+    /// That of a step with this `start_within`.
+    pub(crate) fn of_step(start_within: Option<Duration>) -> Self {
+        Self {
+            limit: start_within.unwrap_or(limits::BREAKER_WAIT),
+            for_all: start_within.is_some(),
+            has_fallback: false,
+        }
+    }
+
+    /// What is left of it after a time.
+    #[must_use]
+    pub(crate) fn after(self, waited: Duration) -> Self {
+        Self {
+            limit: self.limit.saturating_sub(waited),
+            ..self
+        }
+    }
+
+    /// Whether a call that has waited for so long may wait for this pause. Without a limit of its own a
+    /// step waits for one more, however long.
+    pub(crate) fn allows(self, waited: Duration, pause: Duration) -> bool {
+        let pause = if self.for_all { pause } else { Duration::ZERO };
+        waited + pause < self.limit
+    }
+
+    #[must_use]
+    pub(crate) fn with_fallback(self, has_fallback: bool) -> Self {
+        Self {
+            has_fallback,
+            ..self
+        }
+    }
+
+    /// Whether the call waits at all for this cause.
+    pub(super) fn waits_for(self, cause: Cause) -> bool {
+        let is_over = self.limit.is_zero() && self.ends_with(cause);
+        !(is_over || (self.has_fallback && is_cut_off(cause)))
+    }
+
+    pub(super) fn ends_with(self, cause: Cause) -> bool {
+        self.for_all || is_cut_off(cause)
+    }
+}

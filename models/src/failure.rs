@@ -1,0 +1,203 @@
+//! The kind of a provider's error. The status alone misleads: an empty account is reported with 400, 402 or
+//! 429, and overload also inside of a stream that began with 200.
+
+use std::time::Duration;
+
+use crane_core::model::ModelFailure;
+use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::{Timestamp, limits};
+use reqwest::header::HeaderMap;
+use serde_json::Value;
+
+/// Not "billing" or "quota" alone: messages about rate limits mention both.
+const OUT_OF_MONEY: &[&str] = &[
+    "insufficient_quota",
+    "credit balance",
+    "credit_balance",
+    "spend_limit",
+    "spending cap",
+    "billing_error",
+    "billing_hard_limit",
+    "billing_not_active",
+    "insufficient balance",
+    "insufficient credits",
+    "credits are depleted",
+];
+const LIMITED: &[&str] = &["rate_limit", "resource_exhausted"];
+const CONTEXT_FULL: &[&str] = &[
+    "context_length",
+    "context length",
+    "context window",
+    "context_window",
+    "context limit",
+    "context size",
+    "context_size",
+    "prompt is too long",
+    "input is too long",
+    "input token count",
+];
+/// llama.cpp reports a history that it cannot read with 500.
+const UNREADABLE: &[&str] = &[
+    "failed to parse tool call arguments",
+    "failed to parse messages",
+];
+const INVALID: &[&str] = &[
+    "invalid_request",
+    "invalid_prompt",
+    "authentication_error",
+    "permission_error",
+];
+
+/// A failure of a request on which the provider may have worked.
+pub(crate) fn billed(kind: ErrorKind, message: impl Into<String>) -> ModelFailure {
+    ModelFailure {
+        error: ToolError::new(kind, message.into()),
+        is_billed: true,
+    }
+}
+
+/// A failure of a request that the provider has refused or has not received.
+pub(crate) fn free(kind: ErrorKind, message: impl Into<String>) -> ModelFailure {
+    ModelFailure {
+        is_billed: false,
+        ..billed(kind, message)
+    }
+}
+
+/// An answer that is incomplete or unreadable.
+pub(crate) fn broken(message: impl Into<String>) -> ModelFailure {
+    billed(ErrorKind::Disconnected, message)
+}
+
+/// Fails if an answer has more of something than it may.
+pub(crate) fn check_size(size: usize, limit: usize, unit: &str) -> Result<(), ModelFailure> {
+    if size <= limit {
+        return Ok(());
+    }
+    Err(billed(
+        ErrorKind::Permanent,
+        format!("the answer has more than {limit} {unit}; lower max_output"),
+    ))
+}
+
+/// The failure of a response that is not a success.
+pub(crate) fn of_response(
+    status: u16,
+    headers: &HeaderMap,
+    body: &str,
+    now: Timestamp,
+) -> ModelFailure {
+    let json: Value = serde_json::from_str(body).unwrap_or_default();
+    let json = json.get(0).unwrap_or(&json);
+    let error = json.get("error").unwrap_or(json);
+    let kind = match (
+        kind(Some(status.into()), body),
+        header(headers, "x-should-retry"),
+    ) {
+        (ErrorKind::Transient, Some("false")) => ErrorKind::Permanent,
+        (ErrorKind::Permanent, Some("true")) => ErrorKind::Transient,
+        (kind, _) => kind,
+    };
+    let advice = match status {
+        300..=399 => "; redirects are not followed, so set url to the new address",
+        401 => "; check its key",
+        404 | 405 => "; check its wire, url (with its /v1) and model",
+        _ => "",
+    };
+    let mut failure = free(
+        kind,
+        format!(
+            "{} (HTTP {status}){}{advice}",
+            title(kind),
+            detail(error, body)
+        ),
+    );
+    failure.error.retry_after = retry_after(headers, now).or_else(|| retry_delay(error));
+    failure
+}
+
+/// The failure of an error inside of a successful response.
+pub(crate) fn of_event(error: &Value) -> ModelFailure {
+    let whole = error.to_string();
+    let kind = kind(error["code"].as_u64(), &whole);
+    let mut failure = billed(kind, format!("{}{}", title(kind), detail(error, &whole)));
+    failure.error.retry_after = retry_delay(error);
+    failure
+}
+
+fn kind(status: Option<u64>, text: &str) -> ErrorKind {
+    let text = text.to_lowercase();
+    let has = |phrases: &[&str]| phrases.iter().any(|phrase| text.contains(phrase));
+    match status {
+        _ if status == Some(402) || has(OUT_OF_MONEY) => ErrorKind::OutOfMoney,
+        Some(413) => ErrorKind::ContextFull,
+        _ if status == Some(429) || has(LIMITED) => ErrorKind::RateLimited,
+        _ if has(CONTEXT_FULL) => ErrorKind::ContextFull,
+        _ if has(UNREADABLE) => ErrorKind::Permanent,
+        None if has(INVALID) => ErrorKind::Permanent,
+        None | Some(408 | 409 | 425 | 500 | 502..) => ErrorKind::Transient,
+        Some(_) => ErrorKind::Permanent,
+    }
+}
+
+fn title(kind: ErrorKind) -> &'static str {
+    match kind {
+        ErrorKind::OutOfMoney => "out of money",
+        ErrorKind::RateLimited => "rate limited",
+        ErrorKind::ContextFull => "context full",
+        ErrorKind::Transient => "provider overloaded or failing",
+        _ => "request refused",
+    }
+}
+
+/// The provider's own words. They are not shortened here, since a part of a key would not be hidden.
+fn detail(error: &Value, whole: &str) -> String {
+    let message = error["message"]
+        .as_str()
+        .or(error.as_str())
+        .unwrap_or(whole);
+    match message.trim().trim_end_matches('.') {
+        "" => String::new(),
+        page if page.starts_with('<') => String::new(),
+        message => format!(": {}", message.replace(char::is_control, " ")),
+    }
+}
+
+fn header<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
+    Some(headers.get(name)?.to_str().ok()?.trim())
+}
+
+fn retry_after(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
+    let number = |name| header(headers, name)?.parse::<f64>().ok();
+    let date = |name| {
+        let zoned = jiff::fmt::rfc2822::parse(header(headers, name)?).ok()?;
+        Some(Timestamp(zoned.timestamp().as_microsecond()))
+    };
+    let until = || {
+        Some(
+            date("retry-after")?
+                .since(date("date").unwrap_or(now))
+                .as_secs_f64(),
+        )
+    };
+    pause(
+        number("retry-after-ms")
+            .map(|ms| ms / 1e3)
+            .or_else(|| number("retry-after"))
+            .or_else(until)?,
+    )
+}
+
+/// Gemini has the pause in the body.
+fn retry_delay(error: &Value) -> Option<Duration> {
+    let delay = error["details"]
+        .as_array()?
+        .iter()
+        .find_map(|detail| detail["retryDelay"].as_str())?;
+    pause(delay.strip_suffix('s')?.parse().ok()?)
+}
+
+fn pause(seconds: f64) -> Option<Duration> {
+    (seconds >= 0.0)
+        .then(|| Duration::from_secs_f64(seconds.min(limits::HTTP_RETRY_AFTER.as_secs_f64())))
+}

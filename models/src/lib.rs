@@ -1,0 +1,25 @@
+//! Language models over HTTP: four wire formats and a thin client.
+//!
+//! ```text
+//!   ModelRequest ── wire: body ──> client: POST ──> decoder: events ── wire: read ──> Draft ──> Completion
+//!                                     └── an error, also inside of a stream ── failure ──> ModelFailure
+//! ```
+//!
+//! Architecture Invariant: only `client` does I/O, and it sends one request for a call. The same conversation
+//! gives the same bytes, so that the provider's prompt cache is hit.
+
+mod client;
+mod decoder;
+mod failure;
+mod parts;
+mod provider;
+mod schema;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+mod wire;
+
+pub use client::HttpModel;
+pub use provider::{Provider, Wire};
+
+#[cfg(test)]
+mod tests;

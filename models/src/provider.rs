@@ -1,0 +1,136 @@
+//! Where a model is, and which format its provider uses.
+
+use std::str::FromStr;
+
+use url::{Host, Url};
+
+/// The format of requests and answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wire {
+    /// OpenAI Chat Completions, which most other providers and local servers offer as well.
+    OpenAi,
+    /// OpenAI Responses.
+    OpenAiResponses,
+    /// Anthropic Messages.
+    Anthropic,
+    /// Gemini `generateContent`.
+    Gemini,
+}
+
+impl Wire {
+    /// All wires.
+    pub const ALL: [Self; 4] = [
+        Self::OpenAi,
+        Self::OpenAiResponses,
+        Self::Anthropic,
+        Self::Gemini,
+    ];
+
+    /// Its name in the configuration.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::OpenAi => "openai",
+            Self::OpenAiResponses => "openai-responses",
+            Self::Anthropic => "anthropic",
+            Self::Gemini => "gemini",
+        }
+    }
+}
+
+impl FromStr for Wire {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let wire = Self::ALL.into_iter().find(|wire| wire.as_str() == name);
+        wire.ok_or_else(|| {
+            format!(
+                "unknown wire {name:?}; use {}",
+                Self::ALL.map(Self::as_str).join(", ")
+            )
+        })
+    }
+}
+
+/// A model at its provider.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Provider {
+    /// The format.
+    pub wire: Wire,
+    /// The URL to which the wire adds its path.
+    pub url: Url,
+    /// The provider's name for the model.
+    pub model: String,
+}
+
+impl Provider {
+    /// Reads the URL of a provider.
+    ///
+    /// # Errors
+    /// What is wrong with it, without the URL, which may contain a key.
+    pub fn parse_url(text: &str) -> Result<Url, String> {
+        let url = Url::parse(text)
+            .ok()
+            .filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = url.ok_or("invalid URL; use one such as \"https://api.openai.com/v1\"")?;
+        let has_key = url
+            .query_pairs()
+            .any(|(name, _)| name.to_lowercase().ends_with("key"));
+        if has_key || !url.username().is_empty() || url.password().is_some() {
+            return Err("must not contain credentials; use key = \"secret://NAME\"".to_owned());
+        }
+        let mut paths = ["/chat/completions", "/responses", "/messages"].into_iter();
+        match paths.find(|path| url.path().ends_with(path)) {
+            Some(path) => Err(format!("must end before {path}, which the wire adds")),
+            None => Ok(url),
+        }
+    }
+
+    /// The URL of requests.
+    pub(crate) fn endpoint(&self) -> Url {
+        let mut url = self.url.clone();
+        let path = match self.wire {
+            Wire::OpenAi => "chat/completions",
+            Wire::OpenAiResponses => "responses",
+            Wire::Anthropic => "messages",
+            Wire::Gemini => {
+                url.query_pairs_mut().append_pair("alt", "sse");
+                &format!(
+                    "models/{}:streamGenerateContent",
+                    self.model.trim_start_matches("models/")
+                )
+            }
+        };
+        url.set_path(&format!("{}/{path}", self.url.path().trim_end_matches('/')));
+        url
+    }
+
+    /// Marks the opaque parts of its answers, without showing the URL to the readers of a run.
+    pub(crate) fn source(&self) -> String {
+        let place = format!("{} {}", self.url.as_str().trim_end_matches('/'), self.model);
+        format!(
+            "{}:{:016x}",
+            self.wire.as_str(),
+            xxhash_rust::xxh3::xxh3_64(place.as_bytes())
+        )
+    }
+
+    /// Whether this is OpenAI's own service, which differs from the servers that imitate it.
+    pub(crate) fn is_openai(&self) -> bool {
+        let host = self.url.host_str().unwrap_or_default();
+        [
+            ".openai.com",
+            ".openai.azure.com",
+            ".cognitiveservices.azure.com",
+        ]
+        .iter()
+        .any(|domain| host.ends_with(domain))
+    }
+
+    pub(crate) fn is_on_this_machine(&self) -> bool {
+        self.url.host().is_some_and(|host| match host {
+            Host::Domain(name) => name == "localhost",
+            Host::Ipv4(address) => address.is_loopback(),
+            Host::Ipv6(address) => address.is_loopback(),
+        })
+    }
+}

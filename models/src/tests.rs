@@ -1,0 +1,1 @@
+//! Wires and client against the fake provider.

@@ -1,0 +1,49 @@
+//! The wire formats. Each is three pure functions: `body` makes a request, `read` adds an event or a whole
+//! response to a draft, and `parts` makes the answer of the draft.
+
+mod anthropic;
+pub(crate) mod draft;
+pub(crate) mod gemini;
+mod openai;
+mod responses;
+
+use crane_core::model::{ModelFailure, ModelRequest};
+use serde_json::Value;
+
+use crate::parts::Part;
+use crate::provider::{Provider, Wire};
+use draft::Draft;
+
+/// The functions of a wire.
+pub(crate) struct WireFormat {
+    pub(crate) body: fn(&Provider, &ModelRequest) -> Value,
+    pub(crate) read: fn(&mut Draft, &Value) -> Result<(), ModelFailure>,
+    pub(crate) parts: fn(&Draft) -> Vec<Part>,
+}
+
+impl Wire {
+    pub(crate) fn format(self) -> WireFormat {
+        match self {
+            Self::OpenAi => WireFormat {
+                body: openai::body,
+                read: openai::read,
+                parts: openai::parts,
+            },
+            Self::OpenAiResponses => WireFormat {
+                body: responses::body,
+                read: responses::read,
+                parts: responses::parts,
+            },
+            Self::Anthropic => WireFormat {
+                body: anthropic::body,
+                read: anthropic::read,
+                parts: anthropic::parts,
+            },
+            Self::Gemini => WireFormat {
+                body: gemini::body,
+                read: gemini::read,
+                parts: gemini::parts,
+            },
+        }
+    }
+}

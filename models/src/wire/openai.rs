@@ -1,0 +1,205 @@
+//! OpenAI Chat Completions, and the servers that imitate it more or less.
+
+use crane_core::model::{Message, ModelFailure, ModelRequest, StopReason, TokenUsage};
+use serde_json::{Value, json};
+
+use super::draft::{Draft, count, grow, list, string, text_of};
+use crate::parts::{Extra, Part, filled, pick, split, with};
+use crate::provider::Provider;
+use crate::{failure, schema};
+
+/// Where servers put reasoning. Some refuse a turn with calls that comes back without it.
+const REASONING: [&str; 3] = ["reasoning_content", "reasoning", "reasoning_details"];
+
+pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
+    let (source, is_openai) = (provider.source(), provider.is_openai());
+    // Other servers enforce a schema with a grammar, which leaves no way to call a tool.
+    let format = request.schema.as_ref().filter(|schema| match is_openai {
+        true => schema["type"] == "object",
+        false => request.tools.is_empty(),
+    });
+    let system = schema::instructions(request, format.is_some())
+        .map(|text| json!({"role": "system", "content": text}));
+    let messages = request.messages.iter().map(|message| match message {
+        Message::User(text) => json!({"role": "user", "content": filled(text)}),
+        Message::Assistant(reply) => assistant(split(reply, &source)),
+        Message::Tool(result) => {
+            json!({"role": "tool", "tool_call_id": result.id, "content": result.text})
+        }
+    });
+    let mut body =
+        json!({"model": provider.model, "stream": true, "stream_options": {"include_usage": true}});
+    if !request.tools.is_empty() {
+        let tools = request.tools.iter().map(|tool| {
+            let parameters = schema::parameters(&tool.schema);
+            let function = json!({"name": tool.name, "description": tool.description, "parameters": parameters});
+            json!({"type": "function", "function": function})
+        });
+        body["tools"] = tools.collect();
+    }
+    body["messages"] = system.into_iter().chain(messages).collect();
+    if request.forbids_calls && !request.tools.is_empty() {
+        body["tool_choice"] = "none".into();
+    }
+    if let Some(format) = format {
+        body["response_format"] =
+            json!({"type": "json_schema", "json_schema": schema::openai_format(format)});
+    }
+    let limit = if is_openai {
+        "max_completion_tokens"
+    } else {
+        "max_tokens"
+    };
+    body[limit] = request.max_output.into();
+    body
+}
+
+fn assistant(parts: Vec<Part>) -> Value {
+    let mut message = json!({"role": "assistant", "content": null});
+    let mut calls = Vec::new();
+    for part in parts {
+        match part {
+            Part::Text(text, _) => grow(&mut message, "content", &text),
+            Part::Call(call, extra) => {
+                let function = json!({"name": call.name, "arguments": call.arguments});
+                calls.push(with(
+                    json!({"id": call.id, "type": "function", "function": function}),
+                    extra,
+                ));
+            }
+            Part::Other(reasoning) => message = with(message, pick(&reasoning, &REASONING)),
+        }
+    }
+    if !calls.is_empty() {
+        message["tool_calls"] = calls.into();
+    }
+    message
+}
+
+pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure> {
+    let usage = &chunk["usage"];
+    if let Some(input) = usage["prompt_tokens"].as_u64() {
+        // Some servers count reasoning only in the total.
+        let rest = count(&usage["total_tokens"]).saturating_sub(input);
+        draft.usage = Some(TokenUsage {
+            input,
+            cached: count(&usage["prompt_tokens_details"]["cached_tokens"]),
+            output: count(&usage["completion_tokens"]).max(rest),
+            reasoning: count(&usage["completion_tokens_details"]["reasoning_tokens"]),
+        });
+    }
+    let choice = &chunk["choices"][0];
+    let is_whole = choice.get("delta").is_none() && choice["message"].is_object();
+    let delta = &choice[if is_whole { "message" } else { "delta" }];
+    draft.text.push_str(&text_of(&delta["content"]));
+    draft.text.push_str(string(&delta["refusal"]));
+    for field in REASONING.into_iter().chain(["refusal"]) {
+        if !string(&delta[field]).is_empty() {
+            grow(&mut draft.notes, field, string(&delta[field]));
+        }
+    }
+    for detail in list(&delta["reasoning_details"]) {
+        add_detail(&mut draft.notes["reasoning_details"], detail);
+    }
+    for piece in list(&delta["tool_calls"]) {
+        add_call(draft, piece, is_whole);
+        draft.check_size()?;
+    }
+    draft.stop = match string(&choice["finish_reason"]) {
+        "" if !is_whole => draft.stop,
+        "error" | "abort" | "insufficient_system_resource" => {
+            return Err(failure::of_event(
+                choice.get("error").unwrap_or(&choice["finish_reason"]),
+            ));
+        }
+        "length" => Some(StopReason::Length),
+        "content_filter" => Some(StopReason::Refusal),
+        _ if draft.notes["refusal"].is_string() => Some(StopReason::Refusal),
+        _ => Some(StopReason::End),
+    };
+    Ok(())
+}
+
+/// OpenRouter streams each block of reasoning in pieces, and wants it back as one.
+fn add_detail(details: &mut Value, piece: &Value) {
+    let Value::Array(details) = details else {
+        *details = json!([piece]);
+        return;
+    };
+    let field = match string(&piece["type"]) {
+        "reasoning.text" => "text",
+        "reasoning.summary" => "summary",
+        _ => return details.push(piece.clone()),
+    };
+    match details.last_mut() {
+        Some(last) if last["type"] == piece["type"] && last["index"] == piece["index"] => {
+            grow(last, field, string(&piece[field]));
+            *last = with(last.take(), pick(piece, &["signature"]));
+        }
+        _ => details.push(piece.clone()),
+    }
+}
+
+fn add_call(draft: &mut Draft, piece: &Value, is_whole: bool) {
+    let (id, function) = (string(&piece["id"]), &piece["function"]);
+    let name = string(&function["name"]);
+    // Some servers give all calls the same index, or none; others give each piece a new id.
+    let same_index = || {
+        draft
+            .items
+            .iter()
+            .rev()
+            .filter(|(_, call)| piece["index"].is_null() || call["index"] == piece["index"])
+    };
+    let known = same_index()
+        .find(|(_, call)| call["id"] == id)
+        .or_else(|| same_index().next());
+    let known = known.filter(|(_, call)| !is_whole && !begins_another(call, piece));
+    let place = known.map_or(draft.items.len() as u64, |(place, _)| *place);
+    let call = draft
+        .items
+        .entry(place)
+        .or_insert_with(|| json!({"index": piece["index"]}));
+    if !id.is_empty() {
+        call["id"] = id.into();
+    }
+    if !name.is_empty() && call["name"] != name {
+        grow(call, "name", name);
+    }
+    match &function["arguments"] {
+        Value::Null => {}
+        Value::String(text) => grow(call, "arguments", text),
+        other => call["arguments"] = other.to_string().into(),
+    }
+    *call = with(call.take(), pick(piece, &["extra_content"]));
+}
+
+/// Whether a piece with the index of `call` is the start of another call.
+fn begins_another(call: &Value, piece: &Value) -> bool {
+    let (id, function) = (string(&piece["id"]), &piece["function"]);
+    if string(&function["name"]).is_empty() || call["name"].is_null() {
+        return false;
+    }
+    if !id.is_empty() && call["id"] != id {
+        return true;
+    }
+    let has_arguments =
+        function["arguments"].is_object() || !string(&function["arguments"]).trim().is_empty();
+    let is_repeat = call["id"] == id && call["name"] == function["name"] && !has_arguments;
+    !is_repeat && serde_json::from_str::<Extra>(string(&call["arguments"])).is_ok()
+}
+
+pub(super) fn parts(draft: &Draft) -> Vec<Part> {
+    let reasoning = pick(&draft.notes, &REASONING);
+    let reasoning = (!reasoning.is_empty()).then(|| Part::Other(reasoning.into()));
+    let text = (!draft.text.is_empty()).then(|| Part::Text(draft.text.clone(), Extra::new()));
+    // Gemini has its signatures in `extra_content` on this wire.
+    let calls = draft.items.values().map(|call| {
+        Part::call(
+            &call["name"],
+            &call["arguments"],
+            pick(call, &["extra_content"]),
+        )
+    });
+    reasoning.into_iter().chain(text).chain(calls).collect()
+}

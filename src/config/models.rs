@@ -1,0 +1,198 @@
+//! `[models]`, `[models.NAME]` and `[budgets.labels.NAME]`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crane_actors::models::{LabelBudget, Model, ModelOptions, ModelSettings};
+use crane_core::model::{ModelSpec, Price};
+use crane_core::money::Usd;
+use crane_models::{HttpModel, Provider, Wire};
+
+use super::reader::{Reader, Section};
+use super::secrets::is_name;
+
+/// Longest name of a model, or of a label with a budget, in bytes.
+const NAME_BYTES: usize = 64;
+const SECRET: &str = "secret://";
+
+/// The models of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ModelsConfig {
+    /// By the name that plans use.
+    pub models: BTreeMap<Arc<str>, (ModelSettings, Provider)>,
+    /// The models of a step that names none, in the order of failover.
+    pub default: Vec<Arc<str>>,
+    /// `[budgets.labels]`
+    pub labels: BTreeMap<String, LabelBudget>,
+}
+
+impl ModelsConfig {
+    /// The models with their clients, which connect at their first call.
+    pub fn options(&self) -> ModelOptions {
+        let models = self.models.iter().map(|(name, (settings, provider))| {
+            let client: Arc<dyn Model> = Arc::new(HttpModel::new(provider.clone()));
+            (name.clone(), (settings.clone(), client))
+        });
+        ModelOptions {
+            models: models.collect(),
+            default: self.default.clone(),
+            labels: self.labels.clone(),
+        }
+    }
+}
+
+/// Reads all models, and the budgets of labels.
+pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
+    let mut names = names(reader, "models");
+    names.retain(|name| name != "default");
+    let only = match names.as_slice() {
+        [only] => vec![Arc::from(only.as_str())],
+        _ => Vec::new(),
+    };
+    let known = |name: String| match names.contains(&name) {
+        true => Ok(Arc::<str>::from(name)),
+        false => Err(format!("unknown model {name:?}; add [models.{name}]")),
+    };
+    let is_table = reader.is_table("models.default");
+    let default = reader.section("models").read(
+        "default",
+        only,
+        |value| match is_table {
+            true => Err("a model cannot be named \"default\"; choose another name".to_owned()),
+            false => value.list()?.into_iter().map(known).collect(),
+        },
+        |names| names.iter().map(|name| &**name).collect(),
+    );
+    let models = names.iter().filter_map(|name| {
+        Some((
+            name.as_str().into(),
+            model(reader, &format!("models.{name}"))?,
+        ))
+    });
+    ModelsConfig {
+        models: models.collect(),
+        default,
+        labels: labels(reader),
+    }
+}
+
+fn names(reader: &mut Reader, section: &str) -> Vec<String> {
+    let names = reader.tables(section);
+    for name in names
+        .iter()
+        .filter(|name| !is_name(name) || name.len() > NAME_BYTES)
+    {
+        let problem = format!("invalid name; use up to {NAME_BYTES} letters, digits, _ and -");
+        reader.complain(&format!("{section}.{name}"), problem);
+    }
+    names
+}
+
+fn model(reader: &mut Reader, place: &str) -> Option<(ModelSettings, Provider)> {
+    let secrets = reader.tables("secrets");
+    let mut section = reader.section(place);
+    let wire = section.optional("wire", str::parse, |wire: &Wire| wire.as_str().to_owned());
+    let url = section.optional("url", Provider::parse_url, ToString::to_string);
+    let name = |name: &str| match name.trim() {
+        "" => Err("must be the provider's name for the model, got \"\"".to_owned()),
+        name => Ok(name.to_owned()),
+    };
+    let model = section.optional("model", name, String::clone);
+    let key = section.optional(
+        "key",
+        |text| key(text, &secrets),
+        |name| format!("{SECRET}{name}"),
+    );
+    let [context, max_output, requests_per_minute, tokens_per_minute] = [
+        "context",
+        "max_output",
+        "requests_per_minute",
+        "tokens_per_minute",
+    ]
+    .map(|key| {
+        section.read(
+            key,
+            None,
+            |value| value.count(&(1..=1_000_000_000_000)).map(Some),
+            |count| (*count).into(),
+        )
+    });
+    require(reader, place, "wire", "\"openai\"");
+    require(reader, place, "url", "\"https://api.openai.com/v1\"");
+    require(reader, place, "model", "\"gpt-5-mini\"");
+    let spec = ModelSpec {
+        context,
+        max_output,
+        price: price(reader, &format!("{place}.price")),
+    };
+    let settings = ModelSettings {
+        spec,
+        key,
+        requests_per_minute,
+        tokens_per_minute,
+    };
+    Some((
+        settings,
+        Provider {
+            wire: wire?,
+            url: url?,
+            model: model?,
+        },
+    ))
+}
+
+/// The name of the secret. An error never repeats a value that may be the key itself.
+fn key(text: &str, secrets: &[String]) -> Result<String, String> {
+    let name = text.strip_prefix(SECRET).ok_or(
+        "must refer to a secret; write \"secret://NAME\", and add [secrets.NAME] with env or file",
+    )?;
+    let known = secrets.iter().find(|known| *known == name).cloned();
+    known.ok_or_else(|| format!("unknown secret {name:?}; add [secrets.{name}] with env or file"))
+}
+
+fn price(reader: &mut Reader, place: &str) -> Option<Price> {
+    let mut section = reader.section(place);
+    let input = dollars(&mut section, "input", None);
+    let cached = dollars(&mut section, "cached", input);
+    let output = dollars(&mut section, "output", None);
+    if cached.or(output).is_some() {
+        require(reader, place, "input", "0.25");
+        require(reader, place, "output", "2.00");
+    }
+    Some(Price {
+        input: input?,
+        cached: cached?,
+        output: output?,
+    })
+}
+
+fn labels(reader: &mut Reader) -> BTreeMap<String, LabelBudget> {
+    let budgets = names(reader, "budgets.labels").into_iter().map(|label| {
+        let mut section = reader.section(&format!("budgets.labels.{label}"));
+        let budget = LabelBudget {
+            usd_per_day: dollars(&mut section, "usd_per_day", None),
+            required: section.boolean("required", false),
+        };
+        (label, budget)
+    });
+    budgets.collect()
+}
+
+/// Reads an amount of money.
+pub(super) fn dollars(section: &mut Section<'_>, key: &str, default: Option<Usd>) -> Option<Usd> {
+    section.read(
+        key,
+        default,
+        |value| value.dollars().map(Some),
+        |amount| amount.map(Usd::dollars).into(),
+    )
+}
+
+fn require(reader: &mut Reader, place: &str, key: &str, example: &str) {
+    if !reader.is_set(&format!("{place}.{key}")) {
+        reader.complain(
+            place,
+            format!("missing {key}; add it, such as {key} = {example}"),
+        );
+    }
+}
