@@ -24,6 +24,7 @@ mod hidden;
 mod models;
 mod nearest;
 mod origin;
+mod planner;
 mod proxy;
 mod reader;
 mod relations;
@@ -54,6 +55,7 @@ use value::Value;
 pub use hidden::Hidden;
 pub use models::ModelsConfig;
 pub use origin::{Finding, Origin, Refused};
+pub use planner::PlannerConfig;
 pub use reader::Setting;
 pub(crate) use sections::DEFAULT_DATA;
 pub use workers::{WorkerConfig, is_node_variable};
@@ -85,6 +87,8 @@ pub struct Config {
     pub secrets: BTreeMap<String, Secret>,
     /// The environment variables from which secrets are read.
     pub secret_variables: Vec<String>,
+    /// `[planner]`
+    pub planner: PlannerConfig,
     /// `[workers]`
     pub workers: Vec<WorkerConfig>,
     /// `[log]`

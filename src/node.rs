@@ -20,6 +20,7 @@ use std::thread;
 use std::time::Duration;
 
 use crane_actors::clock::Clock;
+use crane_actors::models::ModelOptions;
 use crane_actors::runtime::StartError;
 use crane_actors::secrets::Secrets;
 use crane_actors::tools::ToolSet;
@@ -284,7 +285,10 @@ impl Node {
             store: store.clone(),
             tools: crane_tools::standard(config.tools.clone()),
             secrets: Secrets::new(config.secrets.clone()),
-            models: config.models.options(),
+            models: ModelOptions {
+                planner: config.planner.options(),
+                ..config.models.options()
+            },
             planner: Arc::new(RulesPlanner),
             limits: config.limits.clone(),
             clock: clock.clone(),

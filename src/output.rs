@@ -130,7 +130,7 @@ pub fn write_stderr(bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Writes a part of a line to standard error, where there are no bars. If it `continues` the last part and nothing has
-/// come between, it goes on the same line; otherwise on a new one that begins with `prefix`.
+/// come between, it is on the same line; otherwise on a new one that begins with `prefix`.
 pub fn note_part(prefix: &str, text: &str, continues: bool) {
     let mut stream = io::stderr().lock();
     let part = match IS_LINE_OPEN.swap(!text.ends_with('\n'), Ordering::Relaxed) {

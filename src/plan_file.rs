@@ -65,6 +65,28 @@ pub fn from_bytes(bytes: &[u8], grammar: Grammar, limit: usize) -> Result<Value,
     }
 }
 
+/// The document that a model has written, in JSON or YAML.
+///
+/// # Errors
+/// What is wrong with it, for the model.
+pub fn from_answer(text: &str) -> Result<Value, String> {
+    let read = |grammar| {
+        from_bytes(
+            text.as_bytes(),
+            grammar,
+            crane_core::Limits::default().request_bytes,
+        )
+    };
+    read(Grammar::Json)
+        .or_else(|_| read(Grammar::Yaml))
+        .map_err(|refused| match refused.position {
+            Some(Position { line, column }) => {
+                format!("line {line}, column {column}: {}", refused.detail)
+            }
+            None => refused.detail,
+        })
+}
+
 /// A file that cannot be read as a document. Each message contains what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -1,8 +1,19 @@
-//! How users see a stored plan: the same JSON on the command line and in the API.
+//! How users see a plan outside of a run: the same JSON on the command line and in the API.
+
+use std::sync::Arc;
 
 use crane_actors::stored_plans::{self, PlanHead};
 use crane_api_types::{StoredPlan, StoredPlanSummary};
-use crane_core::run::view::without_credentials;
+use crane_core::run::view::{run_view, without_credentials};
+use crane_core::{Plan, Run, RunId};
+use serde_json::{Value, json};
+
+/// A plan as its run would show it; it can be submitted in this form.
+pub fn as_in_run(plan: Arc<Plan>) -> Value {
+    let mut run = Run::empty(RunId::from_bytes([0; 16]));
+    run.plan = Some(plan);
+    json!(run_view(&run, ""))["plan"].take()
+}
 
 /// A stored plan without its text.
 pub fn summary(head: PlanHead) -> StoredPlanSummary {

@@ -50,6 +50,7 @@ mod mailbox;
 mod options;
 pub mod payloads;
 mod places;
+mod planning;
 mod plans;
 mod queued;
 mod run;

@@ -15,6 +15,7 @@ pub(crate) mod count;
 mod describe;
 mod kinds;
 pub(crate) mod models;
+pub(crate) mod planner;
 pub(crate) mod tasks;
 mod tools;
 
@@ -151,16 +152,6 @@ const REJECTIONS: [&str; 8] = [
 /// What steps are counted under whose tool this node does not have (any more).
 const UNKNOWN_TOOL: &str = "unknown";
 
-/// What came of prompts.
-#[derive(Debug, Default)]
-pub(crate) struct PlannerCounts {
-    /// How long the planner took.
-    pub(crate) took: Mean,
-    pub(crate) planned: std::sync::atomic::AtomicU64,
-    pub(crate) not_understood: std::sync::atomic::AtomicU64,
-    pub(crate) refused: std::sync::atomic::AtomicU64,
-}
-
 /// Handles that concern runs and steps of any tool.
 #[derive(Debug)]
 pub(crate) struct RuntimeMetrics {
@@ -174,7 +165,7 @@ pub(crate) struct RuntimeMetrics {
     pub(crate) timeouts: Counter,
     /// Time from acceptance to the end, of runs that ended.
     pub(crate) run_seconds: Mean,
-    pub(crate) planner: PlannerCounts,
+    pub(crate) planner: planner::PlannerCounts,
     /// Steps of tools that this node does not have.
     pub(crate) unknown_tool: StepCounts,
     unfinished: [Gauge; 3],
@@ -208,7 +199,7 @@ impl RuntimeMetrics {
             schedule_to_start: histogram!("crane_step_schedule_to_start_seconds"),
             timeouts: plain("crane_step_timeouts_total"),
             run_seconds: Mean::default(),
-            planner: PlannerCounts::default(),
+            planner: planner::PlannerCounts::new(),
             unknown_tool: StepCounts::new(UNKNOWN_TOOL),
             unfinished: UNFINISHED
                 .map(|status| gauge!("crane_runs_active", "state" => status.as_str())),

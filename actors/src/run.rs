@@ -138,6 +138,8 @@ pub(crate) struct RunState {
     /// The last event that is durable, for the progress of steps: it may not precede their start.
     durable: Arc<AtomicU64>,
     steps: HashMap<ActorId, Running>,
+    /// Dropping it ends the planning of the run's prompt.
+    planning: Option<oneshot::Sender<()>>,
     /// A step actor without an attempt, for the next one.
     spare: Option<StepWorker>,
     describers: Vec<oneshot::Sender<Run>>,
@@ -230,6 +232,7 @@ impl Actor for RunActor {
             queue: args.inputs,
             held: Vec::new(),
             alarm: false,
+            planning: None,
             patient: Vec::new(),
             saving: VecDeque::new(),
             steps: HashMap::new(),

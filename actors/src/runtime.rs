@@ -36,8 +36,10 @@ use crate::workers::{catalog, desk::Desk, sweeper::Sweeper};
 use signal::check_signal;
 
 pub use crate::error::{ChangeError, ReadError, StartError};
+pub use crate::metrics::planner::PlannerFigures;
 pub use crate::options::{Leased, Options, Owning, Restore};
 pub use models::{ModelTried, ModelView};
+pub use observing::Figures;
 pub use tools::{ToolView, Tried};
 
 /// A running node. Cheap to clone.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use crane_core::plan::Finding;
-use crane_core::{Json, Limits, Plan, Run, RunId, ShardId};
+use crane_core::{Json, Limits, Plan, Run, RunId, ShardId, limits};
 use crane_store::{Append, Error, Fence, RunImage, RunStore, Write, codec};
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
@@ -21,8 +21,9 @@ use crate::models::ledger::Ledger;
 use crate::options::{Options, Owning};
 use crate::payloads::PayloadReader;
 use crate::places::Places;
-use crate::planner::Planner;
-use crate::plans::{self, PlanCache};
+use crate::planner::cache::PromptCache;
+use crate::planner::{ModelPlanner, Planner};
+use crate::plans::PlanCache;
 use crate::runs::Runs;
 use crate::secrets::Secrets;
 use crate::term::{ShardTerm, ShardTerms};
@@ -42,6 +43,8 @@ pub(crate) struct Services {
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
     pub(crate) planner: Arc<dyn Planner>,
+    pub(crate) model_planner: Option<ModelPlanner>,
+    pub(crate) prompts: PromptCache,
     pub(crate) plans: PlanCache,
     pub(crate) hub: Arc<Hub>,
     /// The same for what steps report while they run.
@@ -95,6 +98,8 @@ impl Services {
             secrets: options.secrets,
             links: Links::default(),
             planner: options.planner,
+            model_planner: options.models.planner,
+            prompts: PromptCache::default(),
             plans: PlanCache::default(),
             hub: Arc::default(),
             progress: Arc::default(),
@@ -179,26 +184,12 @@ impl Services {
             .check(source, &self.tools.current(), &self.limits)
     }
 
-    /// Asks the planner and checks its plan like a user's; what is found wrong with it is a planning
-    /// failure.
-    pub(crate) async fn plan(&self, prompt: &str) -> Result<Arc<Plan>, Arc<str>> {
-        let counts = &self.metrics.planner;
-        let begun = tokio::time::Instant::now();
-        let made = self.planner.plan(prompt).await;
-        counts.took.add(begun.elapsed());
-        let (count, planned) = match made {
-            Err(reason) => (&counts.not_understood, Err(reason.into())),
-            Ok(source) => match self.check_plan(&source) {
-                Ok(plan) => (&counts.planned, Ok(plan)),
-                Err(findings) => {
-                    let all = plans::summary(&findings);
-                    let reason = format!("the planner's plan is not valid: {all}");
-                    (&counts.refused, Err(reason.into()))
-                }
-            },
-        };
-        count.fetch_add(1, Ordering::Relaxed);
-        planned
+    /// Longest prompt, in characters.
+    pub(crate) fn prompt_chars(&self) -> usize {
+        match self.model_planner {
+            Some(_) => limits::MODEL_PROMPT_CHARS,
+            None => limits::PROMPT_CHARS,
+        }
     }
 
     /// The run as its durable events make it.

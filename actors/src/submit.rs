@@ -132,18 +132,12 @@ pub(crate) struct Submit {
     pub(crate) watcher: Option<oneshot::Sender<Run>>,
 }
 
-/// A request that passed its checks.
-pub(crate) struct Checked {
-    pub(crate) submission: Submission,
-    pub(crate) planned: Option<Result<Arc<Plan>, Arc<str>>>,
-}
-
 /// Checks a request and compiles its plan; `request_hash` is its [`fingerprint`] if it has a key.
-pub(crate) async fn check(
+pub(crate) fn check(
     services: &Services,
     request: &Request,
     request_hash: Option<u128>,
-) -> Result<Checked, SubmitError> {
+) -> Result<Submission, SubmitError> {
     let mut findings = Vec::new();
     check_labels(&request.labels, &mut findings);
     findings.extend(services.ledger.missing(&request.labels).map(|label| {
@@ -168,10 +162,6 @@ pub(crate) async fn check(
     if !findings.is_empty() {
         return Err(SubmitError::Invalid(findings));
     }
-    let planned = match &prompt {
-        Some(prompt) if services.planner.is_local() => Some(services.plan(prompt).await),
-        _ => None,
-    };
     let accepted = Accepted {
         prompt,
         plan: plan.as_ref().map(|plan| plan.source.clone()),
@@ -180,11 +170,7 @@ pub(crate) async fn check(
         request_hash,
         trace_id: request.trace_id.as_deref().map(Arc::from),
     };
-    let submission = Submission { accepted, plan };
-    Ok(Checked {
-        submission,
-        planned,
-    })
+    Ok(Submission { accepted, plan })
 }
 
 /// What the run is to do, which is given in one of three ways.
@@ -195,7 +181,12 @@ fn check_goal(
 ) -> (Option<Arc<str>>, Option<Arc<Plan>>) {
     let (prompt, plan) = (&request.prompt, &request.plan);
     let problem = match (prompt, plan, &request.stored_plan) {
-        (Some(prompt), None, None) => return (check_prompt(prompt, findings), None),
+        (Some(prompt), None, None) => {
+            return (
+                check_prompt(prompt, services.prompt_chars(), findings),
+                None,
+            );
+        }
         (None, Some(source), None) => {
             let used = request.used_plans.as_ref();
             return (None, check_with(services, source, used, findings));
@@ -229,15 +220,14 @@ pub(crate) fn finding(path: &str, message: impl Into<String>) -> Finding {
     }
 }
 
-fn check_prompt(prompt: &str, findings: &mut Vec<Finding>) -> Option<Arc<str>> {
+fn check_prompt(prompt: &str, limit: usize, findings: &mut Vec<Finding>) -> Option<Arc<str>> {
     let chars = prompt.chars().count();
     if prompt.trim().is_empty() {
         findings.push(finding(
             "prompt",
             "prompt is empty; write what is to be done",
         ));
-    } else if chars > limits::PROMPT_CHARS {
-        let limit = limits::PROMPT_CHARS;
+    } else if chars > limit {
         findings.push(finding(
             "prompt",
             format!("prompt too long: {chars} characters, the limit is {limit}"),

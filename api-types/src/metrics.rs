@@ -56,7 +56,7 @@ pub struct ToolsSummary {
 /// Prompts and the plans made for them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PlannerSummary {
-    /// The kind of planner.
+    /// The preferred planner: `rules` or `model`.
     pub kind: String,
     /// Prompts that got a plan.
     pub prompts_planned: u64,
@@ -67,4 +67,28 @@ pub struct PlannerSummary {
     /// Mean time to make a plan; 0 before the first prompt.
     #[schema(minimum = 0.0)]
     pub avg_duration_seconds: f64,
+    /// All plans: those of models, of the rules and from the cache.
+    #[serde(default)]
+    pub total_plans_generated: u64,
+    /// Plans that a model was asked for.
+    #[serde(default)]
+    pub llm_plans: u64,
+    /// Plans of the rules.
+    #[serde(default)]
+    pub pattern_plans: u64,
+    /// Plans that a model had made for the same prompt before.
+    #[serde(default)]
+    pub cached_plans: u64,
+    /// Share of all plans that came from the cache, from 0 to 1.
+    #[serde(default)]
+    pub cache_hit_rate: f64,
+    /// Share of all plans that were not made by the preferred planner, from 0 to 1.
+    #[serde(default)]
+    pub fallback_rate: f64,
+    /// Tokens of all of the planner's calls for each plan that a model was asked for.
+    #[serde(default)]
+    pub avg_tokens_per_plan: f64,
+    /// `avg_duration_seconds` in milliseconds.
+    #[serde(default)]
+    pub avg_latency_ms: f64,
 }

@@ -59,8 +59,8 @@ use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
 pub use crane_api_types::{
-    Event, NewRun, OpenWait, Run, RunSummary, StoredPlan, StoredPlanSummary, Task, TaskError,
-    TaskErrorKind, ToolDeclaration, WorkerSession,
+    Event, NewRun, OpenWait, Run, RunPlan, RunSummary, StoredPlan, StoredPlanSummary, Task,
+    TaskError, TaskErrorKind, ToolDeclaration, WorkerSession,
 };
 pub use crane_core::Json;
 pub use crane_core::delta::StepDelta;
@@ -114,6 +114,7 @@ impl std::fmt::Debug for Options {
 pub struct Client(Arc<Inner>);
 
 struct Inner {
+    options: Options,
     http: reqwest::Client,
     /// The headers of each request, the token among them.
     headers: HeaderMap,

@@ -1,11 +1,16 @@
 //! Runs of a server: submit, list, read, change.
 
+use std::time::Duration;
+
 use crane_core::run::RetryOptions;
 use crane_core::{RunId, RunStatus, Seq, Timestamp};
 use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 
-use super::{Client, Error, Event, NewRun, Run, RunSummary};
+use super::{Client, Error, Event, NewRun, Run, RunPlan, RunSummary};
+
+/// How long a server may take for a plan.
+const PLANNING: Duration = Duration::from_secs(130);
 
 /// Which runs to list.
 #[derive(Clone, Debug, Default)]
@@ -71,6 +76,17 @@ impl Client {
             Err(error) => self.repeat_after(error, post(key)).await?,
         };
         self.read(&answer.body)
+    }
+
+    /// The plan that this run would have; nothing runs. The request is not repeated, since a model may charge for it.
+    ///
+    /// # Errors
+    /// As [`Client::submit`]; `validation_error` also for a prompt without a plan.
+    pub async fn plan_only(&self, run: &NewRun) -> Result<RunPlan, Error> {
+        let mut url = self.route(&["runs"]);
+        url.set_query(Some("plan=only"));
+        let patient = Self::with_silence(self.0.options.clone(), PLANNING)?;
+        self.read(&self.once(patient.0.http.post(url).json(run)).await?.body)
     }
 
     /// A page of the runs that match, with all their plans, inputs and outputs.

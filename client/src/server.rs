@@ -24,7 +24,7 @@ impl Client {
             token,
             ca_cert,
             notify,
-        } = options;
+        } = options.clone();
         let server = address(&server)?;
         let mut headers = HeaderMap::new();
         headers.insert(USER_AGENT, HeaderValue::from_static(AGENT));
@@ -49,6 +49,7 @@ impl Client {
             Error::Certificates(format!("{reason}; install ca-certificates, or name a file"))
         };
         Ok(Self(Arc::new(Inner {
+            options,
             http: http.build().map_err(failed)?,
             headers,
             server,

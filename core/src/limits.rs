@@ -52,6 +52,22 @@ pub const KEPT_SIGNALS: usize = 1_000;
 pub const STEP_ID_BYTES: usize = 64;
 /// Longest prompt, in characters.
 pub const PROMPT_CHARS: usize = 2_000;
+/// The same where a model makes plans.
+pub const MODEL_PROMPT_CHARS: usize = 100_000;
+/// How often a model may correct its plan.
+pub const PLAN_REPAIRS: usize = 2;
+/// How often the planner asks a model that fails for one answer, if the rules have no plan.
+pub const PLANNER_ATTEMPTS: u32 = 3;
+/// Longest pause that the planner makes for a provider.
+pub const PLANNER_PAUSE: Duration = Duration::from_secs(20);
+/// Most tokens of a plan, if its model has no `max_output`.
+pub const PLANNER_OUTPUT_TOKENS: u64 = 4_096;
+/// Plans of models that a node keeps for the same prompt.
+pub const PROMPT_CACHE: usize = 256;
+/// Largest of them, in bytes.
+pub const PROMPT_CACHE_PLAN_BYTES: usize = 64 << 10;
+/// How long one is kept.
+pub const PROMPT_CACHE_TIME: Duration = Duration::from_secs(600);
 /// Longest calculator expression, in characters.
 pub const CALCULATOR_CHARS: usize = 200;
 /// Deepest nesting of parentheses, signs and powers in a calculator expression; parentheses alone

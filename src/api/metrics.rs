@@ -8,6 +8,7 @@ use axum::extract::State;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use crane_actors::clock::Clock;
+use crane_actors::runtime::Figures;
 use crane_api_types::{
     ErrorType, ExecutionSummary, MetricsSummary, PlannerSummary, RunsSummary, ToolsSummary,
 };
@@ -85,16 +86,35 @@ async fn get_summary(State(api): State<Api>) -> Result<Json<MetricsSummary>, Api
             avg_duration_seconds: figures.run_seconds,
             total_steps_executed: figures.steps_executed,
         },
+        planner: planner(&figures),
         tools: ToolsSummary {
             total_executions: figures.tool_calls.values().sum(),
             by_tool: figures.tool_calls,
         },
-        planner: PlannerSummary {
-            kind: figures.planner.to_owned(),
-            prompts_planned: figures.prompts_planned,
-            prompts_not_understood: figures.prompts_not_understood,
-            plans_refused: figures.plans_refused,
-            avg_duration_seconds: figures.planner_seconds,
-        },
     }))
+}
+
+fn planner(figures: &Figures) -> PlannerSummary {
+    let prompts = figures.prompts;
+    let plans = prompts.by_rules + prompts.by_model + prompts.from_cache;
+    let per = |sum: f64, count: u64| if count == 0 { 0.0 } else { sum / count as f64 };
+    let seconds = per(
+        prompts.took.as_secs_f64(),
+        plans + prompts.not_understood + prompts.refused,
+    );
+    PlannerSummary {
+        kind: figures.planner.to_owned(),
+        prompts_planned: plans,
+        prompts_not_understood: prompts.not_understood,
+        plans_refused: prompts.refused,
+        avg_duration_seconds: seconds,
+        total_plans_generated: plans,
+        llm_plans: prompts.by_model,
+        pattern_plans: prompts.by_rules,
+        cached_plans: prompts.from_cache,
+        cache_hit_rate: per(prompts.from_cache as f64, plans),
+        fallback_rate: per(figures.fallback_plans as f64, plans),
+        avg_tokens_per_plan: per(prompts.tokens as f64, prompts.by_model),
+        avg_latency_ms: seconds * 1_000.0,
+    }
 }

@@ -98,12 +98,14 @@ impl Rules {
         Arc::clone(route.unwrap_or(&self.unmatched))
     }
 
-    /// How long a request may take: one that waits for its run or for tasks has that wait on top.
+    /// How long a request may take: one that waits for its run, a plan or tasks has that wait on top.
     fn allowed(&self, request: &Request) -> Duration {
         let query = request.uri().query();
         let path = request.uri().path().strip_prefix(crane_api_types::BASE);
         let is_work = path.is_some_and(|path| path == "/work" || path.starts_with("/work/"));
-        match is_work || query.is_some_and(|query| query.contains("wait=")) {
+        match is_work
+            || query.is_some_and(|query| query.contains("wait=") || query.contains("plan=only"))
+        {
             true => self.allowed + limits::LONGEST_WAIT,
             false => self.allowed,
         }

@@ -12,6 +12,10 @@ use utoipa::ToSchema;
 #[derive(ToSchema)]
 pub(super) struct ListedRun(BTreeMap<String, Value>);
 
+/// A run, or only its plan. Its shape is in [`super::openapi`].
+#[derive(ToSchema)]
+pub(super) struct RunOrPlan(BTreeMap<String, Value>);
+
 /// How much a list shows of each run.
 #[derive(ToSchema)]
 #[schema(rename_all = "snake_case")]

@@ -109,7 +109,11 @@ pub(super) fn text(
     secured: bool,
 ) -> Result<Bytes, serde_json::Error> {
     let mut document = serde_json::to_value(document)?;
-    shapes::replace(&mut document["components"]["schemas"], &api.limits);
+    shapes::replace(
+        &mut document["components"]["schemas"],
+        &api.limits,
+        api.node.runtime().prompt_chars(),
+    );
     document["components"]["responses"] = errors();
     shapes::open_objects(&mut document);
     if let Value::Object(paths) = &mut document["paths"] {

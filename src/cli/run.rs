@@ -6,6 +6,7 @@
 //!   --resume ──> the unfinished runs of a data directory                          (resume)
 //! ```
 
+mod plan_only;
 mod remote;
 mod resume;
 
@@ -47,9 +48,13 @@ pub(super) struct Arguments {
     #[arg(value_name = "PLAN")]
     plan: Option<PathBuf>,
 
-    /// The goal in words, instead of a plan; works for calculations and to-do lists
+    /// The goal in words, instead of a plan; without `[planner] model` only calculations and to-do lists
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["plan", "resume"])]
     prompt: Option<String>,
+
+    /// Print the plan for the prompt instead of running it
+    #[arg(long, requires = "prompt", conflicts_with_all = ["plan", "resume", "detach"])]
+    plan_only: bool,
 
     /// A value of the run's input; replaces the plan's own. JSON if it parses, else a string
     #[arg(long = "input", value_name = "NAME=VALUE", value_parser = request::named_value)]
@@ -159,6 +164,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         }
     };
     match &found {
+        _ if arguments.plan_only => {
+            Box::pin(plan_only::print(order, &found, &arguments.work)).await
+        }
         Found::Data(data) => here(order, data, &arguments.work, shape, is_verbose).await,
         Found::Server(server) => {
             remote::start(order, server, arguments.detach, shape, is_verbose).await

@@ -186,7 +186,7 @@ impl SupervisedWorkers {
     pub(super) async fn wait_for_tools(&self, node: &Node, run: &submit::Request) {
         let until = Instant::now() + limits::LATE_DECLARATION;
         while !self.is_empty() && Instant::now() < until {
-            if !request::lacks_tool(&node.runtime().findings(run).await) {
+            if !request::lacks_tool(&node.runtime().findings(run)) {
                 return;
             }
             sleep(limits::WORKER_PAUSE).await;

@@ -34,6 +34,7 @@ impl ModelsConfig {
             (name.clone(), (settings.clone(), client))
         });
         ModelOptions {
+            planner: None,
             models: models.collect(),
             default: self.default.clone(),
             labels: self.labels.clone(),

@@ -57,6 +57,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
         recipients,
         ..http
     };
+    let planner = super::planner::read(reader);
     let workers = super::workers::read(reader);
     let log = log(reader.section("log"));
     let config = Config {
@@ -72,6 +73,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
             .filter_map(|name| reader.string(&format!("secrets.{name}.env")))
             .collect(),
         secrets,
+        planner,
         workers,
         log,
     };

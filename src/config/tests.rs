@@ -108,6 +108,7 @@ fn every_field_is_read_from_the_file() {
         tools,
         secrets,
         secret_variables,
+        planner,
         workers,
         log,
     } = read(text, &[], &[]).unwrap().config;
@@ -125,6 +126,7 @@ fn every_field_is_read_from_the_file() {
     assert_eq!(store.retention.age.as_secs(), 36 * 3_600);
     assert!(store.accept_corruption);
     assert_eq!(store.postgres, None);
+    assert!(planner.models.is_empty());
     assert_eq!(cluster, Config::default().cluster);
     assert_eq!(tools.http.allow.len(), 2);
     assert!(secrets.is_empty() && secret_variables.is_empty() && workers.is_empty());

@@ -9,6 +9,7 @@ mod documents;
 mod examples;
 mod http;
 pub(crate) mod operate;
+mod planner;
 mod plans;
 mod program;
 mod server;

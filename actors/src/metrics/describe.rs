@@ -60,6 +60,10 @@ const COUNTERS: &[(&str, &str)] = &[
         "Tokens that providers report, by model and kind; cached is part of input, reasoning of output.",
     ),
     (
+        "crane_planner_plans_total",
+        "Plans made of prompts, by source: rules, model, cache.",
+    ),
+    (
         "crane_tool_calls_total",
         "Calls that reached their tool and ended, by tool and outcome.",
     ),

@@ -84,6 +84,8 @@ pub struct ModelOptions {
     pub models: BTreeMap<Arc<str>, (ModelSettings, Arc<dyn Model>)>,
     /// The models of a step that names none, in the order of failover.
     pub default: Vec<Arc<str>>,
+    /// The models that make plans of prompts, if any do.
+    pub planner: Option<crate::planner::ModelPlanner>,
     /// Budgets by the name of their label.
     pub labels: BTreeMap<String, LabelBudget>,
 }

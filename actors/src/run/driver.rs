@@ -366,6 +366,7 @@ impl RunState {
 
     fn stop(&mut self) {
         self.stopping = true;
+        self.planning = None;
         self.me.actor().stop(None);
     }
 

@@ -1,17 +1,17 @@
 //! Carrying out what a turn decided, once its events allow it.
 
-use std::sync::Arc;
-
 use crane_core::event::Event;
 use crane_core::plan::Action;
 use crane_core::run::{Effect, Input, Outcome, StartStep};
 use crane_core::{Address, Attempt, Record, StepIndex};
 use ractor::ActorProcessingErr;
+use tokio::sync::oneshot;
 
 use super::{RunMsg, RunState, Running};
 use crate::background::background;
 use crate::metrics::StepCounts;
 use crate::metrics::count::Count;
+use crate::planning;
 use crate::queued::Queued;
 use crate::shards::ShardMsg;
 use crate::step::{StepWorker, Work};
@@ -38,7 +38,7 @@ impl RunState {
                     let epoch = self.term.epoch();
                     self.shard.send(ShardMsg::SetTimer(self.run.id, epoch, at));
                 }
-                Effect::MakePlan { prompt } => self.make_plan(&prompt),
+                Effect::MakePlan { .. } => self.make_plan(),
                 Effect::Load(references) => Box::pin(self.load(&references)).await?,
                 Effect::Close => self.close(),
             }
@@ -46,7 +46,8 @@ impl RunState {
         Ok(())
     }
 
-    async fn start_step(&mut self, start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
+    async fn start_step(&mut self, mut start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
+        planning::withhold_links(&self.run, &mut start);
         let tool = self.services.tools.get(start.tool.as_str());
         let declared = match self.services.board.tool(&start.tool) {
             None if tool.is_none() => Box::pin(self.stored_tool(&start.tool)).await,
@@ -124,12 +125,25 @@ impl RunState {
         }
     }
 
-    fn make_plan(&self, prompt: &Arc<str>) {
-        let services = self.services.clone();
-        let me = self.me.clone();
-        let prompt = Arc::clone(prompt);
+    /// Plans for as long as this actor lives. A run without a slot asks again when it has one.
+    fn make_plan(&mut self) {
+        let may_plan = self.has_slot && !self.term.is_closing();
+        let Some(run) = self.run.accepted.clone().filter(|_| may_plan) else {
+            return;
+        };
+        let (services, term, me) = (
+            self.services.clone(),
+            self.term.if_leased(),
+            self.me.clone(),
+        );
+        let (wanted, unwanted) = oneshot::channel();
+        self.planning = Some(wanted);
         background(async move {
-            let planned = services.plan(&prompt).await;
+            let planned = tokio::select! {
+                biased;
+                _ = unwanted => return,
+                planned = planning::plan(&services, term.as_deref(), &run) => planning::for_run(planned),
+            };
             me.send(RunMsg::Input(Queued::silent(Input::Planned(planned))));
         });
     }

@@ -2,11 +2,11 @@
 //! changes anything, and but for the probe nothing is asked of an actor.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::{ReadError, Runtime};
 use crate::metrics::ActorKind;
+use crate::metrics::planner::PlannerFigures;
 use crate::probe::Probed;
 use crate::supervision::{KindView, Tree};
 
@@ -19,16 +19,12 @@ pub struct Figures {
     pub steps_executed: u64,
     /// Calls that reached their tool and ended, by tool; dry runs as well.
     pub tool_calls: BTreeMap<String, u64>,
-    /// What kind of planner it has.
+    /// The kind of planner that it prefers.
     pub planner: &'static str,
-    /// Prompts that became a plan.
-    pub prompts_planned: u64,
-    /// Prompts that the planner did not understand.
-    pub prompts_not_understood: u64,
-    /// Prompts whose plan was not valid.
-    pub plans_refused: u64,
-    /// Mean time that the planner took for a prompt, in seconds; 0 of none.
-    pub planner_seconds: f64,
+    /// What came of prompts.
+    pub prompts: PlannerFigures,
+    /// Plans that were not made in the preferred way.
+    pub fallback_plans: u64,
 }
 
 impl Runtime {
@@ -80,7 +76,14 @@ impl Runtime {
     /// What the node has done since it started.
     pub fn figures(&self) -> Figures {
         let metrics = &self.services.metrics;
-        let planner = &metrics.planner;
+        let prompts = *metrics.planner.figures();
+        let (planner, fallback_plans) = match &self.services.model_planner {
+            Some(models) if models.is_preferred => ("model", prompts.by_rules),
+            _ => (
+                self.services.planner.kind(),
+                prompts.by_model + prompts.from_cache,
+            ),
+        };
         let mut steps_executed = metrics.unknown_tool.executed();
         let mut tool_calls = BTreeMap::new();
         for tool in self.services.tools.current().entries() {
@@ -91,11 +94,9 @@ impl Runtime {
             run_seconds: metrics.run_seconds.seconds(),
             steps_executed,
             tool_calls,
-            planner: self.services.planner.kind(),
-            prompts_planned: planner.planned.load(Ordering::Relaxed),
-            prompts_not_understood: planner.not_understood.load(Ordering::Relaxed),
-            plans_refused: planner.refused.load(Ordering::Relaxed),
-            planner_seconds: planner.took.seconds(),
+            planner,
+            prompts,
+            fallback_plans,
         }
     }
 

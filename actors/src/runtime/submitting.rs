@@ -1,13 +1,16 @@
 //! Taking run messages in: the id, the key, the answer.
 
 use std::borrow::Borrow;
+use std::sync::Arc;
 
 use crane_core::plan::Finding;
-use crane_core::{Run, RunId, limits};
+use crane_core::{Plan, Run, RunId, limits};
 use tokio::sync::oneshot;
 
 use super::{ReadError, Runtime};
 use crate::metrics::Rejection;
+use crate::planner::NoPlan;
+use crate::planning;
 use crate::shards::ShardMsg;
 use crate::submit::{self, Request, Submit, SubmitError, Submitted};
 
@@ -55,7 +58,13 @@ impl Runtime {
         if keyed && let Some(run) = self.load(id).await.map_err(read_to_submit)? {
             return self.known(run, hash);
         }
-        let checked = submit::check(&self.services, request, hash).await?;
+        let submission = submit::check(&self.services, request, hash)?;
+        let planned = match &request.prompt {
+            Some(prompt) => planning::plan_at_once(&self.services, prompt)
+                .await
+                .map(planning::for_run),
+            None => None,
+        };
         if let Some(error) = self.services.store.refusing() {
             return Err(error.into());
         }
@@ -71,9 +80,9 @@ impl Runtime {
             id,
             ShardMsg::Submit(Box::new(Submit {
                 run: id,
-                submission: Box::new(checked.submission),
+                submission: Box::new(submission),
                 by: request.by.clone(),
-                planned: checked.planned,
+                planned,
                 reply,
                 watcher,
             })),
@@ -96,9 +105,29 @@ impl Runtime {
         }
     }
 
+    /// The plan that a run of this request would have, or why its prompt has none. No run is created.
+    ///
+    /// # Errors
+    /// When the request is invalid.
+    pub async fn plan_only(
+        &self,
+        request: &Request,
+    ) -> Result<Result<Arc<Plan>, NoPlan>, SubmitError> {
+        let submission = submit::check(&self.services, request, None)?;
+        Ok(match submission.plan {
+            Some(plan) => Ok(plan),
+            None => planning::plan(&self.services, None, &submission.accepted).await,
+        })
+    }
+
+    /// Longest prompt, in characters.
+    pub fn prompt_chars(&self) -> usize {
+        self.services.prompt_chars()
+    }
+
     /// Everything that is wrong with a request; nothing comes of it.
-    pub async fn findings(&self, request: &Request) -> Vec<Finding> {
-        match submit::check(&self.services, request, None).await {
+    pub fn findings(&self, request: &Request) -> Vec<Finding> {
+        match submit::check(&self.services, request, None) {
             Err(SubmitError::Invalid(findings)) => findings,
             _ => Vec::new(),
         }

@@ -233,10 +233,10 @@ async fn figures_count_steps_calls_and_prompts() {
     assert_eq!(figures.tool_calls["panic"], 0);
     assert_eq!(figures.planner, "none");
     assert_eq!(
-        (figures.prompts_planned, figures.prompts_not_understood),
+        (figures.prompts.by_rules, figures.prompts.not_understood),
         (1, 1)
     );
-    assert_eq!(figures.plans_refused, 0);
+    assert_eq!(figures.prompts.refused, 0);
 }
 
 #[tokio::test]

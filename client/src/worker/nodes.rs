@@ -49,6 +49,7 @@ impl Nodes {
         for server in urls {
             if order.iter().all(|node| node.0.server != server) {
                 order.push(Client(Arc::new(Inner {
+                    options: named.options.clone(),
                     http: named.http.clone(),
                     headers: named.headers.clone(),
                     server,

@@ -5,9 +5,9 @@ use crane_core::{Limits, RunStatus, StepStatus, limits, plan};
 use serde_json::{Value, json};
 
 /// Replaces the placeholders among the schemas of a document.
-pub(super) fn replace(schemas: &mut Value, limits: &Limits) {
+pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize) {
     add_plan(schemas, limits);
-    add_new_run(schemas);
+    add_new_run(schemas, prompt_chars);
     schemas["StatusFilter"] = one_of_or_empty(RunStatus::ALL.map(RunStatus::as_str));
     schemas["WaitFilter"] = one_of_or_empty(WaitKind::ANSWERABLE.map(WaitKind::as_str));
     schemas["StepStatusFilter"] = one_of_or_empty(StepStatus::ALL.map(StepStatus::as_str));
@@ -71,7 +71,7 @@ pub(super) fn open_objects(schema: &mut Value) {
 
 /// A run message: a goal, a plan or the name of a stored plan, only one of them; `null` counts as absent.
 /// Each of the three has a name, which is what generated clients call it.
-fn add_new_run(schemas: &mut Value) {
+fn add_new_run(schemas: &mut Value, prompt_chars: usize) {
     let message = |description: &str, given: &str, schema: Value| {
         let mut shape = json!({
             "description": description,
@@ -97,7 +97,7 @@ fn add_new_run(schemas: &mut Value) {
         "description": "The goal in words; the planner makes the plan.",
         "type": "string",
         "minLength": 1,
-        "maxLength": limits::PROMPT_CHARS,
+        "maxLength": prompt_chars,
         "pattern": "\\S",
         "examples": ["calculate (10 + 5) * 2"],
     });
@@ -107,6 +107,13 @@ fn add_new_run(schemas: &mut Value) {
         "type": "string",
         "pattern": "^[A-Za-z_][A-Za-z0-9_-]{0,63}$",
         "examples": ["refund"],
+    });
+    schemas["RunOrPlan"] = json!({
+        "description": "A run; with `plan=only` the plan that it would have.",
+        "oneOf": [
+            { "$ref": "#/components/schemas/Run" },
+            { "$ref": "#/components/schemas/RunPlan" },
+        ],
     });
     schemas["PromptRun"] = message("A run of a goal in words.", "prompt", prompt);
     schemas["PlanRun"] = message("A run of a plan.", "plan", plan);

@@ -52,7 +52,7 @@ pub(super) async fn read(document: Value, runtime: &Runtime) -> Result<Request, 
     if findings.is_empty() {
         return Ok(request);
     }
-    findings.extend(runtime.findings(&request).await);
+    findings.extend(runtime.findings(&request));
     Err(ApiError::invalid(&findings))
 }
 

@@ -11,14 +11,18 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
-use crane_api_types::{BASE, Run};
+use crane_actors::planner::NoPlan;
+use crane_actors::submit;
+use crane_api_types::{BASE, ErrorType, Run};
 use crane_core::{limits, plan};
+use crane_router::RouteError;
 
 use super::message;
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{answer, body, key, models, query, trace};
 use crate::plan_file::Grammar;
+use crate::plan_view;
 use crate::token::Caller;
 
 /// Shortest `?wait=`.
@@ -34,6 +38,8 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
         ("wait" = Option<String>, Query, example = "30s",
             pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
             description = "Respond when the run has ended, but after this time (1ms to 60s) at the latest, with the run as it is then. Closing the connection does not cancel the run"),
+        ("plan" = Option<String>, Query, pattern = "^only$",
+            description = "`only`: respond with the plan, and create no run. `wait` and a key have no effect then; a prompt without a plan is refused"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. A request with the same key and the same body returns the same run; with another body it is refused"),
         ("traceparent" = Option<String>, Header,
@@ -46,7 +52,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
     responses(
         (status = CREATED, body = Run, description = "The run was created and is saved",
             headers(("location" = String, description = "URL path of the run"))),
-        (status = OK, body = Run, description = "The run that an earlier request with this key created",
+        (status = OK, body = models::RunOrPlan, description = "The run that an earlier request with this key created; with `plan=only` the plan",
             headers(("location" = String, description = "URL path of the run"))),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another body"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many runs are waiting (`limits.pending_runs`)",
@@ -63,6 +69,11 @@ pub(super) async fn post_run(
         return Err(ApiError::stopping());
     }
     let wait = wait(parts.uri.query())?;
+    let is_plan_only = match parameter(parts.uri.query(), "plan")?.as_deref() {
+        None => false,
+        Some("only") => true,
+        Some(_) => return Err(ApiError::parameter("plan", "must be \"only\"")),
+    };
     let key = key::read(&parts.headers, key::IDEMPOTENCY)?;
     let limit = api.limits.request_bytes;
     let grammars = [Grammar::Json, Grammar::Yaml];
@@ -74,6 +85,9 @@ pub(super) async fn post_run(
     request.key = key;
     request.by = caller.name;
     request.trace_id = trace::trace_id(&parts.headers);
+    if is_plan_only {
+        return Box::pin(plan_only(&api, &request)).await;
+    }
     let wait = wait.map(|wait| api.wait(wait));
     let accepted = api.node.router().route_submit(request, wait).await?;
     let status = if accepted.created {
@@ -89,17 +103,35 @@ pub(super) async fn post_run(
     Ok(response)
 }
 
-fn wait(query: Option<&str>) -> Result<Option<Duration>, ApiError> {
-    let Some(query) = query else {
-        return Ok(None);
-    };
-    let mut given = None;
-    for (name, value) in query::pairs(query)? {
-        if name == "wait" {
-            query::once(&mut given, "wait", value)?;
+async fn plan_only(api: &Api, request: &submit::Request) -> Result<Response, ApiError> {
+    match api
+        .node
+        .runtime()
+        .plan_only(request)
+        .await
+        .map_err(RouteError::from)?
+    {
+        Ok(plan) => answer::json(StatusCode::OK, &plan_view::as_in_run(plan)),
+        Err(NoPlan::Unanswered(message)) => Err(ApiError::new(ErrorType::Unavailable, message)),
+        Err(NoPlan::NotUnderstood(message) | NoPlan::Invalid(message)) => {
+            let path = "prompt".to_owned();
+            Err(ApiError::invalid(&[plan::Finding { path, message }]))
         }
     }
-    let Some(text) = given else {
+}
+
+fn parameter(query: Option<&str>, wanted: &str) -> Result<Option<String>, ApiError> {
+    let mut given = None;
+    for (name, value) in query::pairs(query.unwrap_or_default())? {
+        if name == wanted {
+            query::once(&mut given, wanted, value)?;
+        }
+    }
+    Ok(given)
+}
+
+fn wait(query: Option<&str>) -> Result<Option<Duration>, ApiError> {
+    let Some(text) = parameter(query, "wait")? else {
         return Ok(None);
     };
     let wait = plan::parse_duration(&text)

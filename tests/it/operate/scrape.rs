@@ -139,6 +139,7 @@ fn is_known(label: &str, value: &str) -> bool {
         "state" => among(&[
             "pending", "running", "waiting", "idle", "busy", "closing", "free",
         ]),
+        "source" => among(&["rules", "model", "cache"]),
         "unit" => among(&["request_bytes", "response_bytes"]),
         "to" => among(&["closed", "half_open", "open"]),
         "class" => among(&["journal", "snapshots", "export", "history", "payloads"]),

@@ -63,6 +63,21 @@ impl Planner for RulesPlanner {
         true
     }
 
+    /// "Solve my ticket" begins like a calculation.
+    fn is_misread(&self, plan: &Value) -> bool {
+        use calculator::CalculatorError::{Syntax, UnknownName};
+        let steps = plan["steps"].as_array().into_iter().flatten();
+        steps
+            .filter_map(|step| step["input"]["expression"].as_str())
+            .filter(|expression| !expression.contains("${"))
+            .any(|expression| {
+                matches!(
+                    calculator::evaluate(expression),
+                    Err(UnknownName(_) | Syntax { .. })
+                )
+            })
+    }
+
     fn kind(&self) -> &'static str {
         "rules"
     }

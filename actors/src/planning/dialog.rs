@@ -1,0 +1,219 @@
+//! Asks models for a plan, and sends back what is wrong with it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::event::Accepted;
+use crane_core::model::{
+    Completion, Message, ModelCall, ModelRequest, Reply, StopReason, TokenUsage,
+};
+use crane_core::plan::Finding;
+use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::{Json, Plan, limits};
+use serde_json::{Map, Value, json};
+
+use super::answer::{self, Proposal};
+use super::question;
+use crate::metrics::planner::PlanSource;
+use crate::models::{self, Calling};
+use crate::planner::{ModelPlanner, NoPlan};
+use crate::plans::summary;
+use crate::services::Services;
+use crate::term::ShardTerm;
+use crate::tools::entry::WaitLimit;
+
+/// Fewer than most text has, so that a reservation is rather too large.
+const BYTES_PER_TOKEN: usize = 3;
+/// The name of a plan with defaults, and of the step that carries it out.
+const INNER: &str = "planned";
+
+/// The planning of one prompt by models.
+pub(super) struct Dialog<'a> {
+    pub(super) services: &'a Services,
+    pub(super) term: Option<&'a ShardTerm>,
+    pub(super) planner: &'a ModelPlanner,
+    pub(super) run: &'a Accepted,
+    /// Whether the rules have a plan; then a model that fails is not asked again.
+    pub(super) has_other_plan: bool,
+}
+
+impl Dialog<'_> {
+    pub(super) async fn plan(&self) -> Result<(Arc<Plan>, PlanSource), NoPlan> {
+        let services = self.services;
+        let (instructions, goal) = (
+            question::instructions(&services.tools.current()),
+            question::goal(self.run),
+        );
+        let key = Json::from_value(&json!([instructions, goal])).fingerprint();
+        if let Some(source) = services.prompts.get(key)
+            && let Ok(plan) = services.check_plan(&source.to_value())
+        {
+            return Ok((plan, PlanSource::Cache));
+        }
+        let request = ModelRequest {
+            instructions: Some(instructions),
+            messages: vec![Message::User(goal)],
+            ..ModelRequest::default()
+        };
+        let plan = self.repaired(request).await?;
+        services.prompts.put(key, &plan.source);
+        Ok((plan, PlanSource::Model))
+    }
+
+    async fn repaired(&self, mut request: ModelRequest) -> Result<Arc<Plan>, NoPlan> {
+        let (mut models, mut problem) = (self.planner.models.clone(), String::new());
+        for _ in 0..=limits::PLAN_REPAIRS {
+            let Completion { reply, stop, .. } = self.ask(&mut models, &request).await?;
+            let proposal = match stop {
+                StopReason::End => answer::read(&reply.text, self.planner.parse),
+                // A part of a YAML document may be a valid plan, without its last steps.
+                StopReason::Length => {
+                    Err("the answer was cut off; write a shorter plan".to_owned())
+                }
+                StopReason::Refusal => Ok(Proposal::Impossible("it refuses to answer".to_owned())),
+            };
+            problem = match proposal {
+                Ok(Proposal::Plan(source)) => match self.check(source) {
+                    Ok(plan) => return Ok(plan),
+                    Err(findings) => summary(&findings),
+                },
+                Ok(Proposal::Impossible(why)) => {
+                    return Err(NoPlan::NotUnderstood(reason("the model has no plan", &why)));
+                }
+                Err(problem) => problem,
+            };
+            // Providers refuse empty messages.
+            let text = Some(reply.text)
+                .filter(|text| !text.trim().is_empty())
+                .unwrap_or_else(|| "{}".to_owned());
+            let reply = Reply {
+                text,
+                ..Reply::default()
+            };
+            request.messages.extend([
+                Message::Assistant(reply),
+                Message::User(question::repair(&problem)),
+            ]);
+        }
+        let what = format!(
+            "the model's plan is invalid after {} repairs",
+            limits::PLAN_REPAIRS
+        );
+        Err(NoPlan::Invalid(reason(&what, &problem)))
+    }
+
+    /// The input of a run is recorded before its plan exists. So a plan whose own `input` adds values becomes a plan
+    /// inside of a plan, where defaults apply.
+    fn check(&self, mut source: Value) -> Result<Arc<Plan>, Vec<Finding>> {
+        let plan = self.services.check_plan(&source)?;
+        let given = self.run.input.to_value();
+        let mut defaults = plan.input.as_object().into_iter().flatten();
+        let has_own = defaults.any(|(name, _)| given.get(name).is_none());
+        let Some(fields) = source.as_object_mut().filter(|_| has_own) else {
+            return Ok(plan);
+        };
+        let moved = ["input", "steps", "output"].map(|name| fields.shift_remove_entry(name));
+        let mut inner: Value = moved.into_iter().flatten().collect();
+        let mut passed = Map::new();
+        for (name, _) in given.as_object().into_iter().flatten() {
+            inner["input"][name] = Value::Null;
+            passed.insert(name.clone(), format!("${{input[{}]}}", json!(name)).into());
+        }
+        source["plans"][INNER] = inner;
+        source["steps"] = json!([{ "id": INNER, "plan": INNER, "input": passed }]);
+        self.services.check_plan(&source)
+    }
+
+    /// One answer. `models` is a queue: one that fails goes to its end, or leaves it if it would fail again.
+    async fn ask(
+        &self,
+        models: &mut Vec<Arc<str>>,
+        request: &ModelRequest,
+    ) -> Result<Completion, NoPlan> {
+        let mut errors = Vec::new();
+        for attempt in 1..=limits::PLANNER_ATTEMPTS {
+            let mut pause = limits::PLANNER_PAUSE;
+            for left in (0..models.len()).rev() {
+                let error = match self.call(&models[0], request, left > 0).await {
+                    Ok(completion) => return Ok(completion),
+                    Err(error) => error,
+                };
+                let model = models.remove(0);
+                if let Some(wanted) = pause_after(&error, attempt) {
+                    pause = pause.min(wanted);
+                    models.push(model);
+                }
+                if !errors.contains(&error.message) {
+                    errors.push(error.message);
+                }
+            }
+            if self.has_other_plan || models.is_empty() || attempt == limits::PLANNER_ATTEMPTS {
+                break;
+            }
+            tokio::time::sleep(pause).await;
+        }
+        Err(NoPlan::Unanswered(reason(
+            "no model has answered",
+            &errors.join("; "),
+        )))
+    }
+
+    async fn call(
+        &self,
+        model: &Arc<str>,
+        request: &ModelRequest,
+        has_fallback: bool,
+    ) -> Result<Completion, ToolError> {
+        let configured = self
+            .services
+            .tools
+            .model(model)
+            .and_then(|entry| entry.settings.spec.max_output);
+        let max_output = configured.unwrap_or(limits::PLANNER_OUTPUT_TOKENS);
+        let bytes = json!([request.instructions, request.messages])
+            .to_string()
+            .len();
+        let call = ModelCall {
+            model: model.clone(),
+            request: ModelRequest {
+                max_output,
+                ..request.clone()
+            },
+            estimate: TokenUsage {
+                input: bytes.div_ceil(BYTES_PER_TOKEN) as u64,
+                output: max_output,
+                ..TokenUsage::default()
+            },
+            has_fallback,
+        };
+        let how = Calling {
+            origin: None,
+            labels: &self.run.labels,
+            trace_id: self.run.trace_id.clone(),
+            timeout: None,
+            wait_limit: WaitLimit::TRY,
+        };
+        let called = models::call(self.services, self.term, &call, how, &mut |_| ()).await;
+        let completion = called.result.map_err(|failure| failure.error)?;
+        self.services
+            .metrics
+            .planner
+            .used(completion.usage.unwrap_or_default().total());
+        Ok(completion)
+    }
+}
+
+/// When a model may be asked again after this error; `None` for never, or too late.
+fn pause_after(error: &ToolError, attempt: u32) -> Option<Duration> {
+    let passes = error.kind.is_retryable() || error.kind == ErrorKind::Unavailable;
+    let pause = error
+        .retry_after
+        .unwrap_or(Duration::from_secs(attempt.into()));
+    (passes && pause <= limits::PLANNER_PAUSE).then_some(pause)
+}
+
+/// The error of a run without a plan; its beginning is the same for all planners.
+fn reason(what: &str, detail: &str) -> String {
+    let detail = &detail[..detail.floor_char_boundary(limits::ERROR_BYTES / 2)];
+    format!("Could not parse prompt: {what}: {detail}")
+}
