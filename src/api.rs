@@ -25,6 +25,7 @@ mod health;
 mod identity;
 mod key;
 mod links;
+mod mcp;
 mod measure;
 mod metrics;
 mod middleware;
@@ -79,11 +80,16 @@ pub fn router(api: Api) -> Router {
         Err(error) => tracing::error!(%error, "the OpenAPI document cannot be written"),
     }
     let cors = cors::layer(&api.config.cors_origins);
-    let router = router
-        .fallback(fallback::not_found)
-        .method_not_allowed_fallback(fallback::method_not_allowed)
-        .layer(Middleware::new(&api.config, &document))
-        .with_state(api);
+    let middleware = Middleware::new(&api.config, &document);
+    let finish = |router: Router<Api>, api: Api| {
+        router
+            .fallback(fallback::not_found)
+            .method_not_allowed_fallback(fallback::method_not_allowed)
+            .layer(middleware.clone())
+            .with_state(api)
+    };
+    let mcp = mcp::handler(api.clone(), finish(router.clone(), api.clone()));
+    let router = finish(router.route(mcp::ROUTE, mcp), api);
     match cors {
         // Outside the tokens: a browser asks without one whether it may ask.
         Some(cors) => router.layer(cors),

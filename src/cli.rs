@@ -23,10 +23,10 @@ mod failure;
 mod format;
 mod health;
 mod interrupt;
+mod mcp;
 mod place;
 mod plan;
 mod plans;
-mod process;
 mod remote;
 mod request;
 mod run;
@@ -48,7 +48,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::telemetry::DEFAULT_FILTER;
-use crate::{output, telemetry};
+use crate::{output, process, telemetry};
 use failure::Failure;
 use place::LOG_VARIABLE;
 use threads::{block_on, block_on_one_thread};
@@ -98,6 +98,8 @@ enum Command {
     /// Internal: kill the child processes of a Crane that has ended
     #[command(hide = true)]
     Guard,
+    /// Serve runs and stored plans to an MCP client on standard input and output
+    Mcp(mcp::Arguments),
     /// Show a cluster and its nodes
     #[command(subcommand)]
     Cluster(cluster::Command),
@@ -133,6 +135,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(1));
         }
     };
+    process::HAS_GUARD.store(true, std::sync::atomic::Ordering::Relaxed);
     // An empty variable counts as unset.
     cli.log = cli.log.filter(|filter| !filter.is_empty());
     if let Err(error) = start_logging(&cli) {
@@ -174,7 +177,8 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Tools(command) => block_on(tools::run(command)),
         Command::Work(arguments) => block_on(work::run(arguments)),
         Command::Workers(arguments) => block_on(workers::run(arguments)),
-        Command::Guard => block_on_one_thread(process::guard()),
+        Command::Guard => block_on_one_thread(async { Ok(process::guard().await.map(|()| 0)?) }),
+        Command::Mcp(arguments) => block_on(mcp::run(arguments)),
         Command::Cluster(command) => block_on(cluster::run(command)),
         Command::Node(command) => block_on(cluster::run_node(command)),
         Command::Plan(command) => plan::run(&command),

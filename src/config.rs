@@ -21,6 +21,7 @@ mod certificates;
 mod cluster;
 mod file;
 mod hidden;
+mod mcp;
 mod models;
 mod nearest;
 mod origin;
@@ -89,6 +90,8 @@ pub struct Config {
     pub secret_variables: Vec<String>,
     /// `[planner]`
     pub planner: PlannerConfig,
+    /// `[mcp]`
+    pub mcp: Vec<crane_mcp::client::McpConfig>,
     /// `[workers]`
     pub workers: Vec<WorkerConfig>,
     /// `[log]`

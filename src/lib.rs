@@ -23,6 +23,7 @@ pub mod node;
 pub mod output;
 pub mod plan_file;
 pub mod plan_view;
+mod process;
 pub mod server;
 pub mod telemetry;
 pub mod token;

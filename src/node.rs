@@ -10,6 +10,7 @@
 //! This is the only place that knows all parts; what the parts do is theirs.
 
 mod host;
+mod mcp;
 mod publish;
 mod shared;
 mod unfenced;
@@ -26,6 +27,7 @@ use crane_actors::secrets::Secrets;
 use crane_actors::tools::ToolSet;
 use crane_actors::{Options, Owning, Restore, Runtime};
 use crane_core::NodeName;
+use crane_mcp::client::McpServers;
 use crane_router::Router;
 use crane_store::RunStore;
 use crane_store::embedded::{self, EmbeddedStore};
@@ -103,6 +105,7 @@ pub struct Node {
     cluster: Option<Cluster>,
     /// What ownership works with.
     shared: Option<cluster::Shared>,
+    mcp: Arc<McpServers>,
 }
 
 /// A store that was joined, and what to make of it.
@@ -129,7 +132,10 @@ impl Node {
         let store = tokio::task::spawn_blocking(move || EmbeddedStore::open(store_options))
             .await
             .map_err(|error| OpenError::Thread(error.to_string()))??;
-        let mut node = Self::start(Arc::new(store), clock, config, Owning::All, restore).await?;
+        // Before any run is restored, so that agents find these tools.
+        let mcp = mcp::start(config).await;
+        let mut node =
+            Self::start(Arc::new(store), clock, config, mcp, Owning::All, restore).await?;
         node.data = Some(config.node.data.clone());
         Ok(node)
     }
@@ -141,6 +147,8 @@ impl Node {
     /// As [`Node::open`], and what keeps it from its cluster.
     pub async fn serve(config: &Config, api: String) -> Result<Self, OpenError> {
         if let Some(postgres) = &config.store.postgres {
+            // Before the node has a lease, which could run out meanwhile.
+            let mcp = mcp::start(config).await;
             let clock = Clock::system();
             let shared::Opened {
                 store,
@@ -150,7 +158,7 @@ impl Node {
             let link = Arc::new(Link::default());
             let owning = Owning::Leased(host::leased(&link));
             let run_store: Arc<dyn RunStore> = store.clone();
-            let node = Self::start(run_store, clock, config, owning, Restore::All).await?;
+            let node = Self::start(run_store, clock, config, mcp, owning, Restore::All).await?;
             let mut options = cluster_options(config, Mode::Shared, generation, api);
             options.store = Some(identity);
             let shared = Sharing {
@@ -271,19 +279,29 @@ impl Node {
     /// Tools that cannot be used together.
     pub async fn in_memory(config: &Config) -> Result<Self, OpenError> {
         let store = Arc::new(MemoryStore::new());
-        Self::start(store, Clock::system(), config, Owning::All, Restore::None).await
+        let mcp = mcp::start(config).await;
+        Self::start(
+            store,
+            Clock::system(),
+            config,
+            mcp,
+            Owning::All,
+            Restore::None,
+        )
+        .await
     }
 
     async fn start(
         store: Arc<dyn RunStore>,
         clock: Clock,
         config: &Config,
+        mcp: McpServers,
         owning: Owning,
         restore: Restore,
     ) -> Result<Self, OpenError> {
         let runtime = Runtime::start(Options {
             store: store.clone(),
-            tools: crane_tools::standard(config.tools.clone()),
+            tools: [crane_tools::standard(config.tools.clone()), mcp.tools()].concat(),
             secrets: Secrets::new(config.secrets.clone()),
             models: ModelOptions {
                 planner: config.planner.options(),
@@ -297,7 +315,9 @@ impl Node {
             shards: shards(),
         })
         .await?;
+        mcp.attach(&runtime);
         Ok(Self {
+            mcp: Arc::new(mcp),
             router: Router::alone(runtime.clone(), NodeName::new(config.node.name.clone())),
             runtime,
             store,
@@ -317,6 +337,7 @@ impl Node {
             store,
             data: None,
             clock: Clock::system(),
+            mcp: Arc::default(),
             cluster: None,
             shared: None,
         }
@@ -365,7 +386,9 @@ impl Node {
     /// # Errors
     /// When the store cannot make its last writes durable.
     pub async fn close(&self, grace: Duration) -> Result<(), crane_store::Error> {
-        self.runtime.shutdown(grace).await
+        let closed = self.runtime.shutdown(grace).await;
+        self.mcp.stop().await;
+        closed
     }
 }
 

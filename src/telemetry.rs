@@ -163,7 +163,10 @@ fn filter(text: &str) -> Result<EnvFilter, Error> {
     text.split(',')
         .try_for_each(check_directive)
         .map_err(refused)?;
-    let parsed = EnvFilter::builder().with_regex(false).parse(text);
+    // The MCP library logs whole messages, with the secrets in them.
+    let parsed = EnvFilter::builder()
+        .with_regex(false)
+        .parse(format!("{text},rmcp=off"));
     parsed.map_err(|error| refused(error.to_string()))
 }
 

@@ -132,7 +132,7 @@ impl GivenSecret {
     }
 
     /// The value with the secret hidden.
-    pub(crate) fn hide_in(&self, value: Value) -> Value {
+    pub fn hide_in(&self, value: Value) -> Value {
         self.masker.value(value)
     }
 }

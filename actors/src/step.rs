@@ -31,6 +31,7 @@ use crate::term::ShardTerm;
 use crate::tool::{self, Followers, Origin};
 use crate::tools::call::{self, Call};
 use crate::tools::entry::{ToolEntry, WaitLimit};
+use crate::tools::outage;
 
 /// The actor that carries out attempts.
 #[derive(Debug)]
@@ -134,10 +135,10 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// The attempt failed before it reached its tool.
-    fn not_called(error: ToolError) -> Self {
+    /// The attempt ended before it reached its tool.
+    fn not_called(outcome: Outcome) -> Self {
         Self {
-            outcome: Outcome::Failed(error),
+            outcome,
             duration_us: 0,
             taken_until: None,
         }
@@ -176,9 +177,8 @@ impl Work {
 
     async fn attempt(&self, services: &Services) -> Report {
         let Some(tool) = &self.tool else {
-            let name = &self.start.tool;
-            let message = format!("this node has no tool named {name}");
-            return Report::not_called(ToolError::permanent(message));
+            let (tools, now) = (services.tools.current(), services.clock.now());
+            return Report::not_called(outage::missing(&tools, &self.start, now));
         };
         let start = &self.start;
         let filled = match start.secrets.is_empty() && start.links.is_empty() {
@@ -187,7 +187,7 @@ impl Work {
         };
         let (input, links) = match filled {
             Ok(filled) => filled,
-            Err(error) => return Report::not_called(error),
+            Err(error) => return Report::not_called(Outcome::Failed(error)),
         };
         let origin = Origin {
             run: self.run,
@@ -231,6 +231,9 @@ impl Work {
                 }
                 Ok(tool::Outcome::Later) => Outcome::Aborted,
                 Err(error) if called.is_put_off => Outcome::Refused(error),
+                Err(error) if called.reached => {
+                    outage::failed(tool, error, start, services.clock.now())
+                }
                 Err(error) => Outcome::Failed(error),
             },
             duration_us: u64::try_from(called.took.as_micros()).unwrap_or(u64::MAX),

@@ -15,6 +15,7 @@ mod calls;
 pub(crate) mod entry;
 pub(crate) mod gate;
 pub(crate) mod gates;
+pub(crate) mod outage;
 mod quota;
 mod registry;
 pub(crate) mod rows;

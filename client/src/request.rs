@@ -47,6 +47,32 @@ impl Client {
         url
     }
 
+    /// Sends any request once, and returns status, headers and body of any response. `path` is below `/api/v1`,
+    /// escaped and with its query; `key` is an idempotency key.
+    ///
+    /// # Errors
+    /// When there is no response.
+    pub async fn relay(
+        &self,
+        method: reqwest::Method,
+        path: &str,
+        key: Option<&str>,
+        body: Option<&serde_json::Value>,
+    ) -> Result<(StatusCode, HeaderMap, Vec<u8>), Error> {
+        let mut request = self
+            .0
+            .http
+            .request(method, format!("{}{path}", self.route(&[])));
+        if let Some(key) = key {
+            request = request.header("idempotency-key", key);
+        }
+        if let Some(body) = body {
+            request = request.json(body);
+        }
+        let response = self.collect(self.send(request).await?).await?;
+        Ok((response.status, response.headers, response.body))
+    }
+
     /// Reads something.
     pub(crate) async fn get<T: DeserializeOwned>(&self, url: Url) -> Result<T, Error> {
         let answer = self.repeat(self.0.http.get(url)).await?;

@@ -292,6 +292,27 @@ pub const WORKER_INSTANCES: u64 = 256;
 pub const WORKER_START: Duration = Duration::from_secs(30);
 /// Failed starts of such a worker after which plans wait no longer.
 pub const WORKER_STARTS: u64 = 4;
+/// How long a node that starts waits for the tools of an MCP server. It takes 10 s to recognize an old server that
+/// ignores unknown requests.
+pub const MCP_STARTUP_WAIT: Duration = Duration::from_secs(12);
+/// How long an MCP server may take to start; package managers download it first.
+pub const MCP_CONNECT: Duration = Duration::from_secs(120);
+/// How often the tools of an MCP server are listed again, and how long that may take.
+pub const MCP_REFRESH: Duration = Duration::from_secs(30);
+/// How long an MCP server gets for each stage of its end, and to come back for a dry run.
+pub const MCP_GRACE: Duration = Duration::from_secs(1);
+/// How often a broken response stream of an MCP server is resumed.
+pub const MCP_RESUMES: usize = 2;
+/// Calls of one MCP server that run at once.
+pub const MCP_CALLS: usize = 64;
+/// Tools of one MCP server, and entries of a list that Crane's own MCP server reads.
+pub const MCP_TOOLS: usize = 1_000;
+/// Longest name of a tool at its MCP server, in bytes.
+pub const MCP_NAME_BYTES: usize = 128;
+/// How long a tool of Crane's MCP server waits for a run by default; many clients give up after a minute.
+pub const MCP_WAIT: Duration = Duration::from_secs(30);
+/// Shortest and longest pause between two looks at that run.
+pub const MCP_POLL: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
 /// How long `crane run` waits for an unknown tool although all its workers ask for tasks.
 pub const LATE_DECLARATION: Duration = Duration::from_secs(3);
 

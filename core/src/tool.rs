@@ -36,6 +36,8 @@ pub struct ToolSpec {
     pub pure: bool,
     /// Whether a call may do harm, so that an agent asks a person first.
     pub destructive: bool,
+    /// Whether its steps are `at_most_once` unless they set `delivery`.
+    pub at_most_once: bool,
     /// Longest time of one call; a step may ask for less or more.
     pub timeout: Duration,
     /// Calls that may run at once on a node.
@@ -58,6 +60,7 @@ impl ToolSpec {
             idempotent: true,
             pure: false,
             destructive: false,
+            at_most_once: false,
             timeout: limits::STEP_TIMEOUT,
             concurrency: 256,
             rate_limit: None,

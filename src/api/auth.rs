@@ -13,6 +13,10 @@ use super::roles::{self, Need};
 use crate::config::ApiConfig;
 use crate::token::{Caller, Tokens};
 
+/// Marks a request that the node sends to itself for a caller whose token it has checked.
+#[derive(Clone, Debug)]
+pub(super) struct OnBehalfOf(pub(super) Caller);
+
 /// Refuses foreign pages and, where there are tokens, requests without one that allows them.
 #[derive(Debug)]
 pub(super) struct Access {
@@ -43,8 +47,11 @@ impl Access {
         if need == Need::Nothing {
             return Ok(None);
         }
-        let caller = admit(&self.tokens, request.headers())
-            .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?;
+        let caller = match request.extensions().get() {
+            Some(OnBehalfOf(caller)) => caller,
+            None => admit(&self.tokens, request.headers())
+                .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?,
+        };
         if let Need::Role(role) = need {
             roles::permit(caller, role)?;
         }

@@ -104,6 +104,7 @@ impl Rules {
         let path = request.uri().path().strip_prefix(crane_api_types::BASE);
         let is_work = path.is_some_and(|path| path == "/work" || path.starts_with("/work/"));
         match is_work
+            || request.uri().path() == super::mcp::ROUTE
             || query.is_some_and(|query| query.contains("wait=") || query.contains("plan=only"))
         {
             true => self.allowed + limits::LONGEST_WAIT,

@@ -57,9 +57,11 @@ pub(super) fn read_plan(path: &Path, config: &Config) -> Result<Document, Failur
     Ok(document)
 }
 
-/// Whether a plan uses other plans or tools that are not built in, and the data directory may have them.
+/// Whether a plan uses other plans or tools that are not built in, and the data directory or an MCP server may have them.
 pub(super) fn needs_node(document: &Document, config: &Config) -> bool {
-    let may_have_some = config.store.postgres.is_some() || !session::is_unused(&config.node.data);
+    let may_have_some = !config.mcp.is_empty()
+        || config.store.postgres.is_some()
+        || !session::is_unused(&config.node.data);
     may_have_some
         && (PlanResolver::new(&document.value).wanted().is_some()
             || uses_other_tools(document, config))

@@ -47,6 +47,7 @@ pub(super) async fn to_save<T>(
     }
     // A run needs one of these places for its steps, and none to save something.
     config.limits.active_runs = 0;
+    config.mcp.clear();
     with_config(&config, work).await
 }
 
@@ -57,8 +58,18 @@ pub(super) async fn with_workers<T>(
     options: &WorkOptions,
     work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
+    restoring(data, options, Restore::None, work).await
+}
+
+/// As [`with_workers`]; `restore` selects the unfinished runs that are resumed.
+pub(super) async fn restoring<T>(
+    data: &Data,
+    options: &WorkOptions,
+    restore: Restore,
+    work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let config = data.find()?;
-    let (node, mut interrupt) = open(&config).await?;
+    let (node, mut interrupt) = open(&config, restore).await?;
     let workers = match SupervisedWorkers::start(&node, &config, options) {
         Ok(workers) => workers,
         Err(failure) => {
@@ -77,16 +88,16 @@ async fn with_config<T>(
     config: &Config,
     work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let (node, mut interrupt) = open(config).await?;
+    let (node, mut interrupt) = open(config, Restore::None).await?;
     attend(&node, &SupervisedWorkers::default(), &mut interrupt, work).await
 }
 
-async fn open(config: &Config) -> Result<(Node, Interrupt), Failure> {
+async fn open(config: &Config, restore: Restore) -> Result<(Node, Interrupt), Failure> {
     if config.store.postgres.is_none() {
         refuse_parent(&config.node.data)?;
     }
     let mut interrupt = Interrupt::listen()?;
-    let opening = Node::open(config, Restore::None);
+    let opening = Node::open(config, restore);
     let node = tokio::select! {
         node = opening => node?,
         () = interrupt.next() => {
@@ -103,7 +114,10 @@ pub(super) async fn with_existing<T>(
     work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     require_existing(data)?;
-    with_node(data, work).await
+    let mut config = data.find()?;
+    // These commands call no tools.
+    config.mcp.clear();
+    with_config(&config, work).await
 }
 
 /// As [`require`], unless the runs are in a database.
@@ -121,8 +135,8 @@ pub(super) async fn without_data<T>(
     work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let config = data.find()?;
-    let mut interrupt = Interrupt::listen()?;
     let node = Node::in_memory(&config).await?;
+    let mut interrupt = Interrupt::listen()?;
     attend(&node, &SupervisedWorkers::default(), &mut interrupt, work).await
 }
 

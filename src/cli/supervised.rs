@@ -29,13 +29,13 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::failure::Failure;
 use super::place::quoted;
-use super::process::ProcessGuard;
 use super::{door, request};
 use crate::api::{self, Api, Parts};
 use crate::config::{Config, WorkerConfig};
 use crate::life::Life;
 use crate::node::Node;
 use crate::output;
+use crate::process::ProcessGuard;
 use crate::server::{self, Server};
 use crate::token::{Caller, TokenHash};
 use instance::{Instance, Startup, WorkerCommand};
@@ -108,7 +108,8 @@ impl SupervisedWorkers {
             return Ok(workers);
         }
         let url = workers.listen(node, config).map_err(failed)?;
-        let guard = ProcessGuard::start()?;
+        let guard = ProcessGuard::start()
+            .map_err(|error| Failure::failed(format!("cannot start a process: {error}")))?;
         for worker in workers.commands.iter() {
             for number in 1..=worker.config.instances {
                 let command = worker.command(&url, &config.secret_variables);

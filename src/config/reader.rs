@@ -93,6 +93,16 @@ impl Reader {
             .collect()
     }
 
+    /// The keys of a table whose values the user names. An empty one counts as left out.
+    pub(super) fn keys(&mut self, table: &str) -> Vec<String> {
+        let entries = &mut self.layers.file.entries;
+        entries.retain(|entry| entry.name != table || entry.value.is_some());
+        let keys = entries
+            .iter()
+            .filter_map(|entry| entry.name.strip_prefix(table)?.strip_prefix('.'));
+        keys.map(str::to_owned).collect()
+    }
+
     /// Whether the file has a table in place of a value, and no later layer replaces it.
     pub(super) fn is_table(&self, name: &str) -> bool {
         let given = self.given(name).map(|(value, _)| value);

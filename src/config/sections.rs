@@ -58,6 +58,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
         ..http
     };
     let planner = super::planner::read(reader);
+    let mcp = super::mcp::read(reader, &secrets);
     let workers = super::workers::read(reader);
     let log = log(reader.section("log"));
     let config = Config {
@@ -74,6 +75,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
             .collect(),
         secrets,
         planner,
+        mcp,
         workers,
         log,
     };

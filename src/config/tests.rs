@@ -106,9 +106,11 @@ fn every_field_is_read_from_the_file() {
         store,
         cluster,
         tools,
+        models: _,
         secrets,
         secret_variables,
         planner,
+        mcp: _,
         workers,
         log,
     } = read(text, &[], &[]).unwrap().config;

@@ -75,7 +75,7 @@ pub(super) fn read(reader: &mut Reader) -> Vec<WorkerConfig> {
     workers
 }
 
-fn command(value: &Value) -> Result<Vec<String>, String> {
+pub(super) fn command(value: &Value) -> Result<Vec<String>, String> {
     let words = match value {
         Value::List(_) => value.list()?,
         other => split(other.text()?)?,

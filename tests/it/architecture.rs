@@ -20,6 +20,7 @@ const BELOW: &[(&str, &[&str])] = &[
         &["crane-core", "crane-store", "crane-actors"],
     ),
     ("crane-cluster", &["crane-core", "crane-store"]),
+    ("crane-mcp", &["crane-core", "crane-actors"]),
     ("crane-client", &["crane-core", "crane-api-types"]),
     (
         "crane-router",
@@ -35,6 +36,7 @@ const BELOW: &[(&str, &[&str])] = &[
             "crane-models",
             "crane-tools",
             "crane-cluster",
+            "crane-mcp",
             "crane-router",
             "crane-client",
         ],
@@ -49,7 +51,11 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("ractor", &["crane-actors", "crane-cluster", "crane"]),
     ("ractor_cluster", &["crane-cluster"]),
     ("chitchat", &["crane-cluster"]),
-    ("reqwest", &["crane-client", "crane-models", "crane-tools"]),
+    ("rmcp", &["crane-mcp"]),
+    (
+        "reqwest",
+        &["crane-client", "crane-mcp", "crane-models", "crane-tools"],
+    ),
     ("jsonschema", &["crane-actors"]),
 ];
 

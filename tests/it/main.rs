@@ -8,6 +8,7 @@ mod crash;
 mod documents;
 mod examples;
 mod http;
+mod mcp;
 pub(crate) mod operate;
 mod planner;
 mod plans;

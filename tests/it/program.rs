@@ -253,10 +253,15 @@ impl Request {
         serde_json::from_str(&self.body).unwrap()
     }
 
-    pub(crate) fn answer_json(mut self, body: &Value) {
-        let body = body.to_string();
+    pub(crate) fn answer_json(self, body: &Value) {
+        self.answer("200 OK", &body.to_string());
+    }
+
+    /// `status` may be followed by lines of headers.
+    pub(crate) fn answer(mut self, status: &str, body: &str) {
         let length = body.len();
-        let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";
+        let head =
+            format!("HTTP/1.1 {status}\r\ncontent-type: application/json\r\nconnection: close");
         let text = format!("{head}\r\ncontent-length: {length}\r\n\r\n{body}");
         self.stream.write_all(text.as_bytes()).unwrap();
     }

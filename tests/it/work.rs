@@ -31,14 +31,14 @@ fn plan(fields: &Value) -> Value {
 }
 
 /// Waits until a script has written a process id, and returns it.
-fn written_pid(home: &Home) -> String {
+pub(crate) fn written_pid(home: &Home) -> String {
     let read = || fs::read_to_string(home.path("pid")).unwrap_or_default();
     eventually("a process id", || read().ends_with('\n'));
     read().trim().to_owned()
 }
 
 /// Waits for the end of a process, for less time than the scripts sleep.
-fn wait_until_gone(pid: &str) {
+pub(crate) fn wait_until_gone(pid: &str) {
     let begun = tokio::time::Instant::now();
     eventually("the end of the process", || {
         assert!(begun.elapsed().as_secs() < 20, "process {pid} still runs");

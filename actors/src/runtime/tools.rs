@@ -64,10 +64,10 @@ impl Runtime {
         self.services.tools.get(name).map(|tool| self.view(&tool))
     }
 
-    fn view(&self, tool: &ToolEntry) -> ToolView {
+    fn view(&self, tool: &Arc<ToolEntry>) -> ToolView {
         let now = self.services.clock.now();
-        let own = tool.gates.view(&None, now);
-        let views = tool.gates.views(now).into_iter();
+        let own = tool.gated().gates.view(&None, now);
+        let views = tool.gated().gates.views(now).into_iter();
         let endpoints: Vec<_> = views
             .filter_map(|(endpoint, view)| Some((endpoint?, view)))
             .collect();
@@ -77,7 +77,7 @@ impl Runtime {
                 breaker = view.breaker.clone();
             }
         }
-        let load = tool.gates.load(now);
+        let load = tool.gated().gates.load(now);
         let (board, name) = (&self.services.board, &tool.spec().name);
         let declared = board
             .tool(name)
@@ -102,6 +102,16 @@ impl Runtime {
     /// A schema that is not valid; a tool with effects in place of a pure one.
     pub fn put_tool(&self, tool: Arc<dyn Tool>) -> Result<(), tools::Error> {
         self.services.tools.put(tool)
+    }
+
+    /// Replaces the tools whose names begin with `GROUP.`, on a node that was started with a tool `GROUP.*`. They
+    /// share its breaker and its permits. Until the first call of this, steps wait for a tool of the group that the
+    /// node lacks; they also wait when a call fails with [`ErrorKind::Unavailable`].
+    ///
+    /// # Errors
+    /// A schema that is not valid.
+    pub fn put_group(&self, group: &str, tools: Vec<Arc<dyn Tool>>) -> Result<(), tools::Error> {
+        self.services.tools.put_group(group, tools)
     }
 
     /// The text with all secrets and links hidden, for what tools in other processes print.
@@ -186,8 +196,8 @@ impl Runtime {
     /// such tool.
     pub fn force_breaker(&self, tool: &str, mode: Mode) -> Option<breaker::State> {
         let tool = self.services.tools.get(tool)?;
-        tool.gates.force(mode, self.services.clock.now());
-        tool.send(ToolMsg::Look);
+        tool.gated().gates.force(mode, self.services.clock.now());
+        tool.gated().send(ToolMsg::Look);
         Some(self.view(&tool).breaker.state)
     }
 

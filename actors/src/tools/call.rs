@@ -90,18 +90,19 @@ pub(crate) async fn call(
         return Called::refused(services.secrets.mask_error(error));
     }
     let endpoint = entry.endpoint(&call.input, &services.clock);
+    let gated = entry.gated();
     let begun = Instant::now();
     loop {
         let may_call = term.is_none_or(ShardTerm::may_call);
-        let at_once = may_call.then(|| entry.admit(&endpoint, &services.clock, false).ok());
+        let at_once = may_call.then(|| gated.admit(&endpoint, &services.clock, false).ok());
         let admitted = match at_once.flatten() {
             Some(permit) => Ok(permit),
             // Boxed, since few calls wait, and a future is moved as a whole.
             None => {
                 let origin = call.origin.as_ref();
-                let _shown = origin.map(|of| services.waiting.enter(of, entry, &endpoint));
+                let _shown = origin.map(|of| services.waiting.enter(of, gated, &endpoint));
                 let wait_limit = call.wait_limit.after(begun.elapsed());
-                Box::pin(admit(services, term, entry, &endpoint, 0, wait_limit)).await
+                Box::pin(admit(services, term, gated, &endpoint, 0, wait_limit)).await
             }
         };
         let permit = match admitted {

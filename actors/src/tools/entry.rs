@@ -38,6 +38,8 @@ pub(crate) struct ToolEntry {
     tool: Arc<dyn Tool>,
     pub(crate) metrics: ToolMetrics,
     pub(crate) gates: Gates,
+    /// The group whose gates its calls pass in place of its own.
+    pub(super) group: Option<Arc<ToolEntry>>,
     actor: RwLock<Option<Mailbox<ToolMsg>>>,
     /// Set once the node does not have this tool any more.
     retired: AtomicBool,
@@ -113,6 +115,7 @@ impl ToolEntry {
         Self {
             metrics: ToolMetrics::new(label, spec.concurrency),
             gates: Gates::new(spec.clone()),
+            group: None,
             actor: RwLock::new(None),
             retired: AtomicBool::new(false),
             spec,
@@ -131,6 +134,11 @@ impl ToolEntry {
 
     pub(crate) fn tool(&self) -> &dyn Tool {
         self.tool.as_ref()
+    }
+
+    /// The entry with the gates for calls of this tool.
+    pub(crate) fn gated(self: &Arc<Self>) -> &Arc<Self> {
+        self.group.as_ref().unwrap_or(self)
     }
 
     /// Names the actor that guards this entry from now on.

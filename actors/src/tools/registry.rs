@@ -2,6 +2,9 @@
 //!
 //! A check of a plan sees one [`ToolSet`] from its beginning to its end. The set has a version, so that
 //! a plan that was checked against another one is checked again.
+//!
+//! A tool named `NAME.*` is a *group*: it stands for a server whose tools come and go. Plans cannot call it. It
+//! reserves the names that begin with `NAME.`, and has the breaker and the permits of all these tools.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,18 +51,33 @@ pub struct ToolSet {
     tools: BTreeMap<String, Arc<ToolEntry>>,
     models: Models,
     model_entries: BTreeMap<Arc<str>, Arc<ModelEntry>>,
+    /// By their names without `.*`.
+    groups: BTreeMap<String, ToolGroup>,
+}
+
+#[derive(Clone, Debug)]
+struct ToolGroup {
+    entry: Arc<ToolEntry>,
+    /// Whether its tools are known.
+    is_listed: bool,
 }
 
 impl ToolSet {
-    /// These tools, with compiled schemas.
+    /// These tools, with compiled schemas. A group comes before its tools.
     ///
     /// # Errors
     /// A name that occurs twice, or an invalid schema.
     pub fn new(tools: impl IntoIterator<Item = Arc<dyn Tool>>) -> Result<Self, Error> {
         let mut set = Self::default();
         for tool in tools {
-            let entry = compile(tool)?;
+            let entry = compile(tool, &set)?;
             let name = entry.spec().name.to_string();
+            if let Some(group) = name.strip_suffix(".*") {
+                let is_listed = false;
+                set.groups
+                    .insert(group.to_owned(), ToolGroup { entry, is_listed });
+                continue;
+            }
             if set.tools.contains_key(&name) {
                 return Err(Error::Duplicate(name));
             }
@@ -74,7 +92,7 @@ impl ToolSet {
     /// As [`ToolSet::new`].
     pub fn with_models(mut self, options: &ModelOptions) -> Result<Self, Error> {
         for (name, (settings, model)) in &options.models {
-            let gate = compile(Arc::new(ModelGate(name.clone())))?;
+            let gate = compile(Arc::new(ModelGate(name.clone())), &Self::default())?;
             gate.gates
                 .limit_per_minute(settings.requests_per_minute, settings.tokens_per_minute);
             let entry = ModelEntry {
@@ -92,9 +110,12 @@ impl ToolSet {
         Ok(self)
     }
 
-    /// All that has a gate and an actor: tools and models.
+    /// All that has a gate and an actor: groups, other tools, and models.
     pub(crate) fn guarded(&self) -> impl Iterator<Item = &Arc<ToolEntry>> {
+        let groups = self.groups.values().map(|group| &group.entry);
         self.entries()
+            .filter(|entry| entry.group.is_none())
+            .chain(groups)
             .chain(self.model_entries.values().map(|model| &model.gate))
     }
 
@@ -105,6 +126,21 @@ impl ToolSet {
 
     pub(crate) fn version(&self) -> u64 {
         self.version
+    }
+
+    fn group(&self, tool: &str) -> Option<&ToolGroup> {
+        self.groups.get(tool.split_once('.')?.0)
+    }
+
+    /// Whether a group has reserved this name.
+    pub(crate) fn is_in_group(&self, tool: &str) -> bool {
+        self.group(tool).is_some()
+    }
+
+    /// Whether a group has this tool, or may have it once its tools are known.
+    pub(super) fn expects(&self, tool: &str) -> bool {
+        self.group(tool)
+            .is_some_and(|group| !group.is_listed || self.tools.contains_key(tool))
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Arc<ToolEntry>> {
@@ -139,13 +175,16 @@ impl ToolCatalog for ToolSet {
     }
 }
 
-fn compile(tool: Arc<dyn Tool>) -> Result<Arc<ToolEntry>, Error> {
+fn compile(tool: Arc<dyn Tool>, set: &ToolSet) -> Result<Arc<ToolEntry>, Error> {
     let spec = tool.spec();
     let schema = Schema::compile(&spec.input_schema).map_err(|detail| Error::Schema {
         tool: spec.name.to_string(),
         detail,
     })?;
-    Ok(Arc::new(ToolEntry::new(spec, schema, tool)))
+    let group = set.group(spec.name.as_str());
+    let mut entry = ToolEntry::new(spec, schema, tool);
+    entry.group = group.map(|group| group.entry.clone());
+    Ok(Arc::new(entry))
 }
 
 /// The tools of a running node.
@@ -163,7 +202,9 @@ impl Registry {
     }
 
     pub(crate) fn get(&self, tool: &str) -> Option<Arc<ToolEntry>> {
-        self.0.borrow().tools.get(tool).cloned()
+        let set = self.0.borrow();
+        let group = || Some(&set.groups.get(tool.strip_suffix(".*")?)?.entry);
+        set.tools.get(tool).or_else(group).cloned()
     }
 
     pub(crate) fn model(&self, name: &str) -> Option<Arc<ModelEntry>> {
@@ -185,7 +226,7 @@ impl Registry {
 
     /// Adds a tool; one of the same name is replaced. Its calls in progress end as they would have.
     pub(crate) fn put(&self, tool: Arc<dyn Tool>) -> Result<(), Error> {
-        let entry = compile(tool)?;
+        let entry = compile(tool, &self.current())?;
         let name = entry.spec().name.to_string();
         let mut result = Ok(());
         self.change(|tools| {
@@ -200,6 +241,30 @@ impl Registry {
             true
         });
         result
+    }
+
+    /// Replaces all tools of a group at once. Those that it has already keep their entries.
+    pub(crate) fn put_group(&self, group: &str, tools: Vec<Arc<dyn Tool>>) -> Result<(), Error> {
+        let (before, prefix) = (self.current(), format!("{group}."));
+        let mut entries = Vec::new();
+        for tool in tools {
+            let name = tool.spec().name.to_string();
+            let entry = match before.tools.get(&name) {
+                Some(entry) if std::ptr::addr_eq(entry.tool(), tool.as_ref()) => entry.clone(),
+                Some(_) | None => compile(tool, &before)?,
+            };
+            entries.push((name, entry));
+        }
+        self.0.send_modify(|set| {
+            let set = Arc::make_mut(set);
+            set.version += 1;
+            set.tools.retain(|name, _| !name.starts_with(&prefix));
+            set.tools.extend(entries);
+            if let Some(group) = set.groups.get_mut(group) {
+                group.is_listed = true;
+            }
+        });
+        Ok(())
     }
 
     /// Adds or replaces a declared tool. No step relies on its being pure: the start of a task is always durable.

@@ -105,6 +105,9 @@ fn next_revision(services: &Services, record: &ToolRecord) -> i64 {
 }
 
 fn check_name(services: &Services, name: &ToolName) -> Result<(), DeclareError> {
+    if services.tools.current().is_in_group(name.as_str()) {
+        return Err(DeclareError::OfServer(name.clone()));
+    }
     let is_built_in =
         services.tools.get(name.as_str()).is_some() && services.board.tool(name).is_none();
     match is_built_in || RESERVED.contains(&name.as_str()) {

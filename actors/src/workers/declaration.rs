@@ -58,6 +58,11 @@ pub enum DeclareError {
     /// The name belongs to Crane.
     #[error("the name \"{0}\" belongs to a built-in tool, which cannot be declared or deleted")]
     Reserved(ToolName),
+    /// The name begins with that of an MCP server.
+    #[error(
+        "the name \"{0}\" belongs to a configured MCP server, and cannot be declared or deleted; choose another prefix"
+    )]
+    OfServer(ToolName),
     /// A part of the declaration is not valid.
     #[error("{0}")]
     Invalid(crane_core::plan::Finding),

@@ -81,7 +81,7 @@ impl From<DeclareError> for RouteError {
         match error {
             DeclareError::Invalid(finding) => Self::invalid(&[finding]),
             DeclareError::Store(error) => error.into(),
-            DeclareError::Reserved(_) | DeclareError::TooMany => {
+            DeclareError::Reserved(_) | DeclareError::OfServer(_) | DeclareError::TooMany => {
                 Self::new(ErrorKind::Conflict, error.to_string())
             }
         }

@@ -1,4 +1,4 @@
-//! The tools that workers have declared, for the check of a plan outside their node.
+//! The tools of workers and MCP servers, for the check of a plan outside their node.
 
 use std::sync::Arc;
 
@@ -46,7 +46,10 @@ pub(super) fn tools(document: &Document, place: &Place, config: &Config) -> Vec<
         output::note("warning: cannot read the declared tools; `crane tools list` shows why");
         Vec::new()
     });
-    let declared = all.into_iter().filter(|tool| tool.schema.is_some());
+    // No built-in tool has a dot in its name, and every tool of an MCP server has.
+    let declared = all
+        .into_iter()
+        .filter(|tool| tool.schema.is_some() || tool.name.contains('.'));
     declared
         .map(|tool| Arc::new(DescribedTool(tool)) as _)
         .collect()

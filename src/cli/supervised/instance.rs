@@ -11,10 +11,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::failure::Failure;
-use super::super::process::{self, Pipes, ProcessGroup, ProcessGuard};
 use super::super::remote::{SERVER_VARIABLE, TOKEN_VARIABLE};
 use crate::config::{self, WorkerConfig};
 use crate::output;
+use crate::process::{self, Pipes, ProcessGroup, ProcessGuard};
 
 type Stopping = watch::Receiver<Option<Duration>>;
 

@@ -18,8 +18,8 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::time::timeout;
 
 use super::super::failure::Failure;
-use super::super::process::{self, Pipes, ProcessGroup, ProcessGuard};
 use crate::output;
+use crate::process::{self, Pipes, ProcessGroup, ProcessGuard};
 
 /// With `--env`, this variable has the idempotency key of the task.
 const KEY_VARIABLE: &str = "CRANE_TASK_KEY";
@@ -56,7 +56,8 @@ impl Script {
             program: program.clone(),
             arguments: arguments.to_vec(),
             variables,
-            guard: ProcessGuard::start()?,
+            guard: ProcessGuard::start()
+                .map_err(|error| Failure::failed(format!("cannot start a process: {error}")))?,
         })
     }
 

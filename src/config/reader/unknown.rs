@@ -6,7 +6,11 @@ use super::super::origin::{Finding, Origin};
 use super::{PREFIX, Reader, is_below, variable};
 
 /// Sections whose members are tables that the user names, and what to write for each.
-const TABLES: [(&str, &str); 3] = [
+const TABLES: [(&str, &str); 4] = [
+    (
+        "mcp",
+        "an MCP server needs a section of its own; write [mcp.NAME] with command or url",
+    ),
     (
         "workers",
         "a worker needs a section of its own; write [workers.NAME] with command",

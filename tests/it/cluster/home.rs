@@ -188,3 +188,18 @@ fn a_node_that_has_met_no_seed_reports_it_and_refuses_keys() {
         a.serving.said().contains("has met no other member")
     });
 }
+
+#[test]
+fn an_mcp_client_may_use_another_node_for_each_call() {
+    let (nodes, _) = three();
+    let call = |node: usize, name, arguments: Value| {
+        crate::mcp::server::call(&nodes[node].serving, "none", name, &arguments)
+    };
+    let plan = json!({ "steps": [{ "id": "q", "wait": { "ask": "Who?" } }] });
+    let id = &call(0, "submit_run", json!({ "plan": plan }))["run_id"];
+    call(1, "answer_run", json!({ "run_id": id, "answer": "Ada" }));
+    assert_eq!(
+        call(2, "wait_for_run", json!({ "run_id": id }))["result"],
+        "Ada"
+    );
+}

@@ -14,6 +14,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crane_core::limits;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
@@ -21,45 +22,44 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::net::unix::pipe::{Receiver, Sender};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::failure::Failure;
-use super::interrupt::Interrupt;
 use crate::output;
+
+/// Whether this program has the command `guard`. One that embeds a node does not, and must not start itself again.
+pub(crate) static HAS_GUARD: AtomicBool = AtomicBool::new(false);
 
 /// Starts processes, and has them killed when this one ends.
 #[derive(Clone, Debug)]
-pub(super) struct ProcessGuard(Arc<ChildStdin>);
+pub(crate) struct ProcessGuard(Option<Arc<ChildStdin>>);
 
 /// A child and all processes that it starts.
-pub(super) struct ProcessGroup {
+pub(crate) struct ProcessGroup {
     /// `None` once it was reaped.
     child: Option<Child>,
     guard: ProcessGuard,
 }
 
 /// The standard streams of a child.
-pub(super) struct Pipes {
-    pub(super) stdin: Sender,
-    pub(super) stdout: Receiver,
-    pub(super) stderr: Receiver,
+pub(crate) struct Pipes {
+    pub(crate) stdin: Sender,
+    pub(crate) stdout: Receiver,
+    pub(crate) stderr: Receiver,
 }
 
 impl ProcessGuard {
-    pub(super) fn start() -> Result<Self, Failure> {
-        let start = || {
-            let mut guard = Command::new(std::env::current_exe()?);
-            guard.arg("guard").env_clear().process_group(0);
-            guard
-                .stdin(Stdio::piped())
-                .stdout(Stdio::null())
-                .stderr(Stdio::null());
-            pipe(guard.spawn()?.stdin)
-        };
-        let pipe =
-            start().map_err(|error| Failure::failed(format!("cannot start a process: {error}")))?;
-        Ok(Self(Arc::new(pipe.into())))
+    pub(crate) fn start() -> io::Result<Self> {
+        if !HAS_GUARD.load(Ordering::Relaxed) {
+            return Ok(Self(None));
+        }
+        let mut guard = Command::new(std::env::current_exe()?);
+        guard.arg("guard").env_clear().process_group(0);
+        guard
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        Ok(Self(Some(Arc::new(pipe(guard.spawn()?.stdin)?.into()))))
     }
 
-    pub(super) fn spawn(&self, command: &mut Command) -> io::Result<(ProcessGroup, Pipes)> {
+    pub(crate) fn spawn(&self, command: &mut Command) -> io::Result<(ProcessGroup, Pipes)> {
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -83,7 +83,9 @@ impl ProcessGuard {
     fn send(&self, sign: char, child: &Child) {
         // One write, so that the lines of several threads do not mix.
         let line = format!("{sign}{}\n", child.id());
-        if let Err(error) = (&*self.0).write_all(line.as_bytes()) {
+        if let Some(mut pipe) = self.0.as_deref()
+            && let Err(error) = pipe.write_all(line.as_bytes())
+        {
             tracing::warn!(%error, "the guard process is gone; child processes would outlive a crash");
         }
     }
@@ -97,14 +99,14 @@ fn pipe(stream: Option<impl Into<OwnedFd>>) -> io::Result<OwnedFd> {
 
 impl ProcessGroup {
     /// Sends SIGTERM to all its processes.
-    pub(super) fn terminate(&self) {
+    pub(crate) fn terminate(&self) {
         if let Some(child) = &self.child {
             let _ = kill_process_group(Pid::from_child(child), Signal::TERM);
         }
     }
 
     /// Waits for the end of the child, and kills what it leaves behind. Safe to cancel.
-    pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
+    pub(crate) async fn wait(&mut self) -> io::Result<ExitStatus> {
         let mut changes = signal(SignalKind::child())?;
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let pid = Pid::from_child(self.child.as_ref().ok_or(io::ErrorKind::NotFound)?);
@@ -132,7 +134,7 @@ impl Drop for ProcessGroup {
 }
 
 /// How a process has ended, as the predicate of a sentence.
-pub(super) fn ending(status: ExitStatus) -> String {
+pub(crate) fn ending(status: ExitStatus) -> String {
     match status.code() {
         Some(code) => format!("exited with code {code}"),
         None => format!(
@@ -143,7 +145,7 @@ pub(super) fn ending(status: ExitStatus) -> String {
 }
 
 /// Copies a stream to the log, each line behind `name`. Returns the last line that is not empty.
-pub(super) async fn log_lines(
+pub(crate) async fn log_lines(
     name: &str,
     stream: Receiver,
     mask: impl Fn(String) -> String,
@@ -166,9 +168,12 @@ pub(super) async fn log_lines(
 }
 
 /// `crane guard`: kills the groups that are left when its standard input ends.
-pub(super) async fn guard() -> Result<u8, Failure> {
+pub(crate) async fn guard() -> io::Result<()> {
     // A service manager sends SIGTERM to all processes, and this one has to be the last.
-    let _ignored = Interrupt::listen()?;
+    let _ignored = (
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+    );
     let mut groups = HashSet::new();
     for line in io::stdin().lines().map_while(Result::ok) {
         match line.parse::<i32>() {
@@ -180,5 +185,5 @@ pub(super) async fn guard() -> Result<u8, Failure> {
     for group in groups.into_iter().filter_map(Pid::from_raw) {
         let _ = kill_process_group(group, Signal::KILL);
     }
-    Ok(0)
+    Ok(())
 }

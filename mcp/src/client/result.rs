@@ -1,0 +1,181 @@
+//! Responses and failures of a server as outputs and errors of steps.
+//!
+//! The kind of an error states what is known: `Unavailable` only if the request was certainly not delivered,
+//! `Disconnected` if it may have had its effect.
+
+use std::error::Error;
+use std::time::Duration;
+
+use crane_core::limits;
+use crane_core::tool::{ErrorKind, ToolError};
+use rmcp::ServiceError;
+use rmcp::model::{ErrorCode, ErrorData};
+use rmcp::service::ClientInitializeError;
+use rmcp::transport::DynamicTransportError;
+use rmcp::transport::streamable_http_client::StreamableHttpError;
+use serde_json::{Map, Value};
+
+/// How the errors begin that `rmcp` makes up for requests whose session has ended.
+const SESSION_LOST: [&str; 2] = ["Session expired", "streamable HTTP "];
+
+/// The output for the result of a call: `text`, `json` and `content`.
+pub(super) fn output(result: &Value) -> Result<Value, ToolError> {
+    match result["resultType"].as_str() {
+        None | Some("complete") => {}
+        Some("input_required") => {
+            return Err(ToolError::permanent(
+                "the tool asks for further input during the call, which is not supported; pass all that it needs in its input",
+            ));
+        }
+        Some(other) => {
+            return Err(ToolError::permanent(format!(
+                "unsupported type of result {other:?}"
+            )));
+        }
+    }
+    let parts = result["content"].as_array().into_iter().flatten();
+    let (texts, others): (Vec<_>, Vec<_>) = parts.partition(|part| part["type"] == "text");
+    let texts: Vec<_> = texts
+        .iter()
+        .filter_map(|part| part["text"].as_str())
+        .collect();
+    let (text, json) = (texts.join("\n"), result.get("structuredContent"));
+    if result["isError"] == true {
+        return Err(ToolError::permanent(match json {
+            _ if !text.is_empty() => text,
+            Some(json) => json.to_string(),
+            None => "the tool failed without a message".to_owned(),
+        }));
+    }
+    let mut output = Map::new();
+    // Servers repeat structured content for old clients; a model would be paid to read it twice.
+    if json.is_none() || serde_json::from_str::<Value>(&text).ok().as_ref() != json {
+        output.insert("text".to_owned(), text.into());
+    }
+    output.extend(json.map(|json| ("json".to_owned(), json.clone())));
+    if !others.is_empty() {
+        output.insert("content".to_owned(), others.into_iter().cloned().collect());
+    }
+    Ok(output.into())
+}
+
+pub(super) fn of_request(error: ServiceError) -> ToolError {
+    match error {
+        ServiceError::McpError(error) => of_response(&error),
+        ServiceError::TransportSend(error) => of_transport(&error),
+        ServiceError::TransportClosed => ToolError::new(
+            ErrorKind::Disconnected,
+            "closed the connection before its response",
+        ),
+        other => ToolError::new(
+            ErrorKind::Disconnected,
+            format!("sent no valid response: {other}"),
+        ),
+    }
+}
+
+pub(super) fn of_handshake(error: ClientInitializeError) -> String {
+    match error {
+        ClientInitializeError::LegacyFallbackFailed { fallback, .. } => of_handshake(*fallback),
+        ClientInitializeError::TransportError { error, .. } => of_transport(&error).to_string(),
+        other => format!("failed in the handshake: {other}"),
+    }
+}
+
+fn of_response(error: &ErrorData) -> ToolError {
+    let ErrorData { code, message, .. } = error;
+    let kind = if SESSION_LOST.iter().any(|lost| message.starts_with(lost)) {
+        ErrorKind::Disconnected
+    } else if *code == ErrorCode::INVALID_PARAMS {
+        ErrorKind::InvalidInput
+    } else {
+        ErrorKind::Transient
+    };
+    ToolError::new(kind, format!("failed with error {}: {message}", code.0))
+}
+
+fn of_transport(error: &DynamicTransportError) -> ToolError {
+    type Http = StreamableHttpError<reqwest::Error>;
+    let unsent = |cause| {
+        ToolError::new(
+            ErrorKind::Unavailable,
+            format!("cannot be reached: {cause}"),
+        )
+    };
+    let lost = |cause| {
+        ToolError::new(
+            ErrorKind::Disconnected,
+            format!("sent no valid response: {cause}"),
+        )
+    };
+    let error = &*error.error;
+    match error.downcast_ref::<Http>() {
+        Some(Http::Client(error)) if error.is_connect() => unsent(cause(error)),
+        Some(Http::Client(error)) => lost(cause(error)),
+        Some(Http::AuthRequired(_) | Http::InsufficientScope(_)) => {
+            ToolError::transient("refuses the credentials; check its headers in the configuration")
+        }
+        Some(Http::HttpStatus(response)) => {
+            let seconds = response
+                .retry_after
+                .as_ref()
+                .and_then(|text| text.parse().ok());
+            let kind = match response.status {
+                429 if seconds.is_some() => ErrorKind::RateLimited,
+                ..500 | 503 => ErrorKind::Transient,
+                // A proxy may have passed the request on.
+                _ => ErrorKind::Disconnected,
+            };
+            ToolError {
+                retry_after: seconds
+                    .map(|seconds| Duration::from_secs(seconds).min(limits::BREAKER_WAIT)),
+                ..ToolError::new(kind, format!("responded with status {}", response.status))
+            }
+        }
+        // The line was not written to its end.
+        None if error.is::<std::io::Error>() => unsent(cause(error)),
+        Some(_) | None => lost(cause(error)),
+    }
+}
+
+/// The innermost error; outer ones contain the URL, which may contain a key.
+pub(super) fn cause(mut error: &dyn Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn keeps_each_part_of_a_result_once() {
+        let text = |text: &str| json!({ "type": "text", "text": text });
+        let (image, data) = (
+            json!({ "type": "image", "data": "AA==" }),
+            json!({ "n": 1 }),
+        );
+        for (result, expected) in [
+            (json!({}), json!({ "text": "" })),
+            (
+                json!({ "content": [text("a"), image, text("b")] }),
+                json!({ "text": "a\nb", "content": [image] }),
+            ),
+            (
+                json!({ "content": [text("{\"n\": 1}")], "structuredContent": data }),
+                json!({ "json": data }),
+            ),
+            (
+                json!({ "content": [text("one")], "structuredContent": data }),
+                json!({ "text": "one", "json": data }),
+            ),
+        ] {
+            assert_eq!(output(&result), Ok(expected));
+        }
+        assert!(output(&json!({ "resultType": "input_required" })).is_err());
+    }
+}

@@ -1,0 +1,63 @@
+//! What the tools of a server share with its supervisor: the current connection.
+
+use std::sync::Arc;
+
+use crane_core::tool::{ErrorKind, ToolError, UNAVAILABLE};
+use tokio::sync::watch;
+
+use super::config::McpConfig;
+use super::connection::McpConnection;
+
+/// One server, over all its connections.
+pub(super) struct Upstream {
+    pub(super) config: McpConfig,
+    pub(super) state: watch::Sender<UpstreamState>,
+}
+
+pub(super) enum UpstreamState {
+    Starting,
+    Connected(Arc<McpConnection>),
+    /// With the reason, as a predicate.
+    Down(String),
+}
+
+impl Upstream {
+    /// Waits for the outcome of the first try to connect.
+    pub(super) async fn tried(&self) {
+        let mut state = self.state.subscribe();
+        let _ = state
+            .wait_for(|state| !matches!(state, UpstreamState::Starting))
+            .await;
+    }
+
+    /// Waits for a connection.
+    pub(super) async fn connected(&self) {
+        let mut state = self.state.subscribe();
+        let _ = state
+            .wait_for(|state| matches!(state, UpstreamState::Connected(open) if open.is_open()))
+            .await;
+    }
+
+    pub(super) fn connection(&self) -> Result<Arc<McpConnection>, ToolError> {
+        let state = self.state.borrow();
+        let problem = match &*state {
+            UpstreamState::Connected(connection) => return Ok(connection.clone()),
+            UpstreamState::Starting => "is starting",
+            UpstreamState::Down(problem) => problem,
+        };
+        Err(self.error(ErrorKind::Unavailable, problem))
+    }
+
+    /// The error for a problem of the server, which is a predicate.
+    pub(super) fn error(&self, kind: ErrorKind, problem: &str) -> ToolError {
+        let prefix = if kind == ErrorKind::Unavailable {
+            UNAVAILABLE
+        } else {
+            ""
+        };
+        ToolError::new(
+            kind,
+            format!("{prefix}MCP server {} {problem}", self.config.name),
+        )
+    }
+}

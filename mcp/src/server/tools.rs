@@ -1,0 +1,224 @@
+//! The tools that the server offers: its own, and one for each stored plan.
+
+use crane_core::limits;
+use rmcp::model::{Tool, ToolAnnotations};
+use serde_json::{Map, Value, json};
+
+use super::api::{self, CraneApi, Reply};
+
+/// The prefix for a plan that has the name of a built-in tool. No plan has a dot in its name.
+const PLAN: &str = "plan.";
+
+/// A tool that every node offers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Builtin {
+    Submit,
+    Wait,
+    Get,
+    ListRuns,
+    Answer,
+    Cancel,
+    ListWaits,
+    ListTools,
+}
+
+const BUILTINS: [(Builtin, &str, &str); 8] = [
+    (
+        Builtin::Submit,
+        "submit_run",
+        "Starts a durable run from one of prompt, plan and plan_name, and waits for its result.",
+    ),
+    (
+        Builtin::Wait,
+        "wait_for_run",
+        "Waits until a run ends or needs an answer, or the time is over; returns its status and result.",
+    ),
+    (
+        Builtin::Get,
+        "get_run",
+        "Returns a run with its plan and the input and output of each step.",
+    ),
+    (Builtin::ListRuns, "list_runs", "Lists runs, newest first."),
+    (
+        Builtin::Answer,
+        "answer_run",
+        "Ends a wait of a run: a question (step, answer), an approval (step, approved) or a signal (signal, answer).",
+    ),
+    (Builtin::Cancel, "cancel_run", "Cancels a run."),
+    (
+        Builtin::ListWaits,
+        "list_waits",
+        "Lists the steps that wait for an approval, an answer or a signal.",
+    ),
+    (
+        Builtin::ListTools,
+        "list_tools",
+        "Lists the tools that steps of a plan can call, with their input schemas.",
+    ),
+];
+
+impl Builtin {
+    pub(super) fn named(name: &str) -> Option<Self> {
+        BUILTINS
+            .iter()
+            .find(|tool| tool.1 == name)
+            .map(|tool| tool.0)
+    }
+
+    fn properties(self) -> Value {
+        let field =
+            |kind: &str, description: &str| json!({ "type": kind, "description": description });
+        let id = field("string", "The id of the run");
+        let wait = json!({
+            "type": "number", "description": "How long to wait at most; 0 returns at once",
+            "minimum": 0, "maximum": limits::LONGEST_WAIT.as_secs(), "default": limits::MCP_WAIT.as_secs(),
+        });
+        let label = field("string", "Only runs with this label, as NAME=VALUE");
+        let limit = field("integer", "1 to 100; 10 by default");
+        let key = field("string", "A repeated call with the same key counts once");
+        match self {
+            Self::Submit => json!({
+                "prompt": field("string", "The goal in words"),
+                "plan": field("object", r#"A plan, such as {"steps": [{"id": "a", "tool": "calculator", "input": {"expression": "${input.n} * 2"}}]}; later steps use ${steps.a.output}"#),
+                "plan_name": field("string", "The name of a stored plan"),
+                "input": field("object", "The input of the run"),
+                "labels": field("object", "Names and strings, to find the run later"),
+                "idempotency_key": key,
+                "wait_seconds": wait,
+            }),
+            Self::Wait => json!({ "run_id": id, "wait_seconds": wait }),
+            Self::Get | Self::Cancel => json!({ "run_id": id }),
+            Self::ListRuns => json!({
+                "status": field("string", "pending, running, waiting, completed, failed or cancelled"),
+                "label": label, "limit": limit,
+                "before": field("string", "For the next page: the run_id of the last run"),
+            }),
+            Self::Answer => json!({
+                "run_id": id,
+                "step": field("string", "The address of the step; may be left out if only one waits"),
+                "answer": { "description": "The answer, or the data of the signal: any JSON that fits the schema of the wait" },
+                "approved": field("boolean", "The decision of the user about an approval"),
+                "comment": field("string", "A comment on that decision"),
+                "signal": field("string", "The name of a signal, in place of step"),
+            }),
+            Self::ListWaits => json!({
+                "kind": field("string", "approval, ask or signal"),
+                "label": label, "limit": limit,
+                "before": field("string", "For the next page: `next` of the last result"),
+            }),
+            Self::ListTools => json!({}),
+        }
+    }
+
+    /// Checks the names and types of arguments; the API checks their values.
+    pub(super) fn check(self, arguments: &Value) -> Result<(), String> {
+        let known = self.properties();
+        for (name, value) in members(arguments) {
+            let Some(field) = known.get(name) else {
+                let names: Vec<_> = members(&known).map(|(name, _)| name).collect();
+                return Err(format!("unknown argument {name:?}; known are {names:?}"));
+            };
+            if let (Some(wanted), Some(given)) = (field["type"].as_str(), type_of(value))
+                && wanted != given
+                && !(wanted == "integer" && value.is_u64())
+            {
+                return Err(format!("{name} must be of type {wanted}, not {given}"));
+            }
+        }
+        match known.get("run_id").is_some() && arguments["run_id"].is_null() {
+            true => Err("run_id is required".to_owned()),
+            false => Ok(()),
+        }
+    }
+}
+
+/// All tools, always in the same order.
+pub(super) async fn list(api: &dyn CraneApi) -> Reply<Vec<Tool>> {
+    let mut tools = Vec::new();
+    for (builtin, name, description) in BUILTINS {
+        let properties = builtin.properties();
+        let required = Vec::from_iter(properties.get("run_id").map(|_| "run_id"));
+        let schema = json!({ "type": "object", "properties": properties, "required": required, "additionalProperties": false });
+        let changes = matches!(builtin, Builtin::Submit | Builtin::Answer | Builtin::Cancel);
+        tools.push(tool(
+            name.to_owned(),
+            description.to_owned(),
+            &schema,
+            !changes,
+        ));
+    }
+    for summary in api::entries(api, "/plans").await? {
+        let name = summary["name"].as_str().unwrap_or_default();
+        tools.extend(
+            stored(api, name)
+                .await?
+                .map(|stored| of_plan(name, &stored["plan"])),
+        );
+    }
+    Ok(tools)
+}
+
+/// The name of the stored plan behind a tool, if there is one.
+pub(super) async fn plan_of<'a>(api: &dyn CraneApi, tool: &'a str) -> Reply<Option<&'a str>> {
+    let name = tool.strip_prefix(PLAN).unwrap_or(tool);
+    Ok(stored(api, name).await?.map(|_| name))
+}
+
+async fn stored(api: &dyn CraneApi, name: &str) -> Reply<Option<Value>> {
+    match api::get(api, format!("/plans/{}", api::escape(name))).await {
+        Err(error)
+            if error["error_type"]
+                .as_str()
+                .is_some_and(|kind| kind.ends_with("not_found")) =>
+        {
+            Ok(None)
+        }
+        found => found.map(Some),
+    }
+}
+
+/// A plan has no schema of its input, so the defaults stand in for one.
+fn of_plan(name: &str, plan: &Value) -> Tool {
+    let property = |(name, default): (&String, &Value)| {
+        let schema = type_of(default).map_or(
+            json!({}),
+            |kind| json!({ "type": kind, "default": default }),
+        );
+        (name.clone(), schema)
+    };
+    let properties: Map<_, _> = members(&plan["input"]).map(property).collect();
+    let description = match plan["final_goal"].as_str() {
+        Some(goal) => goal.to_owned(),
+        None => format!("Runs the stored plan {name}."),
+    };
+    let prefix = Builtin::named(name).map_or("", |_| PLAN);
+    let schema = json!({ "type": "object", "properties": properties });
+    tool(format!("{prefix}{name}"), description, &schema, false)
+}
+
+fn tool(name: String, description: String, schema: &Value, only_reads: bool) -> Tool {
+    let mut tool = Tool::new(
+        name,
+        description,
+        schema.as_object().cloned().unwrap_or_default(),
+    );
+    tool.annotations = Some(ToolAnnotations::new().read_only(only_reads));
+    tool
+}
+
+/// The members of an object; none of any other value.
+pub(super) fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+/// The type in JSON Schema; `None` for null, which counts as left out.
+fn type_of(value: &Value) -> Option<&'static str> {
+    match value {
+        Value::Null => None,
+        Value::Bool(_) => Some("boolean"),
+        Value::Number(_) => Some("number"),
+        Value::String(_) => Some("string"),
+        Value::Array(_) => Some("array"),
+        Value::Object(_) => Some("object"),
+    }
+}

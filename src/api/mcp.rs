@@ -1,0 +1,78 @@
+//! `POST /mcp`: the MCP server. Its tools send requests to the other routes, each checked against the caller's role.
+//!
+//! The route is not in the OpenAPI document: the protocol describes itself.
+
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use axum::extract::Request;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::{MethodRouter, post};
+use axum::{Extension, Router};
+use crane_api_types::BASE;
+use crane_mcp::server::{self, ApiCall, ApiReply, CraneApi};
+use futures_util::future::BoxFuture;
+use tower::ServiceExt;
+
+use super::auth::OnBehalfOf;
+use super::body;
+use super::error::ApiError;
+use super::state::Api;
+use crate::life::{Life, Phase};
+use crate::token::Caller;
+
+/// Where the server is.
+pub(super) const ROUTE: &str = "/mcp";
+
+/// The handler; `routes` is the rest of the API.
+pub(super) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
+    post(
+        move |Extension(caller): Extension<Caller>, request: Request| async move {
+            let (head, body) = request.into_parts();
+            let body = body::collect(&head.headers, body, api.limits.request_bytes).await?;
+            let local = Arc::new(LocalApi {
+                routes,
+                caller,
+                life: api.life.clone(),
+            });
+            Ok::<_, ApiError>(server::respond(local, Request::from_parts(head, body.into())).await)
+        },
+    )
+}
+
+struct LocalApi {
+    routes: Router,
+    caller: Caller,
+    life: Life,
+}
+
+impl CraneApi for LocalApi {
+    fn send(&self, call: ApiCall) -> BoxFuture<'_, Result<ApiReply, String>> {
+        Box::pin(async move {
+            // Ends waits, which would keep their connections open.
+            if self.life.phase() == Phase::Closing {
+                return Err("the node is stopping; try again".to_owned());
+            }
+            let mut request = Request::builder()
+                .method(call.method)
+                .uri(format!("{BASE}{}", call.path))
+                .header(CONTENT_TYPE, body::JSON)
+                .extension(OnBehalfOf(self.caller.clone()));
+            if let Some(key) = call.key {
+                request = request.header("idempotency-key", key);
+            }
+            let body = call
+                .body
+                .map_or_else(Body::empty, |body| body.to_string().into());
+            let request = request
+                .body(body)
+                .map_err(|error| format!("invalid argument: {error}"))?;
+            let Ok(response) = self.routes.clone().oneshot(request).await;
+            let (head, body) = response.into_parts();
+            let body = to_bytes(body, usize::MAX)
+                .await
+                .map_err(|error| error.to_string())?;
+            Ok(ApiReply::from_parts(head, body.into()))
+        })
+    }
+}
