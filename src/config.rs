@@ -17,6 +17,7 @@
 //! Relative paths start from the directory in which the program was started, also those in the
 //! configuration file.
 
+mod budgets;
 mod certificates;
 mod cluster;
 mod file;

@@ -42,6 +42,7 @@ pub mod tools;
 pub mod workers;
 
 mod background;
+pub mod conversations;
 mod error;
 mod hub;
 mod journal;

@@ -19,6 +19,7 @@ pub(crate) mod planner;
 pub(crate) mod tasks;
 mod tools;
 
+use crane_core::budget::BudgetKind;
 use crane_core::event::{Event, WaitKind};
 use crane_core::run::OpenWaits;
 use crane_core::tool::ErrorKind;
@@ -159,6 +160,8 @@ pub(crate) struct RuntimeMetrics {
     pub(crate) submitted: Count,
     pub(crate) reopened: Count,
     signals: Count,
+    /// By [`BudgetKind`].
+    exhausted: [Counter; 5],
     pub(crate) deduplicated: Counter,
     pub(crate) queue_wait: Histogram,
     pub(crate) schedule_to_start: Histogram,
@@ -193,6 +196,8 @@ impl RuntimeMetrics {
             kinds: ActorKind::ALL.map(KindMetrics::new),
             submitted: Count::new(counter!("crane_runs_submitted_total")),
             reopened: Count::new(counter!("crane_runs_reopened_total")),
+            exhausted: BudgetKind::ALL
+                .map(|kind| counter!("crane_budget_exhausted_total", "kind" => kind.as_str())),
             signals: Count::new(counter!("crane_signals_total")),
             deduplicated: plain("crane_runs_deduplicated_total"),
             queue_wait: histogram!("crane_run_queue_wait_seconds"),
@@ -238,6 +243,10 @@ impl RuntimeMetrics {
                 }
                 Event::RunReopened { .. } => {
                     self.reopened.one();
+                    continue;
+                }
+                Event::BudgetExhausted { kind, .. } => {
+                    self.exhausted[*kind as usize].increment(1);
                     continue;
                 }
                 Event::SignalReceived { .. } => {

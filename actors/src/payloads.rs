@@ -65,7 +65,7 @@ impl PayloadReader {
     }
 
     /// The values of these references, for the run that has asked for them.
-    pub(crate) async fn load(&self, references: &[Json]) -> Result<Vec<Payload>, ReadError> {
+    pub async fn load(&self, references: &[Json]) -> Result<Vec<Payload>, ReadError> {
         let mut loaded = Vec::with_capacity(references.len());
         for reference in references {
             if let Some(&PayloadRef { hash, .. }) = reference.reference() {

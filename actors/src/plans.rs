@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crane_core::plan::Finding;
+use crane_core::tool::ToolCatalog;
 use crane_core::{Json, Limits, Plan, limits};
 use serde_json::Value;
 
@@ -43,6 +44,9 @@ impl PlanCache {
             return Ok(entry.plan);
         }
         let plan = Arc::new(Plan::check(source, tools, limits)?);
+        if let Some(finding) = plan.lacks_models(tools.models()) {
+            return Err(vec![finding]);
+        }
         self.put(text, &plan, version);
         Ok(plan)
     }

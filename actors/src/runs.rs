@@ -9,6 +9,7 @@
 use std::fmt;
 
 use crane_core::RunId;
+use crane_core::model::{Conversation, EarlierStep};
 use crane_core::run::Signal;
 use futures_util::future::BoxFuture;
 
@@ -31,6 +32,13 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
 
     /// Sends something to a run. A repeat is recognized by the signal's key, or by the step that it answers.
     fn signal(&self, id: RunId, signal: Signal) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// The conversation of a step without those that it continues; from its last summary unless it `is_whole`.
+    fn conversation(
+        &self,
+        of: &EarlierStep,
+        is_whole: bool,
+    ) -> BoxFuture<'_, Result<Conversation, Unreached>>;
 
     /// Cancels a run; succeeds as well when the run has ended already.
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;

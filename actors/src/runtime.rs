@@ -174,7 +174,7 @@ impl Runtime {
     /// another answer, or the data is not what it asks for.
     pub async fn signal(&self, id: RunId, mut signal: Signal) -> Result<Run, ChangeError> {
         let known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
-        let findings = check_signal(&known, &signal);
+        let findings = check_signal(&known, &signal, &self.services.tools.current());
         if !findings.is_empty() {
             return Err(ChangeError::Invalid(findings));
         }
@@ -207,7 +207,9 @@ impl Runtime {
                 return Err(ChangeError::NotFound(id));
             };
             // It would otherwise be woken for nothing, and could get ahead of others that wait.
-            if matches!(input, Input::Retry(_)) && !known.status.is_reopenable() {
+            if matches!(&input, Input::Retry(options) if options.budget.is_none() || known.waits.is_empty())
+                && !known.status.is_reopenable()
+            {
                 let (input, status) = ("retry", known.status);
                 return Err(Rejected::WrongStatus { input, status }.into());
             }

@@ -15,6 +15,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crane_core::event::{Accepted, Labels};
+use crane_core::model::ModelCall;
 use crane_core::plan::Delivery;
 use crane_core::run::{Outcome, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
@@ -23,6 +25,7 @@ use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 
 use crate::mailbox::Mailbox;
 use crate::metrics::ActorKind;
+use crate::models::{self, Calling};
 use crate::probe;
 use crate::run::RunMsg;
 use crate::secrets::{Filled, GivenSecret};
@@ -55,7 +58,8 @@ pub(crate) struct Work {
     pub(crate) tool: Option<Arc<ToolEntry>>,
     pub(crate) run: RunId,
     pub(crate) start: Box<StartStep>,
-    pub(crate) trace_id: Option<Arc<str>>,
+    /// The labels and the trace of the run.
+    pub(crate) accepted: Option<Arc<Accepted>>,
     pub(crate) followers: Followers,
     pub(crate) scheduled: tokio::time::Instant,
 }
@@ -175,7 +179,65 @@ impl Work {
         Ok((filled, links.collect()))
     }
 
+    fn origin(&self) -> Origin {
+        Origin {
+            run: self.run,
+            step: self.start.address.clone(),
+            turn: self.start.turn,
+            index: self.start.step,
+            round: self.start.round,
+            attempt: self.start.attempt,
+        }
+    }
+
+    fn trace_id(&self) -> Option<Arc<str>> {
+        self.accepted.as_ref()?.trace_id.clone()
+    }
+
+    /// How long the attempt may still wait for its tool or model.
+    fn wait_limit(&self, services: &Services) -> WaitLimit {
+        let waited = self
+            .start
+            .refused_since
+            .map_or(Duration::ZERO, |at| services.clock.now().since(at));
+        WaitLimit::of_step(self.start.start_within).after(waited)
+    }
+
+    /// Sends one request to a model, and its text to those who follow the run.
+    async fn ask_model(&self, services: &Services, call: &ModelCall) -> Report {
+        let (origin, no_labels) = (self.origin(), Labels::new());
+        let how = Calling {
+            origin: Some(&origin),
+            labels: self
+                .accepted
+                .as_ref()
+                .map_or(&no_labels, |accepted| &accepted.labels),
+            trace_id: self.trace_id(),
+            timeout: self.start.timeout,
+            wait_limit: self.wait_limit(services),
+        };
+        let mut text = self.followers.text(&origin);
+        let called = models::call(services, self.term.as_deref(), call, how, &mut |piece| {
+            text.push(piece)
+        })
+        .await;
+        let waited = self.scheduled.elapsed().saturating_sub(called.took);
+        services.metrics.schedule_to_start.record(waited);
+        Report {
+            outcome: match called.result {
+                Ok(completion) => Outcome::Answered(Arc::new(completion)),
+                Err(failure) if called.is_put_off => Outcome::Refused(failure.error),
+                Err(failure) => Outcome::Unanswered(failure),
+            },
+            duration_us: u64::try_from(called.took.as_micros()).unwrap_or(u64::MAX),
+            taken_until: None,
+        }
+    }
+
     async fn attempt(&self, services: &Services) -> Report {
+        if let Some(call) = &self.start.model {
+            return Box::pin(self.ask_model(services, call)).await;
+        }
         let Some(tool) = &self.tool else {
             let (tools, now) = (services.tools.current(), services.clock.now());
             return Report::not_called(outage::missing(&tools, &self.start, now));
@@ -189,16 +251,6 @@ impl Work {
             Ok(filled) => filled,
             Err(error) => return Report::not_called(Outcome::Failed(error)),
         };
-        let origin = Origin {
-            run: self.run,
-            step: self.start.address.clone(),
-            turn: self.start.turn,
-            index: self.start.step,
-            round: self.start.round,
-            attempt: self.start.attempt,
-        };
-        let refused_since = self.start.refused_since;
-        let waited = refused_since.map_or(Duration::ZERO, |at| services.clock.now().since(at));
         let called = call::call(
             services,
             self.term.as_deref(),
@@ -207,11 +259,11 @@ impl Work {
                 input: input.value,
                 secrets: input.secrets,
                 links,
-                origin: Some(origin),
-                trace_id: self.trace_id.clone(),
+                origin: Some(self.origin()),
+                trace_id: self.trace_id(),
                 followers: self.followers.clone(),
                 timeout: self.start.timeout,
-                wait_limit: WaitLimit::of_step(self.start.start_within).after(waited),
+                wait_limit: self.wait_limit(services),
             },
         )
         .await;
@@ -312,8 +364,9 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
             start_within: None,
             refused_since: None,
             delivery: Delivery::AtLeastOnce,
+            model: None,
         }),
-        trace_id: None,
+        accepted: None,
         followers: Followers::default(),
         scheduled: tokio::time::Instant::now(),
     });

@@ -12,6 +12,7 @@
 //! Architecture Invariant: this crate has data and no behavior. It knows neither HTTP nor the runtime.
 
 mod access;
+mod agent;
 mod answer;
 mod cluster;
 mod declaration;
@@ -32,6 +33,7 @@ mod waiting;
 mod work;
 
 pub use access::{Identity, Role};
+pub use agent::{BudgetLimits, Message, MessageCall, Spent, StepUsage};
 pub use answer::ReceivedAnswer;
 pub use cluster::{Cluster, Member, MemberLoad, RemovedMember, ShardOwner};
 pub use declaration::{BreakerSettings, ToolDeclaration};

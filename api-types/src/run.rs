@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::agent::{BudgetLimits, Spent, StepUsage};
 use crate::names::{RunStatusName, StepKindName, StepStatusName};
 use crate::waiting::Waiting;
 
@@ -88,6 +89,14 @@ pub struct Run {
     pub result: Option<Json>,
     /// Why it failed.
     pub error: Option<String>,
+    /// The kind of its failure, such as `step_failed` or `budget_exhausted`.
+    pub reason: Option<String>,
+    /// What it may use; null without limits.
+    pub budget: Option<BudgetLimits>,
+    /// What it has used.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub spent: Spent,
     /// The number of its last event.
     #[schema(value_type = u64, minimum = 1)]
     pub seq: Seq,
@@ -174,6 +183,9 @@ pub struct RunPlan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = BTreeMap<String, Value>)]
     pub plans: Option<Value>,
+    /// What a run of it may use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<BudgetLimits>,
     /// Its steps.
     pub steps: Vec<PlannedStep>,
     /// What makes the result, where it is not the output of the last step.
@@ -257,6 +269,9 @@ pub struct PlannedStep {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String)]
     pub on_error: Option<Value>,
+    /// What it may use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<BudgetLimits>,
     /// Why the planner added it.
     pub reasoning: Option<String>,
 }
@@ -311,6 +326,24 @@ pub struct ExecutedStep {
     /// The items or turns of a loop, or the steps of a group as one part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parts: Option<PartCounts>,
+    /// What it may use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<BudgetLimits>,
+    /// What an agent or a step with a budget has used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spent: Option<Spent>,
+    /// The model of its last attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<String>,
+    /// The tokens of all its attempts; null if none were reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<StepUsage>,
+    /// Their price; null if it is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost_usd: Option<f64>,
+    /// Why the answer ends: `end`, `length` or `refusal`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop: Option<String>,
 }
 
 /// The items or turns of a step by how far they are.

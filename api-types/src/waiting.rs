@@ -36,4 +36,7 @@ pub struct DecisionComment {
     /// Why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
+    /// For an approval: other arguments for the call of an agent, or what is added to a budget.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<std::collections::BTreeMap<String, serde_json::Value>>,
 }

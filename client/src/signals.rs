@@ -67,8 +67,16 @@ impl Client {
         comment: Option<&str>,
     ) -> Result<RunSummary, Error> {
         let comment = comment.map(str::to_owned);
-        self.send_to(run, step, verb, &DecisionComment { comment })
-            .await
+        self.send_to(
+            run,
+            step,
+            verb,
+            &DecisionComment {
+                comment,
+                input: None,
+            },
+        )
+        .await
     }
 
     /// Answers the question of the step with this address.

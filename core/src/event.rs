@@ -18,7 +18,9 @@
 
 mod form;
 mod lease;
+mod model;
 mod value;
+mod wait;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,12 +28,16 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantNames};
 
+use crate::budget::{Budget, BudgetKind, OnExhausted};
 use crate::ids::{Attempt, Round, Seq, StepIndex};
 use crate::json::Json;
 use crate::names::named;
+use crate::plan::Delivery;
 use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
 pub use lease::TaskLease;
+pub use model::{AgentCall, Purpose, Reservation, Settlement};
+pub use wait::WaitKind;
 
 /// Labels of a run, sorted by key.
 pub type Labels = BTreeMap<String, String>;
@@ -126,16 +132,19 @@ pub enum FailureReason {
     Limit,
     /// The plan's `output` could not be evaluated.
     Output,
+    /// A call did not fit into a budget.
+    Budget,
 }
 
 impl FailureReason {
     /// All reasons.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Step,
         Self::Planning,
         Self::Poisoned,
         Self::Limit,
         Self::Output,
+        Self::Budget,
     ];
 
     /// The reason as users read it.
@@ -146,6 +155,7 @@ impl FailureReason {
             Self::Poisoned => "poisoned",
             Self::Limit => "limit_exceeded",
             Self::Output => "output_failed",
+            Self::Budget => "budget_exhausted",
         }
     }
 }
@@ -251,6 +261,9 @@ pub enum Event {
     StepsAdded {
         /// The items (from 0) or turns (from 1) that begin; 0 for a group.
         numbers: Numbers,
+        /// The calls that an agent's model has asked for in this turn; without any, its next turn begins.
+        #[serde(default)]
+        calls: Vec<AgentCall>,
     },
     /// The step waits.
     StepWaiting {
@@ -276,71 +289,35 @@ pub enum Event {
         #[serde(default, rename = "_key")]
         key: Option<u128>,
     },
+    /// The attempt that has just started calls a model, and its cost is reserved.
+    ModelCalled(Box<Reservation>),
+    /// That call has ended.
+    ModelSettled(Box<Settlement>),
+    /// The run or the step has another budget than its plan.
+    BudgetSet {
+        /// All of it.
+        budget: Box<Budget>,
+    },
+    /// The step has met the limit of a budget.
+    BudgetExhausted {
+        /// Which limit.
+        kind: BudgetKind,
+        /// What follows.
+        action: OnExhausted,
+        /// How far out the step with the budget is, 0 for this one; `None` for the run.
+        levels_up: Option<usize>,
+    },
+    /// A call that has waited for a person may start.
+    StepReleased {
+        /// Its arguments, if the person has changed them.
+        input: Option<Json>,
+    },
+    /// The step has this delivery from its tool or its agent, whatever these declare later.
+    DeliverySet {
+        /// The delivery.
+        delivery: Delivery,
+    },
 }
-
-/// What a step waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum WaitKind {
-    /// A time.
-    Time,
-    /// A signal.
-    Signal,
-    /// A person's yes or no.
-    Approval,
-    /// A person's answer.
-    Ask,
-    /// The next attempt, or the next turn.
-    Retry,
-    /// A tool whose breaker is open.
-    Breaker,
-    /// A tool that has used up its rate, or has asked for a pause.
-    Rate,
-    /// A free place of a tool.
-    AllBusy,
-    /// A worker that serves the tool.
-    NoWorker,
-}
-
-impl WaitKind {
-    /// All kinds.
-    pub const ALL: [Self; 9] = [
-        Self::Time,
-        Self::Signal,
-        Self::Approval,
-        Self::Ask,
-        Self::Retry,
-        Self::Breaker,
-        Self::Rate,
-        Self::AllBusy,
-        Self::NoWorker,
-    ];
-
-    /// The kinds that end when somebody sends something. Stores number them in this order, so that new ones
-    /// go to the end.
-    pub const ANSWERABLE: [Self; 3] = [Self::Signal, Self::Approval, Self::Ask];
-
-    /// Whether such a wait ends when somebody sends something.
-    pub fn is_answerable(self) -> bool {
-        Self::ANSWERABLE.contains(&self)
-    }
-
-    /// The kind as users read it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Time => "time",
-            Self::Signal => "signal",
-            Self::Approval => "approval",
-            Self::Ask => "ask",
-            Self::Retry => "retry",
-            Self::Breaker => "breaker",
-            Self::Rate => "rate",
-            Self::AllBusy => "all_busy",
-            Self::NoWorker => "no_worker",
-        }
-    }
-}
-
-named!(WaitKind);
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,6 +14,7 @@
 //! system or environment; a test reads `cargo metadata` and holds it.
 
 pub mod breaker;
+pub mod budget;
 pub mod delta;
 pub mod event;
 pub mod expr;

@@ -1,6 +1,11 @@
 //! Every bound of the system, in one place: past a bound the caller gets a clear error.
 
+mod agents;
+
 use std::time::Duration;
+
+use crate::budget::Budget;
+pub use agents::*;
 
 /// Longest `${...}` expression or `when` condition, in bytes. Under this cap the expression
 /// parser cannot overflow a 2 MiB stack, so it is not settable.
@@ -470,6 +475,10 @@ pub struct Limits {
     pub active_runs: usize,
     /// Accepted runs that may wait for a slot.
     pub pending_runs: usize,
+    /// The budget of a run, as far as its plan sets none.
+    pub default_budget: Budget,
+    /// The most that a run may have.
+    pub max_budget: Budget,
 }
 
 impl Default for Limits {
@@ -486,6 +495,8 @@ impl Default for Limits {
             parallel_steps: 256,
             active_runs: 10_000,
             pending_runs: 1_000_000,
+            default_budget: Budget::default(),
+            max_budget: Budget::default(),
         }
     }
 }

@@ -4,6 +4,11 @@
 //!   run ── ModelCall { model, request } ──> a wire ──> provider ──> Completion { reply, usage } or ModelFailure
 //! ```
 
+pub(crate) mod conversation;
+pub(crate) mod grant;
+mod specs;
+pub(crate) mod task;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,6 +18,9 @@ use serde_json::Value;
 use crate::money::Usd;
 use crate::names::named;
 use crate::tool::ToolError;
+pub use conversation::Conversation;
+pub use specs::tool_specs;
+pub use task::EarlierStep;
 
 /// The tool that gets one answer from a model.
 pub const LLM: &str = "llm";

@@ -8,6 +8,7 @@
 //! Here are the types; how they come about is in `check` and its neighbors, drawings in
 //! [`graph`], the published JSON Schema by [`schema()`]. Nothing here runs a step.
 
+mod agent;
 mod call;
 mod check;
 mod definition;
@@ -38,15 +39,18 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
+use crate::budget::Budget;
 use crate::expr::{InputNames, SecretRef};
 use crate::ids::{BodyIndex, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{self, Limits};
 use crate::tool::ToolCatalog;
 
+pub(crate) use agent::entries as agent_entries;
+pub(crate) use call::unknown_tool;
 pub use definition::{
-    Action, Body, BodyKind, Delivery, NamedPlan, OnError, Repeat, Step, StepKind, Tolerance, Wait,
-    WaitFor,
+    Action, AgentBodies, Body, BodyKind, Delivery, NamedPlan, OnError, Repeat, Step, StepKind,
+    Tolerance, Wait, WaitFor,
 };
 pub use duration::parse_duration;
 pub use findings::nearest;
@@ -102,6 +106,8 @@ pub struct Plan {
     pub written_plans: Option<Value>,
     /// The names under which a run of the plan can be answered.
     pub answers: Answers,
+    /// What a run of it may use.
+    pub budget: Option<Budget>,
 }
 
 impl Plan {
@@ -117,7 +123,11 @@ impl Plan {
     ) -> Result<Self, Vec<Finding>> {
         let against = check::Against { catalog, limits };
         let plan = check::compile(source, Json::from_value(source), Some(against))?;
-        Ok(plan.with_tools(catalog))
+        let findings = plan.check_models(catalog, limits);
+        findings
+            .is_empty()
+            .then(|| plan.with_tools(catalog))
+            .ok_or(findings)
     }
 
     /// Compiles a plan that was checked before it was stored. Tools and limits may have changed
@@ -161,7 +171,7 @@ impl Plan {
     /// Whether the output of a step follows from the steps inside of it.
     pub(crate) fn is_output_inside(&self, step: &Step) -> bool {
         let has_own = |body| self.body(body).output.is_some() && step.repeat.is_none();
-        step.body().is_some_and(|body| !has_own(body))
+        step.body().is_some_and(|body| !has_own(body)) && self.agent(step).is_none()
     }
 
     /// What kind of step it is, as its author wrote it.
@@ -181,6 +191,7 @@ impl Plan {
                     kind: BodyKind::Plan(..),
                     ..
                 } => StepKind::Plan,
+                _ if self.agent(step).is_some() => StepKind::Tool,
                 _ => StepKind::Group,
             },
         }
@@ -197,7 +208,7 @@ impl Plan {
                     steps,
                     ..
                 } => steps.first().and_then(|step| self.tool(step)),
-                _ => None,
+                _ => self.agent(step).map(|agent| &agent.tool),
             },
         }
     }
@@ -243,6 +254,9 @@ impl Plan {
             }
             for name in step.input.secrets() {
                 let problem = match (name, &step.action) {
+                    (Some(_), _) if step.is_model_call() || self.agent(step).is_some() => Some(
+                        "a model never gets a secret; use it in a plan that the agent can call".to_owned(),
+                    ),
                     (Some(name), Action::Call(tool)) => allows(name, tool).err(),
                     (Some(name), _) => Some(format!(
                         "a secret works only in the input of a tool; write \"secret://{name}\" there"

@@ -18,8 +18,11 @@
 //!   turn: all of the above for a batch of inputs, numbered and ready to be appended
 //! ```
 
+mod agent;
 mod arrival;
 mod attempts;
+mod budget;
+mod catalog;
 mod check;
 mod decide;
 mod early;
@@ -30,6 +33,7 @@ mod follow;
 pub mod graph;
 mod grow;
 mod hide;
+mod hold;
 mod link;
 mod messages;
 mod open_waits;
@@ -56,7 +60,10 @@ mod workers;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+pub use agent::state::ModelUse;
+pub use budget::ledger::Spent;
 pub use check::FoldError;
+pub use hold::Hold;
 pub use link::{LINK, LinkPlace, LinkRef, LinkTarget};
 pub use messages::{
     Decision, Effect, Input, Outcome, Rejected, RetryOptions, Signal, SignalKind, SignalTo,
@@ -69,10 +76,13 @@ pub use status::{Phase, RunStatus};
 pub use step::{StepState, StepStatus};
 
 use crate::event::{Accepted, FailureReason, WaitKind};
-use crate::ids::{Address, PartIndex, Round, RunId, Seq, StepIndex};
+use crate::ids::{Address, PartIndex, Round, RunId, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::plan::{Plan, Step};
 use crate::time::Timestamp;
+use agent::state::Agents;
+use budget::ledger::Ledger;
+use catalog::TurnCatalog;
 use graph::Graph;
 use part::{Group, Progress};
 use payloads::Payloads;
@@ -125,6 +135,14 @@ pub struct Run {
     unsettled: BTreeSet<StepIndex>,
     /// Steps with a wait that somebody can end.
     asking: BTreeMap<StepIndex, WaitKind>,
+    /// Calls that wait for a person or a budget before they start.
+    held: BTreeMap<StepIndex, Hold>,
+    /// What it has spent.
+    ledger: Ledger,
+    /// Its calls of models, and what else belongs to its agents.
+    agents: Agents,
+    /// The tools and models of its node, during a turn.
+    catalog: TurnCatalog,
     /// What was sent to it.
     signals: Signals,
     /// Its values that are stored apart.
@@ -177,6 +195,10 @@ impl Run {
             deadlines: BTreeSet::new(),
             unsettled: BTreeSet::new(),
             asking: BTreeMap::new(),
+            held: BTreeMap::new(),
+            ledger: Ledger::default(),
+            agents: Agents::default(),
+            catalog: TurnCatalog::default(),
             signals: Signals::default(),
             payloads: Payloads::default(),
             promised: 0,
@@ -247,6 +269,20 @@ impl Run {
     /// The step as the plan has it; `None` before there is a plan.
     pub fn definition(&self, step: StepIndex) -> Option<&Step> {
         self.graph.definition(self.plan.as_deref()?, step)
+    }
+
+    /// The tool that a step calls, be it in a loop or chosen by a model.
+    pub fn tool(&self, step: StepIndex) -> Option<&ToolName> {
+        match self.graph.call(step) {
+            Some(call) => (!call.is_plan).then_some(&call.name),
+            None => self.plan.as_deref()?.tool(self.definition(step)?),
+        }
+    }
+
+    /// The step and those around it, from the inside out.
+    fn outward_steps(&self, step: StepIndex) -> impl Iterator<Item = StepIndex> {
+        let around = |step: &StepIndex| self.graph.part(self.graph.part_of(*step))?.parent;
+        std::iter::successors(Some(step), around)
     }
 
     /// Where each step belongs.
@@ -320,6 +356,9 @@ impl PartialEq for Run {
             && self.deadlines == other.deadlines
             && self.unsettled == other.unsettled
             && self.asking == other.asking
+            && self.held == other.held
+            && self.ledger == other.ledger
+            && self.agents == other.agents
             && self.signals == other.signals
             && self.payloads == other.payloads
             && self.graph == other.graph

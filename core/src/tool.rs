@@ -87,6 +87,9 @@ pub trait ToolCatalog {
     /// What is wrong with it.
     fn check_schema(&self, schema: &Value) -> Result<(), String>;
 
+    /// As [`ToolCatalog::check_input`], for any schema that has passed [`ToolCatalog::check_schema`].
+    fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)>;
+
     /// The models that steps can use.
     fn models(&self) -> &Models {
         static NONE: Models = Models {

@@ -88,6 +88,13 @@ pub enum RunValue {
     StepInput(String),
     /// The output of the step with this address.
     StepOutput(String),
+    /// The [`Conversation`](crane_core::model::Conversation) of a step, in one piece.
+    Conversation {
+        /// Its address.
+        step: String,
+        /// Whether it has what a summary has replaced.
+        is_whole: bool,
+    },
 }
 
 /// Which piece of which value. Each piece but the last has [`crane_core::limits::DOWNLOAD_PIECE_BYTES`].

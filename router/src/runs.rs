@@ -3,11 +3,12 @@
 use crane_actors::runs::{Runs, Unreached};
 use crane_actors::submit;
 use crane_core::RunId;
+use crane_core::model::{Conversation, EarlierStep};
 use crane_core::run::Signal;
 use futures_util::future::BoxFuture;
 
 use crate::error::{ErrorKind, RouteError};
-use crate::protocol::{Request, Response};
+use crate::protocol::{PayloadQuery, Request, Response, RunValue};
 use crate::routing::Routing;
 
 impl Runs for Routing {
@@ -25,6 +26,15 @@ impl Runs for Routing {
         Box::pin(async move { Ok(done(id, self.send(id, &request).await?)?) })
     }
 
+    fn conversation(
+        &self,
+        of: &EarlierStep,
+        is_whole: bool,
+    ) -> BoxFuture<'_, Result<Conversation, Unreached>> {
+        let of = of.clone();
+        Box::pin(async move { Ok(self.read_conversation(of, is_whole).await?) })
+    }
+
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>> {
         Box::pin(async move {
             match done(id, self.send(id, &Request::Cancel(None)).await?) {
@@ -33,6 +43,30 @@ impl Runs for Routing {
                 done => Ok(done?),
             }
         })
+    }
+}
+
+impl Routing {
+    /// The conversation of a step, without those that it continues.
+    pub(crate) async fn read_conversation(
+        &self,
+        EarlierStep { run, step }: EarlierStep,
+        is_whole: bool,
+    ) -> Result<Conversation, RouteError> {
+        let query = PayloadQuery {
+            value: RunValue::Conversation { step, is_whole },
+            offset: 0,
+        };
+        match Box::pin(self.send(run, &Request::Payload(query))).await? {
+            Response::Run(found) => serde_json::from_slice(&found.text).map_err(|error| {
+                RouteError::new(
+                    ErrorKind::Internal,
+                    format!("invalid conversation: {error}"),
+                )
+            }),
+            Response::NotFound | Response::Events(_) => Err(RouteError::not_found(run)),
+            Response::Refused(error) => Err(error),
+        }
     }
 }
 

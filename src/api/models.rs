@@ -32,6 +32,8 @@ pub(super) struct RetryOptions {
     /// Steps that run again.
     #[schema(required = false)]
     repeat: Vec<String>,
+    /// What is added to the budget of the run, and to those of steps that are used up.
+    budget: Option<crane_api_types::BudgetLimits>,
 }
 
 /// A request to run something; its shape is in [`super::openapi`].

@@ -23,6 +23,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(under_base(routes!(steps::get_steps)))
         .routes(under_base(routes!(values::get_output)))
         .routes(under_base(routes!(values::get_input)))
+        .routes(under_base(routes!(values::get_messages)))
         .routes(under_base(routes!(values::get_run_input)))
         .routes(under_base(routes!(values::get_run_result)))
         .routes(under_base(routes!(signals::post_signal)))

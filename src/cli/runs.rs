@@ -185,6 +185,7 @@ impl Retry {
     fn options(&self, run: &Run, place: &str) -> Result<Box<RetryOptions>, Failure> {
         let assume = self.assume.iter();
         let options = RetryOptions {
+            budget: None,
             assume: assume
                 .map(|(step, output)| (step.clone(), Json::from_value(output)))
                 .collect(),

@@ -42,6 +42,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
     let node = node(reader.section("node"));
     let api = api(reader, &mut warnings);
     let limits = limits(reader.section("limits"));
+    let limits = super::budgets::read(reader, limits);
     let (store, wrong_store) = store(reader.section("store"));
     let (cluster, wrong_cluster) = cluster::cluster(reader.section("cluster"));
     for (name, problem) in wrong_store.into_iter().chain(wrong_cluster) {
@@ -145,6 +146,7 @@ fn limits(mut section: Section<'_>) -> Limits {
         parallel_steps: section.count("parallel_steps", default.parallel_steps, 1..=100_000),
         active_runs: section.count("active_runs", default.active_runs, 1..=1_000_000),
         pending_runs: section.count("pending_runs", default.pending_runs, 0..=100_000_000),
+        ..default
     }
 }
 

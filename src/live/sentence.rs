@@ -68,6 +68,13 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             format!("not done yet, {status} {}", duration(at.since(record.at)))
         }
         Event::SignalReceived { name, .. } => received(run, record, name),
+        Event::BudgetSet { budget } => format!("the budget is {}", serde_json::json!(budget)),
+        // The events before and after them have the news.
+        Event::ModelCalled(_)
+        | Event::ModelSettled(_)
+        | Event::BudgetExhausted { .. }
+        | Event::StepReleased { .. }
+        | Event::DeliverySet { .. } => return None,
         Event::StepSkipped => paint.step(StepStatus::Skipped),
         Event::StepCancelled { .. } => paint.step(StepStatus::Cancelled),
     };
@@ -107,7 +114,8 @@ fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: P
     let what = match kind {
         WaitKind::Time => String::new(),
         WaitKind::Signal => format!(" for the signal {text}"),
-        WaitKind::Approval => format!(" for a yes or no: {text}"),
+        WaitKind::Budget if text.is_empty() => " for room in its budget".to_owned(),
+        WaitKind::Approval | WaitKind::Budget => format!(" for a yes or no: {text}"),
         WaitKind::Ask => format!(" for an answer: {text}"),
         WaitKind::NoWorker => " for a worker that serves its tool".to_owned(),
         WaitKind::Retry => " for its next attempt".to_owned(),

@@ -14,14 +14,13 @@ use axum::response::{IntoResponse, Response};
 use crane::config::Config;
 use crane::node::Node;
 use crane_actors::submit::Request;
-use crane_actors::tool::{CallContext, Outcome, Tool};
 use crane_core::run::{Signal, SignalKind, SignalTo};
-use crane_core::tool::{ToolError, ToolSpec};
 use crane_core::{Event, Json, Seq};
-use futures_util::future::BoxFuture;
+use crane_models::Wire;
+use crane_models::testing::{Asked, FakeProvider, Scripted};
 use serde_json::{Value, json};
 
-use crate::program::repository;
+use crate::program::{Home, repository};
 
 /// Paths and bodies of the requests to the server.
 type Requests = Arc<Mutex<Vec<String>>>;
@@ -40,22 +39,15 @@ async fn serve(State(requests): State<Requests>, uri: Uri, body: String) -> Resp
 }
 
 /// Answers a prompt with its length. In a conversation it asks once, and then repeats the answer.
-struct Model;
-
-impl Tool for Model {
-    fn spec(&self) -> ToolSpec {
-        ToolSpec::new("llm", "stands in for a model", json!({ "type": "object" }))
-    }
-
-    fn call(&self, input: Value, _: CallContext) -> BoxFuture<'static, Result<Outcome, ToolError>> {
-        let output = match (input["prompt"].as_str(), &input["messages"][2]) {
-            (Some(prompt), _) => json!({ "text": prompt.len().to_string() }),
-            (None, Value::Null) => {
-                json!({ "text": "Let me ask", "question": "When?", "done": false })
-            }
-            (None, answer) => json!({ "text": answer, "question": null, "done": true }),
-        };
-        Box::pin(async move { Ok(output.into()) })
+fn model(asked: &Asked) -> Scripted {
+    match (&asked.request.schema, asked.prompt()) {
+        (None, prompt) => Scripted::text(prompt.len()),
+        (_, "Book") => {
+            Scripted::text(json!({ "text": "Let me ask", "question": "When?", "done": false }))
+        }
+        (_, prompt) => {
+            Scripted::text(json!({ "text": prompt.lines().last(), "question": null, "done": true }))
+        }
     }
 }
 
@@ -68,11 +60,17 @@ async fn run(name: &str, input: Value, answer: Value) -> (Value, Vec<String>) {
         .fallback(serve)
         .with_state(requests.clone());
     tokio::spawn(axum::serve(listener, server).into_future());
-    let mut config = Config::default();
+    let (home, provider) = (Home::new(), FakeProvider::start(model));
+    let file = Some(home.path(&home.file("crane.toml", provider.toml("any", Wire::OpenAi))));
+    let mut config = Config::load(crane::config::Sources {
+        file,
+        ..Default::default()
+    })
+    .unwrap()
+    .config;
     config.tools.http.allow_private = true;
     let node = Node::in_memory(&config).await.unwrap();
     let runtime = node.runtime();
-    runtime.put_tool(Arc::new(Model)).unwrap();
     runtime.set_public_url("https://crane.example");
     let plan =
         crane::plan_file::read(&repository(&format!("tests/plans/{name}.yaml")), 1 << 20).unwrap();

@@ -18,6 +18,7 @@ pub mod echo;
 pub mod fail;
 pub mod http;
 mod input;
+mod model_steps;
 pub mod planner;
 pub mod sleep;
 pub mod todo_store;
@@ -35,11 +36,14 @@ pub struct ToolsConfig {
 
 /// The tools of every node, ordered by name.
 pub fn standard(config: ToolsConfig) -> Vec<Arc<dyn Tool>> {
+    let [llm, agent] = model_steps::tools();
     vec![
+        agent,
         Arc::new(calculator::Calculator),
         Arc::new(echo::Echo),
         Arc::new(fail::Fail::default()),
         Arc::new(http::HttpTool::new(config.http)),
+        llm,
         Arc::new(sleep::Sleep),
         Arc::new(todo_store::TodoStore::default()),
     ]

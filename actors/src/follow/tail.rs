@@ -335,10 +335,11 @@ impl Tail {
             self.plan = self.services.load_plan(source);
             self.graph = Arc::new(self.plan.as_deref().map(Graph::of).unwrap_or_default());
         }
-        if let (Event::StepsAdded { numbers }, Some((step, _))) = (&record.event, record.step)
+        if let (Event::StepsAdded { numbers, calls }, Some((step, _))) =
+            (&record.event, record.step)
             && let Some(plan) = &self.plan
         {
-            Arc::make_mut(&mut self.graph).add(plan, step, *numbers);
+            Arc::make_mut(&mut self.graph).add(plan, step, *numbers, calls);
         }
     }
 }

@@ -17,6 +17,10 @@ const COUNTERS: &[(&str, &str)] = &[
         "crane_signals_total",
         "Signals, approvals and answers that runs have received.",
     ),
+    (
+        "crane_budget_exhausted_total",
+        "Calls that did not fit into a budget, by the kind of limit.",
+    ),
     ("crane_runs_finished_total", "Runs that ended, by outcome."),
     (
         "crane_runs_rejected_total",

@@ -87,6 +87,7 @@ impl RunState {
             };
             &nothing_starts
         };
+        self.run.use_catalog(self.services.tools.current());
         let (turn, verdicts) = self.run.turn_by(inputs, now, limits);
         if turn.is_full() {
             // Brings the next turn, together with all that arrives until this one is on disk.
@@ -102,7 +103,8 @@ impl RunState {
         replies.retain(|(reply, _)| !matches!(reply, Reply::None));
         self.hold(turn.records);
         let needs_disk = turn.effects.iter().any(|effect| {
-            matches!(effect, Effect::Load(_)) || !turn.eager && self.is_offer(effect)
+            matches!(effect, Effect::Load(_) | Effect::Recall(..))
+                || !turn.eager && self.is_offer(effect)
         });
         if turn.eager || !self.is_saved() && (needs_disk || !self.are_patient(&replies)) {
             let effects = turn.effects;

@@ -1,8 +1,9 @@
 //! Carrying out what a turn decided, once its events allow it.
 
 use crane_core::event::Event;
-use crane_core::plan::Action;
+use crane_core::plan::Step;
 use crane_core::run::{Effect, Input, Outcome, StartStep};
+use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Record, StepIndex};
 use ractor::ActorProcessingErr;
 use tokio::sync::oneshot;
@@ -40,6 +41,7 @@ impl RunState {
                 }
                 Effect::MakePlan { .. } => self.make_plan(),
                 Effect::Load(references) => Box::pin(self.load(&references)).await?,
+                Effect::Recall(agent, earlier) => Box::pin(self.recall(agent, &earlier)).await,
                 Effect::Close => self.close(),
             }
         }
@@ -60,13 +62,28 @@ impl RunState {
             return Ok(());
         }
         let (step, attempt) = (start.step, start.attempt);
+        let is_once = tool.as_ref().is_some_and(|tool| tool.spec().at_most_once);
+        if is_once && self.run.lacks_delivery(step) {
+            // The tool has come since the turn. The next start records its delivery first.
+            let outcome = Outcome::Refused(ToolError::new(
+                ErrorKind::Unavailable,
+                "the tool has just changed",
+            ));
+            self.queue.push_back(Queued::silent(Input::StepReported {
+                step,
+                attempt,
+                outcome,
+                duration_us: 0,
+            }));
+            return Ok(());
+        }
         let since = tokio::time::Instant::now();
         let work = Box::new(Work {
             term: self.term.if_leased(),
             tool,
             run: self.run.id,
             start,
-            trace_id: self.run.accepted.as_ref().and_then(|a| a.trace_id.clone()),
+            accepted: self.run.accepted.clone(),
             followers: Followers::behind(
                 &self.services.progress,
                 &self.services.texts,
@@ -200,9 +217,9 @@ impl RunState {
 
     /// Counts the end of a step for its tool.
     fn count_end(&self, step: StepIndex, end: fn(&StepCounts) -> &Count) {
-        let definition = self.run.definition(step).map(|step| &step.action);
-        // The others call no tool.
-        let Some(Action::Call(tool)) = definition else {
+        let is_call =
+            self.run.definition(step).is_some_and(Step::is_call) || self.run.is_agent(step);
+        let Some(tool) = self.run.tool(step).filter(|_| is_call) else {
             return;
         };
         let tool = self.services.tools.get(tool.as_str());

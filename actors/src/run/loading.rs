@@ -1,11 +1,14 @@
-//! Brings a run the payloads that its next decision needs.
+//! Brings a run the payloads and conversations that its next decision needs.
 
+use crane_core::model::EarlierStep;
 use crane_core::run::Input;
-use crane_core::{Json, limits};
+use crane_core::tool::ToolError;
+use crane_core::{Json, StepIndex, limits};
 use crane_store::Error;
 use ractor::ActorProcessingErr;
 
 use super::{Refused, RunState};
+use crate::conversations;
 use crate::error::ReadError;
 use crate::queued::Queued;
 
@@ -42,5 +45,27 @@ impl RunState {
         };
         self.queue.push_front(Queued::silent(Input::Loaded(loaded)));
         Ok(())
+    }
+
+    /// The same for the conversation that an agent continues.
+    pub(super) async fn recall(&mut self, agent: StepIndex, earlier: &EarlierStep) {
+        // A node restores its runs before its router is connected.
+        let connected = async {
+            loop {
+                match self.services.runs() {
+                    Some(runs) => break Some(runs),
+                    None if self.term.is_closing() => break None,
+                    None => tokio::time::sleep(limits::LAZY_DELAY).await,
+                }
+            }
+        };
+        let recalled = match tokio::time::timeout(limits::STEP_TIMEOUT, connected).await {
+            Ok(Some(runs)) => conversations::recall(&*runs, earlier).await,
+            Ok(None) | Err(_) => Err(ToolError::transient(
+                "continue: this node cannot read other runs",
+            )),
+        };
+        self.queue
+            .push_front(Queued::silent(Input::Recalled(agent, recalled)));
     }
 }

@@ -1,21 +1,62 @@
 //! Whether what is sent to a run is what its step asks for.
 
 use crane_core::Run;
+use crane_core::budget::Budget;
 use crane_core::plan::{Finding, Wait, WaitFor};
-use crane_core::run::Signal;
+use crane_core::run::{Hold, Signal, SignalTo};
+use crane_core::tool::ToolCatalog;
 use serde_json::json;
 
+use crate::tools::ToolSet;
 use crate::tools::schema::Schema;
 
 /// Everything that is wrong with the data; nothing if one of the waits that may take it accepts it.
-pub(super) fn check_signal(run: &Run, signal: &Signal) -> Vec<Finding> {
+pub(super) fn check_signal(run: &Run, signal: &Signal, tools: &ToolSet) -> Vec<Finding> {
     // The run itself refuses what nothing waits for, what may not end the wait, and what comes too late.
     let is_checked = |wait: &&Wait| !run.status().is_ended() && signal.kind.may_end(wait);
     let waits = run.asked(&signal.to).into_iter().filter(is_checked);
     waits
-        .map(|wait| findings(wait, signal))
+        .map(|wait| {
+            let mut found = findings(wait, signal);
+            if matches!(wait.on, WaitFor::Approval(_)) {
+                found.extend(check_edit(run, signal, tools));
+            }
+            found
+        })
         .min_by_key(Vec::len)
         .unwrap_or_default()
+}
+
+/// What is wrong with the `input` of an approval: the arguments of an agent's call, or what is added to a budget.
+fn check_edit(run: &Run, signal: &Signal, tools: &ToolSet) -> Vec<Finding> {
+    let data = signal.data.to_value();
+    let Some(input) = data.get("input").filter(|input| input.is_object()) else {
+        return Vec::new();
+    };
+    let step = match &signal.to {
+        SignalTo::Step(address) => run.find(address.as_str()),
+        SignalTo::Name(_) | SignalTo::Link(_) => None,
+    };
+    let step = step.filter(|step| run.tool(*step).is_some() || run.agent_of(*step).is_some());
+    let problems = match step.map(|step| (run.hold(step), run.tool(step))) {
+        None => {
+            let problem = "only the call of an agent has an input that can be changed, and this step is not one; leave it out";
+            vec![(String::new(), problem.to_owned())]
+        }
+        Some((Some(Hold::Approval), Some(tool))) => tools.check_input(tool.as_str(), input),
+        Some((Some(Hold::Raise(..)), _)) => {
+            let wrong = Budget::read(input).err().into_iter().flatten();
+            wrong
+                .map(|finding| (format!("/{}", finding.path), finding.message))
+                .collect()
+        }
+        Some(_) => Vec::new(),
+    };
+    let finding = |(pointer, message): (String, String)| Finding {
+        path: format!("input{}", pointer.replace('/', ".")),
+        message,
+    };
+    problems.into_iter().map(finding).collect()
 }
 
 fn findings(wait: &Wait, signal: &Signal) -> Vec<Finding> {
@@ -24,6 +65,7 @@ fn findings(wait: &Wait, signal: &Signal) -> Vec<Finding> {
         "properties": {
             "approved": { "type": "boolean" },
             "comment": { "type": ["string", "null"] },
+            "input": { "type": "object" },
         },
         "required": ["approved"],
         "additionalProperties": false,

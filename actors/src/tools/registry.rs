@@ -168,6 +168,13 @@ impl ToolCatalog for ToolSet {
         &self.models
     }
 
+    fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)> {
+        match Schema::compile(schema) {
+            Ok(schema) => schema.findings(data),
+            Err(detail) => vec![(String::new(), format!("invalid schema: {detail}"))],
+        }
+    }
+
     fn check_schema(&self, schema: &Value) -> Result<(), String> {
         let compiled = Schema::compile(schema);
         compiled.map_err(|detail| format!("is not a valid JSON Schema: {detail}"))?;

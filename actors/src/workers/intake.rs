@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crane_core::plan::{Action, Delivery};
+use crane_core::plan::Delivery;
 use crane_core::run::{Input, Outcome, Phase, StartStep};
 use crane_core::tool::ToolError;
 use crane_core::{Json, Run, StepIndex, StepStatus, limits};
@@ -169,9 +169,9 @@ impl Sweeper {
 /// The task of the running attempt of a step, without its content.
 fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task>> {
     let (definition, state) = (run.definition(step)?, run.step(step)?);
-    let (Action::Call(tool), StepStatus::Running) = (&definition.action, state.status) else {
-        return None;
-    };
+    let tool = run
+        .tool(step)
+        .filter(|_| definition.is_call() && state.status == StepStatus::Running)?;
     let id = TaskId {
         run: run.id,
         step,
@@ -179,7 +179,7 @@ fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task
     };
     let delivery = run.planned_delivery(step);
     let mut task = Box::new(Task {
-        timeout: definition.timeout,
+        timeout: run.timeout(step),
         is_once: delivery.map(|delivery| delivery == Delivery::AtMostOnce),
         start_within: definition.start_within,
         is_recorded: state.lease.is_some() || state.queued.is_some(),

@@ -11,8 +11,10 @@ macro_rules! value_of {
             Event::StepStarted { input: value }
             | Event::StepCompleted { output: value, .. }
             | Event::StepCancelled { late: Some(value) }
+            | Event::StepReleased { input: Some(value) }
             | Event::RunCompleted { result: value }
             | Event::SignalReceived { data: value, .. } => Some(value),
+            Event::ModelSettled(end) => (& $($mut)? end.rejected).into(),
             _ => None,
         }
     };
@@ -45,6 +47,9 @@ impl Event {
                 text: Some(text), ..
             }
             | Self::SignalReceived { name: text, .. } => text.len(),
+            Self::StepsAdded { calls, .. } => {
+                calls.iter().map(|call| call.name.as_str().len()).sum()
+            }
             _ => 0,
         };
         let length = |json: Option<&Json>| json.map_or(0, |json| json.as_str().len());

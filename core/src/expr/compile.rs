@@ -39,6 +39,11 @@ impl InputNames {
         self.any || self.names.contains(name)
     }
 
+    /// The names that it uses for certain.
+    pub(crate) fn sorted(&self) -> std::collections::BTreeSet<&str> {
+        self.names.iter().map(|name| &**name).collect()
+    }
+
     fn note(&mut self, expression: &Expression) {
         for reference in expression.references() {
             match (&reference.path.root, reference.path.segments.first()) {

@@ -11,6 +11,7 @@ use super::work::Reading;
 use super::{Action, Delivery, Step, inputs, retry};
 use crate::expr::Template;
 use crate::ids::{StepId, ToolName};
+use crate::model::AGENT;
 
 impl Reader<'_> {
     /// Reads a step that calls a tool.
@@ -24,16 +25,20 @@ impl Reader<'_> {
         let (written_input, input) = self.input(fields, tool.as_ref(), reading);
         let findings = &mut *reading.findings;
         let tool = tool.unwrap_or_else(|| ToolName::new(""));
+        let is_agent = tool.as_str() == AGENT;
         let step = Step {
             written_input,
             input,
-            timeout: self.timeout(fields, findings),
             start_within: duration(fields, "start_within", &self.place, findings),
             ..Step::new(id, Action::Call(tool))
         };
         let mut step = self.with_attempts(step, fields, findings);
         step.pure = self.pure(fields, step.delivery == Delivery::AtMostOnce, findings);
-        step
+        if is_agent {
+            self.agent(step, reading)
+        } else {
+            step
+        }
     }
 
     /// Reads `retry` and `delivery`: of a call, or of a loop for the calls inside of it.
@@ -192,7 +197,7 @@ fn check_payload(input: &Value, limit: usize, place: &Place<'_>, findings: &mut 
 }
 
 /// What is wrong with a tool that the catalog does not have.
-fn unknown_tool(tool: &str, known: &[&str]) -> String {
+pub(crate) fn unknown_tool(tool: &str, known: &[&str]) -> String {
     let hint = nearest(tool, known.iter().copied());
     let listed = known.iter().take(TOOLS_LISTED).copied();
     let listed = listed.collect::<Vec<_>>().join(", ");

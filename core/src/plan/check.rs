@@ -9,7 +9,7 @@
 
 use serde_json::Value;
 
-use super::fields::{given, object, short_text, unknown_fields};
+use super::fields::{budget, given, object, short_text, unknown_fields};
 use super::findings::{Findings, Place};
 use super::ids::Ids;
 use super::known::{Answers, Here};
@@ -21,7 +21,15 @@ use crate::limits::{self, Limits};
 use crate::tool::ToolCatalog;
 
 /// The fields of a plan.
-pub(super) const FIELDS: &[&str] = &["name", "final_goal", "input", "plans", "steps", "output"];
+pub(super) const FIELDS: &[&str] = &[
+    "name",
+    "final_goal",
+    "input",
+    "plans",
+    "steps",
+    "output",
+    "budget",
+];
 
 /// What a plan is checked against besides its own rules. A stored plan was checked when it was
 /// accepted, and stays valid after tools or limits have changed: then there is neither.
@@ -68,6 +76,7 @@ fn checked(
     let goal_chars = limits::PLAN_TEXT_CHARS;
     let final_goal = short_text(fields, "final_goal", goal_chars, &root, findings);
     let input = object(fields, "input", &root, findings);
+    let budget = budget(fields, &root, findings);
 
     let answers = Answers::read(source);
     let mut lists = Lists::new(against, &answers);
@@ -99,6 +108,7 @@ fn checked(
         written_output: given(fields, "output").cloned(),
         written_plans: written_plans.cloned(),
         answers,
+        budget,
     })
 }
 

@@ -8,15 +8,17 @@
 //!                       └────────────────────────────────┘
 //! ```
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
 
 use super::links;
+use crate::budget::Budget;
 use crate::expr::{Condition, InputNames, Template};
 use crate::ids::{BodyIndex, StepId, StepIndex, ToolName};
+use crate::model::LLM;
 use crate::names::named;
 use crate::retry::RetryPolicy;
 
@@ -56,6 +58,19 @@ pub enum BodyKind {
     Plan(Box<NamedPlan>),
     /// One step that is repeated as a whole; it has the name of the loop.
     Single,
+    /// One call of an agent's model.
+    Agent(Box<AgentBodies>),
+}
+
+/// The lists that an agent adds for the calls of its model; each has one step.
+#[derive(Debug)]
+pub struct AgentBodies {
+    /// The tool that the step names.
+    pub(super) tool: ToolName,
+    /// For a call of any tool.
+    pub(crate) tool_call: BodyIndex,
+    /// For a call of a plan, by name.
+    pub(crate) plans: BTreeMap<Box<str>, BodyIndex>,
 }
 
 /// A plan that steps can carry out.
@@ -63,6 +78,10 @@ pub enum BodyKind {
 pub struct NamedPlan {
     /// Its name.
     pub name: Arc<str>,
+    /// Its goal in words.
+    pub goal: Option<Arc<str>>,
+    /// What each step that carries it out may use.
+    pub budget: Option<Budget>,
     /// Defaults of its input, a JSON object.
     pub input: Value,
     /// Whether it declares an input at all, be it an empty one.
@@ -221,6 +240,8 @@ pub struct Step {
     pub pure: Option<bool>,
     /// What a failure of the step means for the run.
     pub on_error: OnError,
+    /// What it may use, with all steps inside of it.
+    pub budget: Option<Box<Budget>>,
     /// Why the planner chose this step.
     pub reasoning: Option<Arc<str>>,
 }
@@ -259,6 +280,11 @@ impl Step {
         texts
     }
 
+    /// Whether it calls a model, as `llm` or for an agent.
+    pub fn is_model_call(&self) -> bool {
+        matches!(&self.action, Action::Call(tool) if tool.as_str() == LLM)
+    }
+
     /// Whether it calls a tool itself.
     pub fn is_call(&self) -> bool {
         matches!(self.action, Action::Call(_))
@@ -266,7 +292,8 @@ impl Step {
 }
 
 /// Whether an attempt of unknown outcome may be repeated.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Delivery {
     /// It may: the tool is idempotent or honors the idempotency key.
     #[default]

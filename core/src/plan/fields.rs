@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use super::duration::parse_duration;
 use super::findings::{Findings, Place, nearest};
+use crate::budget::Budget;
 use crate::json::kind;
 
 /// A member that is there. `null` counts as absent: YAML has it for a field that is left empty, and some
@@ -104,4 +105,26 @@ pub(super) fn duration(
     };
     findings.add(&place.key(key), problem);
     None
+}
+
+/// An optional budget.
+pub(super) fn budget(
+    fields: &Map<String, Value>,
+    place: &Place<'_>,
+    findings: &mut Findings,
+) -> Option<Budget> {
+    let place = place.key("budget");
+    let read = Budget::read(given(fields, "budget")?);
+    for wrong in read.as_ref().err().into_iter().flatten() {
+        let field = place.key(&wrong.path);
+        findings.add(
+            if wrong.path.is_empty() {
+                &place
+            } else {
+                &field
+            },
+            &wrong.message,
+        );
+    }
+    read.ok()
 }

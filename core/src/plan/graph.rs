@@ -178,7 +178,7 @@ fn text_rows(plan: &Plan, body: &Body, depth: usize, rows: &mut Vec<Row>) {
 fn named_plans(plan: &Plan) -> impl Iterator<Item = (&str, &Body)> {
     plan.nested.iter().filter_map(|body| match &body.kind {
         BodyKind::Plan(named) => Some((&*named.name, body)),
-        BodyKind::Root | BodyKind::Group | BodyKind::Single => None,
+        BodyKind::Root | BodyKind::Group | BodyKind::Single | BodyKind::Agent(_) => None,
     })
 }
 
@@ -188,7 +188,7 @@ fn inside<'p>(plan: &'p Plan, step: &Step) -> Option<&'p Body> {
     match body.kind {
         BodyKind::Group => Some(body),
         BodyKind::Single => inside(plan, body.steps.first()?),
-        BodyKind::Root | BodyKind::Plan(_) => None,
+        BodyKind::Root | BodyKind::Plan(_) | BodyKind::Agent(_) => None,
     }
 }
 

@@ -104,7 +104,7 @@ impl Misses<'_> {
 }
 
 /// Whether a template stands anywhere in `value`.
-fn holds_template(value: &Value) -> bool {
+pub(super) fn holds_template(value: &Value) -> bool {
     match value {
         Value::String(text) => is_templated(text),
         Value::Array(items) => items.iter().any(holds_template),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use super::check::Against;
-use super::fields::{given, must_be, object, short_text, unknown_fields};
+use super::fields::{budget, given, must_be, object, short_text, unknown_fields};
 use super::findings::{Findings, Place};
 use super::ids::{Ids, check_id};
 use super::known::{Answers, Here};
@@ -160,7 +160,7 @@ impl<'a> Lists<'a> {
             .collect();
         unknown_fields(fields, &known, place, findings);
         short_text(fields, "name", limits::PLAN_NAME_CHARS, place, findings);
-        short_text(
+        let goal = short_text(
             fields,
             "final_goal",
             limits::PLAN_TEXT_CHARS,
@@ -181,6 +181,8 @@ impl<'a> Lists<'a> {
         let read = self.read(&written, &here, &mut compiler, findings);
         let kind = BodyKind::Plan(Box::new(NamedPlan {
             name: name.into(),
+            goal,
+            budget: budget(fields, place, findings),
             input,
             declares_input: given(fields, "input").is_some(),
             inputs: compiler.inputs,

@@ -15,7 +15,7 @@ pub(super) fn check(bodies: &mut [Body], findings: &mut Findings) -> bool {
     let inside: Vec<Vec<StepIndex>> = bodies.iter().map(inside).collect();
     let plan = |step: &StepIndex| match &bodies.get(step.position())?.kind {
         BodyKind::Plan(plan) => Some(&*plan.name),
-        BodyKind::Root | BodyKind::Group | BodyKind::Single => None,
+        BodyKind::Root | BodyKind::Group | BodyKind::Single | BodyKind::Agent(_) => None,
     };
     if let Some(cycle) = links::cycles(&inside).first() {
         let mut names: Vec<&str> = cycle.iter().filter_map(plan).collect();
@@ -75,6 +75,9 @@ fn inside(body: &Body) -> Vec<StepIndex> {
         Action::Call(_) | Action::Wait(_) => None,
     });
     let mut inner: Vec<StepIndex> = inner.collect();
+    if let BodyKind::Agent(agent) = &body.kind {
+        inner.extend(agent.plans.values().map(|call| StepIndex(call.0)));
+    }
     inner.sort_unstable();
     inner.dedup();
     inner
@@ -119,7 +122,7 @@ impl Plan {
                     self.visit_step(body, step, path, look);
                 }
             }
-            BodyKind::Root | BodyKind::Plan(_) => {}
+            BodyKind::Root | BodyKind::Plan(_) | BodyKind::Agent(_) => {}
         }
     }
 }

@@ -4,7 +4,7 @@
 //!   tool with until                     the call is repeated: a poll
 //!   steps with for_each or until        the loop adds these steps for each item or turn
 //!   anything else that is repeated,     the loop adds one step for each item or turn, which has the
-//!   and steps with a timeout            name of the loop
+//!   steps with a timeout or budget      name of the loop
 //! ```
 
 use serde_json::{Map, Value};
@@ -19,6 +19,7 @@ use super::{Action, Body, BodyKind, Repeat, Step, StepKind, Tolerance};
 use crate::expr::{Condition, Uses};
 use crate::ids::BodyIndex;
 use crate::limits;
+use crate::model::AGENT;
 
 /// The fields of each kind of loop, beside its first.
 const OF_LOOPS: [(&str, &str); 4] = [
@@ -105,6 +106,9 @@ impl Reader<'_> {
         fields: &Map<String, Value>,
         reading: &mut Reading<'_, '_, '_>,
     ) -> Option<Step> {
+        let is_agent = given(fields, "tool")
+            .or(given(fields, "tool_name"))
+            .is_some_and(|tool| tool == AGENT);
         let (step, condition) = match kind {
             StepKind::Wait => {
                 reading.findings.add(
@@ -113,12 +117,12 @@ impl Reader<'_> {
                 );
                 return None;
             }
-            StepKind::Tool => {
+            StepKind::Tool if !is_agent => {
                 let step = self.work(kind, fields, reading)?;
                 let condition = self.condition(reading.here, until, reading)?;
                 (step, condition)
             }
-            StepKind::Group | StepKind::Plan => {
+            StepKind::Tool | StepKind::Group | StepKind::Plan => {
                 let (body, condition) =
                     self.repeated_steps(kind, LoopKind::Until, Some(until), fields, reading)?;
                 let id = self.here.ids.id(self.position);
@@ -165,7 +169,11 @@ impl Reader<'_> {
         fields: &Map<String, Value>,
         reading: &mut Reading<'_, '_, '_>,
     ) -> Option<(BodyIndex, Option<Condition>)> {
-        if kind == StepKind::Group && given(fields, "timeout").is_none() {
+        if kind == StepKind::Group
+            && given(fields, "timeout")
+                .or(given(fields, "budget"))
+                .is_none()
+        {
             return self.group(fields, Some(inside), until, reading);
         }
         let ids = Ids::default();

@@ -38,6 +38,7 @@ pub fn schema(limits: &Limits) -> Value {
                 "additionalProperties": { "$ref": "#/$defs/plan" }
             },
             "steps": steps(limits),
+            "budget": { "$ref": "#/$defs/budget" },
             "output": {
                 "description": "The result of the run, with ${...}; by default the output of the last step."
             }
@@ -55,6 +56,7 @@ pub fn schema(limits: &Limits) -> Value {
             "steps": steps(limits),
             "step": step(),
             "wait": wait(),
+            "budget": budget(),
             "retry": retry(limits),
             "plan": {
                 "description": "A plan that a step carries out inside of its run, with its own input and names.",
@@ -66,8 +68,29 @@ pub fn schema(limits: &Limits) -> Value {
                     "final_goal": { "type": ["string", "null"], "maxLength": limits::PLAN_TEXT_CHARS },
                     "input": { "description": "Defaults of its input.", "type": ["object", "null"] },
                     "steps": { "$ref": "#/$defs/steps" },
+                    "budget": { "$ref": "#/$defs/budget" },
                     "output": { "description": "Its result; by default the output of the last step." }
                 }
+            }
+        }
+    })
+}
+
+fn budget() -> Value {
+    let count = |description| json!({ "description": description, "type": ["integer", "null"], "minimum": 0 });
+    json!({
+        "description": "What a run or a step may use, with everything inside of it.",
+        "type": ["object", "null"],
+        "additionalProperties": false,
+        "properties": {
+            "usd": { "description": "Dollars for models.", "type": ["number", "null"], "minimum": 0 },
+            "tokens": count("Input and output of models."),
+            "model_calls": count("Requests to models."),
+            "tool_calls": count("Calls of all other tools."),
+            "time": { "description": "It does not run while only people are awaited.", "$ref": "#/$defs/duration" },
+            "on_exhausted": {
+                "description": "Fail, let agents give a last answer, or ask a person for more.",
+                "enum": ["fail", "finish", "ask", null]
             }
         }
     })
@@ -131,6 +154,7 @@ fn step() -> Value {
                 "enum": ["fail", "continue", null],
                 "default": "fail"
             },
+            "budget": { "$ref": "#/$defs/budget" },
             "reasoning": {
                 "description": "Why the step is there.",
                 "type": ["string", "null"],

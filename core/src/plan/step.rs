@@ -39,6 +39,7 @@ pub(super) const FIELDS: &[&str] = &[
     "delivery",
     "pure",
     "on_error",
+    "budget",
     "reasoning",
     "tool_name",
     "tool_input",
@@ -47,7 +48,7 @@ pub(super) const FIELDS: &[&str] = &[
 ];
 
 /// The fields that are shown as they are written.
-const OPTIONS: [&str; 16] = [
+const OPTIONS: [&str; 17] = [
     "wait",
     "steps",
     "plan",
@@ -64,6 +65,7 @@ const OPTIONS: [&str; 16] = [
     "delivery",
     "pure",
     "on_error",
+    "budget",
 ];
 
 fn options(fields: &Map<String, Value>) -> Map<String, Value> {

@@ -82,6 +82,10 @@ impl ToolCatalog for Catalog {
         misses
     }
 
+    fn check_data(&self, _: &Value, _: &Value) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
     fn check_schema(&self, schema: &Value) -> Result<(), String> {
         match schema.is_object() {
             true => Ok(()),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-use super::fields::{given, must_be};
-use super::findings::{Findings, nearest};
+use super::fields::{budget, given, must_be};
+use super::findings::{Findings, Place, nearest};
 use super::ids::Ids;
 use super::known::{Here, LoopKind};
 use super::list::{self, Lists, PlanCall, Written};
@@ -59,6 +59,7 @@ impl Step {
             sets_delivery: false,
             pure: None,
             on_error: OnError::default(),
+            budget: None,
             reasoning: None,
         }
     }
@@ -149,7 +150,7 @@ impl Reader<'_> {
     ) -> Option<Step> {
         let id = self.here.ids.id(self.position);
         let step = match kind {
-            StepKind::Tool => return Some(self.call(id, fields, reading)),
+            StepKind::Tool => self.call(id, fields, reading),
             StepKind::Wait => {
                 let wait = self.wait(fields.get("wait")?, reading)?;
                 // Runs that were accepted earlier may have one.
@@ -176,6 +177,7 @@ impl Reader<'_> {
         };
         Some(Step {
             timeout: self.timeout(fields, reading.findings),
+            budget: budget(fields, &self.place, reading.findings).map(Box::new),
             ..step
         })
     }
@@ -220,25 +222,7 @@ impl Reader<'_> {
             reading.findings.add(&place, problem);
             return None;
         };
-        let plans = &reading.lists.plans;
-        let Some(plan) = plans.get(name.as_str()).copied() else {
-            let hint = nearest(name, plans.keys().map(|known| &**known));
-            let known: Vec<&str> = plans
-                .keys()
-                .take(PLANS_LISTED)
-                .map(|known| &**known)
-                .collect();
-            let known = match known.as_slice() {
-                [] => "the file has none".to_owned(),
-                known => format!("the file has {}", known.join(", ")),
-            };
-            let name = short(name);
-            let problem = format!(
-                "unknown plan \"{name}\"{hint} ({known}, and no stored plan has this name)"
-            );
-            reading.findings.add(&place, problem);
-            return None;
-        };
+        let plan = find_plan(name, &place, reading)?;
         let place = self.place.key("input");
         let names = given(fields, "input").and_then(Value::as_object);
         let names = names.into_iter().flat_map(Map::keys);
@@ -247,6 +231,33 @@ impl Reader<'_> {
         reading.lists.calls.push(PlanCall { plan, given });
         Some(plan)
     }
+}
+
+/// The plan with this name.
+pub(super) fn find_plan(
+    name: &str,
+    place: &Place<'_>,
+    reading: &mut Reading<'_, '_, '_>,
+) -> Option<BodyIndex> {
+    let plans = &reading.lists.plans;
+    let Some(plan) = plans.get(name).copied() else {
+        let hint = nearest(name, plans.keys().map(|known| &**known));
+        let known: Vec<&str> = plans
+            .keys()
+            .take(PLANS_LISTED)
+            .map(|known| &**known)
+            .collect();
+        let known = match known.as_slice() {
+            [] => "the file has none".to_owned(),
+            known => format!("the file has {}", known.join(", ")),
+        };
+        let name = short(name);
+        let problem =
+            format!("unknown plan \"{name}\"{hint} ({known}, and no stored plan has this name)");
+        reading.findings.add(place, problem);
+        return None;
+    };
+    Some(plan)
 }
 
 /// Refuses fields that mean nothing for this kind of step.
@@ -260,6 +271,12 @@ pub(super) fn check_fields(
         return;
     }
     let has_steps = matches!(kind, StepKind::Group | StepKind::Plan);
+    if !has_steps && given(fields, "budget").is_some() {
+        findings.add(
+            &reader.place.key("budget"),
+            "has no effect on a wait: use \"timeout\"",
+        );
+    }
     let is_loop = has_steps
         && given(fields, "for_each")
             .or(given(fields, "until"))

@@ -74,8 +74,8 @@ impl Run {
             Action::Wait(wait) => kind.may_end(wait),
             Action::Call(_) | Action::Steps(_) => true,
         };
-        let is_allowed = match (step.and_then(|step| self.definition(step)), &self.plan) {
-            (Some(step), _) => may_end(step),
+        let is_allowed = match (step, &self.plan) {
+            (Some(step), _) => self.wait(step).is_none_or(|wait| kind.may_end(wait)),
             (None, Some(plan)) => {
                 let mut named = plan.steps().filter(|step| step.answers_to() == Some(name));
                 named.all(may_end)

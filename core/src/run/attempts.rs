@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use super::report::bounded;
 use super::{Run, StepState};
+use crate::event::{Event, Fact};
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::LONGEST_DURATION;
 use crate::plan::{Delivery, Step};
+use crate::retry::RetryPolicy;
 use crate::tool::ToolError;
 
 impl Run {
@@ -22,6 +25,13 @@ impl Run {
     /// The delivery that the plan sets for a call, if any. In a loop that is `at_most_once`, only pure calls may be
     /// repeated.
     pub fn planned_delivery(&self, step: StepIndex) -> Option<Delivery> {
+        if self.definition(step)?.is_model_call() && self.agent_of(step).is_some() {
+            // What an agent sets is meant for its tools.
+            return Some(Delivery::AtLeastOnce);
+        }
+        if let Some(delivery) = self.step(step)?.delivery {
+            return Some(delivery);
+        }
         let is_once = |step: &Step| step.delivery == Delivery::AtMostOnce;
         if self.outwards(step).any(is_once) && !self.definition(step).is_some_and(Step::is_pure) {
             return Some(Delivery::AtMostOnce);
@@ -32,8 +42,61 @@ impl Run {
 
     /// The step and those around it, as the plan has them.
     fn outwards(&self, step: StepIndex) -> impl Iterator<Item = &Step> {
-        let around = |step: &StepIndex| self.graph.part(self.graph.part_of(*step))?.parent;
-        std::iter::successors(Some(step), around).filter_map(|step| self.definition(step))
+        self.outward_steps(step)
+            .filter_map(|step| self.definition(step))
+    }
+
+    /// The delivery that a call gets from its agent or its tool, if that is not recorded yet.
+    pub(super) fn new_delivery(&self, step: StepIndex) -> Option<Delivery> {
+        if self.step(step)?.delivery.is_some() || self.definition(step)?.is_pure() {
+            return None;
+        }
+        self.granted_delivery(step).or_else(|| {
+            let is_once = self
+                .catalog
+                .get()?
+                .spec(self.tool(step)?.as_str())?
+                .at_most_once;
+            (is_once && self.lacks_delivery(step)).then_some(Delivery::AtMostOnce)
+        })
+    }
+
+    /// Whether the plan leaves the delivery of a call to its tool, and the tool's is not recorded.
+    pub fn lacks_delivery(&self, step: StepIndex) -> bool {
+        self.planned_delivery(step).is_none() && !self.definition(step).is_some_and(Step::is_pure)
+    }
+
+    /// The longest time of one attempt; `None` means what the tool declares.
+    pub fn timeout(&self, step: StepIndex) -> Option<Duration> {
+        match self.graph.call(step) {
+            Some(call) => call.timeout_ms.map(Duration::from_millis),
+            None => self.definition(step)?.timeout,
+        }
+    }
+
+    /// When and how often a failed attempt of the step is repeated.
+    pub(super) fn retry_policy(&self, step: StepIndex) -> Option<&RetryPolicy> {
+        let written = self.outwards(step).find(|step| step.has_retry);
+        Some(&written.or(self.definition(step))?.retry)
+    }
+
+    /// This event of the step's last attempt.
+    pub(super) fn about(&self, step: StepIndex, event: Event) -> Fact {
+        event.of(
+            step,
+            self.step(step).map_or(Attempt(0), |state| state.attempt),
+        )
+    }
+
+    /// The failure of a step of which no attempt runs.
+    pub(super) fn failure(&self, step: StepIndex, error: ToolError) -> Fact {
+        self.about(
+            step,
+            Event::StepFailed {
+                error: bounded(error),
+                duration_us: 0,
+            },
+        )
     }
 
     /// How long to wait for the next attempt; `None` when no attempt follows.
@@ -44,11 +107,7 @@ impl Run {
         state: &StepState,
         error: &ToolError,
     ) -> Option<Duration> {
-        let retry = &self
-            .outwards(step)
-            .find(|step| step.has_retry)
-            .unwrap_or(definition)
-            .retry;
+        let retry = self.retry_policy(step)?;
         let failed = state.failed_attempts + 1;
         let again = !self.part_of(step).is_stopped
             && self.delivery(step) == Delivery::AtLeastOnce

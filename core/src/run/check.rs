@@ -1,8 +1,8 @@
 //! Which records may follow on a run as it is. The rest is refused before anything has changed.
 
 use super::messages::first_finding;
-use super::{Run, StepState, StepStatus};
-use crate::event::Record;
+use super::{Phase, Run, StepState, StepStatus};
+use crate::event::{Event, Record, WaitKind};
 use crate::ids::{Attempt, PartIndex, Seq, StepIndex};
 use crate::plan::{Finding, Step};
 
@@ -104,6 +104,80 @@ impl Run {
         match self.may_follow(&record.event, Some(Standing::of(state, attempt, is_call))) {
             true => Ok(()),
             false => Err(illegal(self.standing_of(step, state, attempt))),
+        }
+    }
+
+    /// Whether this event may happen to the run as it is; `step` is given when it is about a step.
+    fn may_follow(&self, event: &Event, step: Option<Standing>) -> bool {
+        let of_run = step.is_none();
+        let step = step.unwrap_or_default();
+        let open = matches!(self.phase, Phase::Running | Phase::Failing);
+        let quiet = of_run && self.part(PartIndex(0)).active == 0;
+        match event {
+            Event::RunAccepted(_) => of_run && self.phase == Phase::Empty,
+            Event::RunPlanned { .. } => {
+                of_run && self.phase == Phase::Pending && self.plan.is_none()
+            }
+            Event::RunStarted => of_run && self.phase == Phase::Pending && self.plan.is_some(),
+            Event::RunCancelRequested => of_run && (open || self.phase == Phase::Pending),
+            Event::RunReopened { round } => {
+                of_run
+                    && matches!(self.phase, Phase::Failed | Phase::Cancelled)
+                    && *round == self.round.next()
+            }
+            Event::RunCompleted { .. } => {
+                of_run && self.phase == Phase::Running && self.part(PartIndex(0)).open == 0
+            }
+            Event::RunFailed { .. } => {
+                quiet && (open || matches!(self.phase, Phase::Pending | Phase::Cancelling))
+            }
+            Event::RunCancelled => quiet && self.phase == Phase::Cancelling,
+            Event::StepStarted { .. } => {
+                self.phase == Phase::Running && (step.released || step.waiting) && step.next
+            }
+            Event::StepAttemptFailed { .. } => {
+                self.phase == Phase::Running && step.running && step.is_call
+            }
+            Event::StepAttemptLost { .. } | Event::StepTaken { .. } => {
+                open && step.running && step.is_call
+            }
+            Event::StepCompleted { .. } => {
+                let assumed = step.reopened && step.current && step.tried;
+                let answered = step.waiting && step.current && !step.is_call;
+                open && (step.running || assumed || answered)
+            }
+            Event::StepFailed { .. } => {
+                let idle = (step.released || step.waiting) && (step.current || step.unstarted);
+                open && (step.running || idle)
+            }
+            Event::StepSkipped => self.phase == Phase::Running && step.released,
+            Event::StepCancelled { .. } => {
+                let idle = step.current && (step.waiting || (step.released && step.tried));
+                (open || self.phase == Phase::Cancelling) && (step.running || idle)
+            }
+            Event::StepsAdded { .. } => {
+                let between = step.waiting && step.current;
+                self.phase == Phase::Running && !step.is_call && (step.running || between)
+            }
+            Event::StepWaiting {
+                kind: WaitKind::Approval | WaitKind::Budget,
+                ..
+            } if step.current => open && (step.released || step.waiting),
+            Event::StepReleased { .. } => open && step.waiting && step.current,
+            Event::ModelCalled(_) | Event::ModelSettled(_) | Event::DeliverySet { .. } => {
+                step.running && step.is_call
+            }
+            Event::BudgetSet { .. } | Event::BudgetExhausted { .. } => {
+                open || self.phase == Phase::Pending
+            }
+            Event::StepWaiting { .. } if step.is_call => open && step.running,
+            Event::StepWaiting { .. } => {
+                self.phase == Phase::Running && !step.is_call && step.released && step.next
+            }
+            Event::StepRepeats { .. } => open && step.running,
+            Event::SignalReceived { .. } => {
+                (open || self.phase == Phase::Pending) && (of_run || step.waiting)
+            }
         }
     }
 

@@ -32,13 +32,13 @@ impl Run {
                 Input::Submit(_),
             ) => return self.refuse("submit"),
 
-            (Pending, Input::Planned(result)) => self.planned(result, decision)?,
+            (Pending, Input::Planned(result)) => self.planned(result, limits, decision)?,
             (
                 Empty | Running | Failing | Cancelling | Completed | Failed | Cancelled,
                 Input::Planned(_),
             ) => return self.refuse("plan"),
 
-            (Pending, Input::Start) => self.start(decision),
+            (Pending, Input::Start) => self.start(self.plan.as_deref(), limits, decision),
             (
                 Empty | Running | Failing | Cancelling | Completed | Failed | Cancelled,
                 Input::Start,
@@ -71,9 +71,11 @@ impl Run {
             // A timer may fire after what it was set for is gone; that is nobody's mistake.
             (
                 Pending | Running | Failing | Cancelling | Completed | Failed | Cancelled,
-                Input::TimerFired | Input::Loaded(_),
+                Input::TimerFired | Input::Loaded(_) | Input::Recalled(..),
             ) => decision.effects.extend(self.timer_owed()),
-            (Empty, Input::TimerFired | Input::Loaded(_)) => return self.refuse("timer"),
+            (Empty, Input::TimerFired | Input::Loaded(_) | Input::Recalled(..)) => {
+                return self.refuse("timer");
+            }
 
             (Pending | Running | Failing, Input::Cancel) => self.cancel(decision),
             (Cancelling, Input::Cancel) => {}
@@ -84,9 +86,10 @@ impl Run {
             (Failed | Cancelled, Input::Retry(options)) => {
                 self.retry(&options, limits, decision)?
             }
-            (Empty | Pending | Running | Failing | Cancelling | Completed, Input::Retry(_)) => {
-                return self.refuse("retry");
-            }
+            (
+                Empty | Pending | Running | Failing | Cancelling | Completed,
+                Input::Retry(options),
+            ) => self.retry_open(&options, limits, decision)?,
 
             (
                 Pending | Running | Failing | Cancelling | Completed | Failed | Cancelled,
@@ -114,6 +117,7 @@ impl Run {
     fn planned(
         &self,
         result: Result<Arc<Plan>, Arc<str>>,
+        limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
         if self.plan.is_some() {
@@ -125,7 +129,7 @@ impl Run {
                     plan: plan.source.clone(),
                 });
                 if self.slot {
-                    decision.note(Event::RunStarted);
+                    self.start(Some(&plan), limits, decision);
                 }
             }
             Err(error) => decision.note(Event::RunFailed {
@@ -137,8 +141,9 @@ impl Run {
     }
 
     /// Without a plan the turn remembers that the run has a slot, and the plan starts it.
-    fn start(&self, decision: &mut Decision) {
-        if self.plan.is_some() {
+    fn start(&self, plan: Option<&Plan>, limits: &Limits, decision: &mut Decision) {
+        if let Some(plan) = plan {
+            decision.events.extend(self.first_budget(plan, limits));
             decision.note(Event::RunStarted);
         }
     }
@@ -155,13 +160,34 @@ impl Run {
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
         let assumed = self.assumed(options, limits)?;
+        let budgets = match (&options.budget, &self.plan) {
+            (Some(more), _) => self.add_budget(more, limits)?,
+            // It was cancelled before it had started.
+            (None, Some(plan)) => Vec::from_iter(self.first_budget(plan, limits)),
+            (None, None) => Vec::new(),
+        };
         decision.note(Event::RunReopened {
             round: self.round.next(),
         });
-        decision.events.extend(assumed);
+        decision.events.extend(assumed.into_iter().chain(budgets));
         if self.plan.is_none() {
             ask_for_plan(self.prompt(), decision);
         }
+        Ok(())
+    }
+
+    /// A run that has not ended takes a retry only as the answer to its question for a higher budget.
+    fn retry_open(
+        &self,
+        options: &RetryOptions,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        let is_asked = self.phase == Running && self.budget_questions().next().is_some();
+        let Some(more) = options.budget.filter(|_| is_asked) else {
+            return self.refuse("retry");
+        };
+        decision.events.extend(self.add_budget(&more, limits)?);
         Ok(())
     }
 

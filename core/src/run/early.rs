@@ -65,6 +65,8 @@ impl Run {
             let step = match body.kind {
                 // It has the name of its loop.
                 BodyKind::Single => body.steps.first()?,
+                // What an agent adds is not planned.
+                BodyKind::Agent(_) => return None,
                 BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) => {
                     let index = body.index.get(words.next()?)?;
                     body.steps.get(index.position())?

@@ -118,9 +118,10 @@ impl Run {
             Some(step) => self.blame(step, cause.map_or("failed", |error| &error.message)),
             None => "a step failed".into(),
         };
-        let reason = match cause.is_some_and(|error| error.kind == ErrorKind::Poisoned) {
-            true => FailureReason::Poisoned,
-            false => FailureReason::Step,
+        let reason = match cause.map(|error| error.kind) {
+            Some(ErrorKind::Poisoned) => FailureReason::Poisoned,
+            Some(ErrorKind::Budget) => FailureReason::Budget,
+            _ => FailureReason::Step,
         };
         Event::RunFailed { reason, error }
     }

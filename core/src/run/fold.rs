@@ -4,16 +4,16 @@
 //!   apply(record) = check (may refuse, changes nothing)  then  absorb (cannot fail)
 //! ```
 //!
-//! Nothing is decided here and nothing is evaluated: what a template came to is in the event. An event
-//! has two places below, one beside the other: when it may happen, and what it changes.
+//! Nothing is decided here and nothing is evaluated: what a template came to is in the event. When an
+//! event may happen is in [`super::check`].
 
 use std::borrow::Borrow;
 use std::sync::Arc;
 
-use super::check::{FoldError, Standing};
+use super::check::FoldError;
 use super::graph::Graph;
 use super::{Phase, Run, StepState, StepStatus};
-use crate::event::{Accepted, Event, Record};
+use crate::event::{Accepted, Event, Record, WaitKind};
 use crate::ids::{Attempt, PartIndex, RunId, StepIndex};
 use crate::json::Json;
 use crate::plan::{OnError, Plan, Step};
@@ -83,69 +83,6 @@ impl Run {
             .is_some_and(|plan| plan.source == *text)
     }
 
-    /// Whether this event may happen to the run as it is; `step` is given when it is about a step.
-    pub(super) fn may_follow(&self, event: &Event, step: Option<Standing>) -> bool {
-        let of_run = step.is_none();
-        let step = step.unwrap_or_default();
-        let open = matches!(self.phase, Phase::Running | Phase::Failing);
-        let quiet = of_run && self.part(PartIndex(0)).active == 0;
-        match event {
-            Event::RunAccepted(_) => of_run && self.phase == Phase::Empty,
-            Event::RunPlanned { .. } => {
-                of_run && self.phase == Phase::Pending && self.plan.is_none()
-            }
-            Event::RunStarted => of_run && self.phase == Phase::Pending && self.plan.is_some(),
-            Event::RunCancelRequested => of_run && (open || self.phase == Phase::Pending),
-            Event::RunReopened { round } => {
-                of_run
-                    && matches!(self.phase, Phase::Failed | Phase::Cancelled)
-                    && *round == self.round.next()
-            }
-            Event::RunCompleted { .. } => {
-                of_run && self.phase == Phase::Running && self.part(PartIndex(0)).open == 0
-            }
-            Event::RunFailed { .. } => {
-                quiet && (open || matches!(self.phase, Phase::Pending | Phase::Cancelling))
-            }
-            Event::RunCancelled => quiet && self.phase == Phase::Cancelling,
-            Event::StepStarted { .. } => {
-                self.phase == Phase::Running && (step.released || step.waiting) && step.next
-            }
-            Event::StepAttemptFailed { .. } => {
-                self.phase == Phase::Running && step.running && step.is_call
-            }
-            Event::StepAttemptLost { .. } | Event::StepTaken { .. } => {
-                open && step.running && step.is_call
-            }
-            Event::StepCompleted { .. } => {
-                let assumed = step.reopened && step.current && step.tried;
-                let answered = step.waiting && step.current && !step.is_call;
-                open && (step.running || assumed || answered)
-            }
-            Event::StepFailed { .. } => {
-                let idle = (step.released || step.waiting) && (step.current || step.unstarted);
-                open && (step.running || idle)
-            }
-            Event::StepSkipped => self.phase == Phase::Running && step.released,
-            Event::StepCancelled { .. } => {
-                let idle = step.current && (step.waiting || (step.released && step.tried));
-                (open || self.phase == Phase::Cancelling) && (step.running || idle)
-            }
-            Event::StepsAdded { .. } => {
-                let between = step.waiting && step.current;
-                self.phase == Phase::Running && !step.is_call && (step.running || between)
-            }
-            Event::StepWaiting { .. } if step.is_call => open && step.running,
-            Event::StepWaiting { .. } => {
-                self.phase == Phase::Running && !step.is_call && step.released && step.next
-            }
-            Event::StepRepeats { .. } => open && step.running,
-            Event::SignalReceived { .. } => {
-                (open || self.phase == Phase::Pending) && (of_run || step.waiting)
-            }
-        }
-    }
-
     /// Changes the run by a record that was checked, or that was decided on this very state.
     pub(super) fn absorb(&mut self, record: &Record) {
         self.seq = record.seq;
@@ -155,12 +92,39 @@ impl Run {
         let Some((step, attempt)) = record.step else {
             return self.absorb_of_run(record);
         };
-        let was_active = self.step(step).is_some_and(StepState::is_active);
-        // An answer changes nothing yet.
-        if !matches!(record.event, Event::SignalReceived { .. }) {
-            self.leave(step);
-        }
         match &record.event {
+            Event::ModelCalled(request) => self.reserve(step, request, at),
+            Event::ModelSettled(end) => self.settle_call(step, end, at),
+            Event::BudgetSet { budget } => self.set_budget(Some(step), **budget),
+            Event::BudgetExhausted {
+                kind,
+                action,
+                levels_up,
+            } => self.exhaust(step, *kind, *action, *levels_up),
+            Event::DeliverySet { delivery } => {
+                self.change(step, |state| state.delivery = Some(*delivery))
+            }
+            Event::SignalReceived { name, data, key } => {
+                self.receive(name, Some(step), data, *key, record);
+                self.note(step);
+            }
+            event => {
+                let (was_active, took_time) = (
+                    self.step(step).is_some_and(StepState::is_active),
+                    self.takes_time(step),
+                );
+                self.forfeit(step, at);
+                self.leave(step);
+                self.move_step(step, attempt, event, at);
+                self.keep_time(step, took_time, at);
+                self.account(step, was_active, at);
+            }
+        }
+    }
+
+    /// Changes a step by an event after which it stands elsewhere.
+    fn move_step(&mut self, step: StepIndex, attempt: Attempt, event: &Event, at: Timestamp) {
+        match event {
             Event::StepStarted { input } => self.begin_step(step, attempt, input, at),
             Event::StepAttemptFailed {
                 error,
@@ -171,6 +135,14 @@ impl Run {
                 self.change(step, |state| state.wait(error, at, *retry_at, *duration_us));
             }
             Event::StepTaken { until, lease, .. } => self.give_out(step, *until, lease.clone()),
+            Event::StepWaiting {
+                kind: kind @ (WaitKind::Approval | WaitKind::Budget),
+                text,
+                ..
+            } if self.definition(step).and_then(Step::answers_to).is_none() => {
+                self.begin_hold(step, *kind, text.as_ref(), at)
+            }
+            Event::StepReleased { input } => self.end_hold(step, input.as_ref()),
             Event::StepWaiting { kind, .. } if self.definition(step).is_some_and(Step::is_call) => {
                 self.enqueue(step, *kind)
             }
@@ -191,7 +163,7 @@ impl Run {
             }
             Event::StepSkipped => self.finish(step, at, |state| state.skip(at)),
             Event::StepCancelled { .. } => self.finish(step, at, |state| state.cancel(at)),
-            Event::StepsAdded { numbers } => self.add_parts(step, *numbers),
+            Event::StepsAdded { numbers, calls } => self.add_parts(step, *numbers, calls),
             Event::StepWaiting { kind, text, until } => {
                 self.deadlines.extend(until.map(|until| (until, step)));
                 if kind.is_answerable() {
@@ -200,19 +172,9 @@ impl Run {
                 self.change(step, |state| state.ask(attempt, text.as_ref(), *until, at));
             }
             Event::StepRepeats { at: next } => self.repeat(step, at, *next),
-            Event::SignalReceived { name, data, key } => {
-                self.receive(name, Some(step), data, *key, record);
-            }
-            Event::RunAccepted(_)
-            | Event::RunPlanned { .. }
-            | Event::RunStarted
-            | Event::RunCancelRequested
-            | Event::RunReopened { .. }
-            | Event::RunCompleted { .. }
-            | Event::RunFailed { .. }
-            | Event::RunCancelled => {}
+            // `may_follow` lets no other event get here.
+            _ => {}
         }
-        self.account(step, was_active, at);
     }
 
     /// Changes the run by a record that is about no step.
@@ -243,17 +205,9 @@ impl Run {
             Event::SignalReceived { name, data, key } => {
                 self.receive(name, None, data, *key, record);
             }
-            Event::StepStarted { .. }
-            | Event::StepAttemptFailed { .. }
-            | Event::StepAttemptLost { .. }
-            | Event::StepCompleted { .. }
-            | Event::StepFailed { .. }
-            | Event::StepSkipped
-            | Event::StepCancelled { .. }
-            | Event::StepTaken { .. }
-            | Event::StepsAdded { .. }
-            | Event::StepWaiting { .. }
-            | Event::StepRepeats { .. } => {}
+            Event::BudgetSet { budget } => self.set_budget(None, **budget),
+            // That its time is over changes nothing yet, and the others are about steps.
+            _ => {}
         }
     }
 
@@ -269,7 +223,10 @@ impl Run {
     fn begin_step(&mut self, step: StepIndex, attempt: Attempt, input: &Json, at: Timestamp) {
         self.change(step, |state| state.start(attempt, input, at));
         match self.definition(step).is_some_and(Step::is_call) {
-            true => self.running += 1,
+            true => {
+                self.running += 1;
+                self.count_call(step, at);
+            }
             false => self.begin_group(step, input),
         }
     }
@@ -288,6 +245,7 @@ impl Run {
         if matches!(status, Some(StepStatus::Completed | StepStatus::Failed)) {
             self.take_signal(step);
         }
+        self.agents.recalled.remove(&step);
         self.stop_inside(step);
         self.release_dependents(step, at);
         if status == Some(StepStatus::Failed) {
@@ -313,6 +271,9 @@ impl Run {
             }
             StepStatus::Waiting => {
                 self.asking.remove(&step);
+                if self.held.remove(&step).is_some() {
+                    state.question = None;
+                }
                 if let Some(at) = state.retry_at.take() {
                     self.timers.remove(&(at, step));
                 }
@@ -356,7 +317,7 @@ impl Run {
     /// anything.
     fn note_failure(&mut self, step: StepIndex) {
         let is_fatal = |step: &Step| step.on_error == OnError::Fail;
-        if !self.definition(step).is_some_and(is_fatal) {
+        if !self.definition(step).is_some_and(is_fatal) && !self.ledger.fatal.contains(&step) {
             return;
         }
         let index = self.graph.part_of(step);

@@ -10,7 +10,7 @@
 
 use serde_json::{Map, Value};
 
-use super::messages::{Decision, Effect};
+use super::messages::{Decision, Effect, Outcome};
 use super::report::{bounded, cancelled};
 use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Event, Numbers};
@@ -37,13 +37,15 @@ impl Run {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
+        let cause = self.groups.get(&step).and_then(|group| group.cause);
+        if let Some(cause) = cause.filter(|_| self.phase != Phase::Cancelling) {
+            return self.fail_with(step, state, cause, decision);
+        }
         if self.part_of(step).is_stopped {
-            let cause = self.groups.get(&step).and_then(|group| group.cause);
-            match cause.filter(|_| self.phase != Phase::Cancelling) {
-                Some(cause) => self.fail_with(step, state, cause, decision),
-                None => decision.note(cancelled(step, state.attempt)),
-            }
-            return;
+            return decision.note(cancelled(step, state.attempt));
+        }
+        if let Some(hold) = self.hold(step) {
+            return self.follow_hold(step, hold, limits, decision);
         }
         match (&definition.action, state.status) {
             (Action::Call(_), _) => {}
@@ -53,6 +55,12 @@ impl Run {
                 }
             }
             (Action::Wait(wait), _) => self.answered(step, wait, state, decision),
+            (Action::Steps(_), _) if self.is_agent(step) => {
+                decision.note(match self.continue_agent(step, now, limits) {
+                    Ok(event) => event.of(step, state.attempt),
+                    Err(error) => failed(step, state.attempt, error),
+                })
+            }
             (Action::Steps(body), _) => {
                 if let Err(error) =
                     self.continue_group(step, definition, *body, now, limits, decision)
@@ -85,7 +93,10 @@ impl Run {
                 event
             }
             Action::Steps(body) => {
-                let input = self.input_of_group(step, definition, *body, limits)?;
+                let Some(input) = self.input_of_group(step, definition, *body, limits, decision)?
+                else {
+                    return Ok(());
+                };
                 self.check_value("input", &input, limits)?;
                 Event::StepStarted { input }
             }
@@ -95,31 +106,33 @@ impl Run {
         Ok(())
     }
 
-    /// The items of a loop, the input of another plan, nothing for a group.
+    /// The items of a loop, the input of another plan, or of an agent; `None` if the step waits for approval instead.
     fn input_of_group(
         &self,
         step: StepIndex,
         definition: &Step,
         body: BodyIndex,
         limits: &Limits,
-    ) -> Result<Json, ToolError> {
+        decision: &mut Decision,
+    ) -> Result<Option<Json>, ToolError> {
         if let Some(Repeat::Each { items, .. }) = definition.repeat.as_deref() {
             let list = self.resolve(step, "for_each", items)?;
             self.check_items(&list, body, limits)?;
-            return Ok(list);
+            return Ok(Some(list));
         }
         self.check_growth(1, body, limits)?;
-        let input = self.resolve(step, "input", &definition.input)?;
-        let Some(plan) = &self.plan else {
-            return Ok(input);
+        let input = match self.graph.call(step) {
+            Some(_) => self.input_of_call(step, limits, decision)?,
+            None => {
+                Some(self.input_of_agent(step, self.resolve(step, "input", &definition.input)?)?)
+            }
         };
-        let BodyKind::Plan(called) = &plan.body(body).kind else {
-            return Ok(input);
-        };
-        if definition.repeat.is_some() {
-            return Ok(input);
-        }
-        Ok(input_of_plan(called, &input))
+        Ok(match self.plan.as_ref().map(|plan| &plan.body(body).kind) {
+            Some(BodyKind::Plan(called)) if definition.repeat.is_none() => {
+                input.map(|input| input_of_plan(called, &input))
+            }
+            _ => input,
+        })
     }
 
     /// Whether the value is a list, and the run may have the steps that its items need.
@@ -141,8 +154,13 @@ impl Run {
     ) -> Result<(), ToolError> {
         let plan = self.plan.as_deref();
         let each = plan.map_or(0, |plan| plan.body(body).least_steps as usize);
+        self.check_steps(times.saturating_mul(each), limits)
+    }
+
+    /// Whether the run may have so many more steps.
+    pub(super) fn check_steps(&self, more: usize, limits: &Limits) -> Result<(), ToolError> {
         let others = self.steps.len().saturating_add(self.promised);
-        let total = times.saturating_mul(each).saturating_add(others);
+        let total = more.saturating_add(others);
         if total <= limits.steps {
             return Ok(());
         }
@@ -166,10 +184,6 @@ impl Run {
         let Some((group, state)) = self.groups.get(&step).zip(self.step(step)) else {
             return Ok(());
         };
-        if let Some(cause) = group.cause {
-            self.fail_with(step, state, cause, decision);
-            return Ok(());
-        }
         let parts = self.graph.inside(step);
         let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
         let next = match (definition.repeat.as_deref(), parts.last()) {
@@ -210,7 +224,10 @@ impl Run {
             if group.items.is_none() {
                 self.check_growth(1, body, limits)?;
             }
-            Event::StepsAdded { numbers: next }
+            Event::StepsAdded {
+                numbers: next,
+                calls: Vec::new(),
+            }
         } else {
             let output = match (definition.repeat.as_deref(), parts.last()) {
                 (None, Some(part)) => self.output_of_plan(*part)?,
@@ -219,14 +236,20 @@ impl Run {
             if let Some(output) = &output {
                 self.check_value("output", output, limits)?;
             }
-            let took = now.since(state.started_at.unwrap_or(now)).as_micros();
-            Event::StepCompleted {
-                output: output.unwrap_or_else(Json::null),
-                duration_us: u64::try_from(took).unwrap_or(u64::MAX),
-            }
+            self.group_done(step, output.unwrap_or_else(Json::null), now)
         };
         decision.note(event.of(step, state.attempt));
         Ok(())
+    }
+
+    /// The end of a step with steps of its own.
+    pub(super) fn group_done(&self, step: StepIndex, output: Json, now: Timestamp) -> Event {
+        let started_at = self.step(step).and_then(|state| state.started_at);
+        let took = now.since(started_at.unwrap_or(now)).as_micros();
+        Event::StepCompleted {
+            output,
+            duration_us: u64::try_from(took).unwrap_or(u64::MAX),
+        }
     }
 
     /// The number of the turn that comes next.
@@ -256,7 +279,13 @@ impl Run {
     }
 
     /// The time of a step is over for which no call runs here.
-    pub(super) fn time_is_over(&self, step: StepIndex, limits: &Limits, decision: &mut Decision) {
+    pub(super) fn time_is_over(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
@@ -267,7 +296,11 @@ impl Run {
             (Action::Steps(body), StepStatus::Waiting) => {
                 let numbers = self.next_turn(step);
                 decision.note(match self.check_growth(1, *body, limits) {
-                    Ok(()) => Event::StepsAdded { numbers }.of(step, state.attempt),
+                    Ok(()) => Event::StepsAdded {
+                        numbers,
+                        calls: Vec::new(),
+                    }
+                    .of(step, state.attempt),
                     Err(error) => failed(step, state.attempt, error),
                 });
             }
@@ -283,12 +316,18 @@ impl Run {
                 let error = ToolError::new(ErrorKind::Timeout, problem);
                 decision.note(failed(step, state.attempt, error));
             }
-            (Action::Call(_), _) => {}
+            (Action::Call(_), _) => {
+                let error =
+                    ToolError::new(ErrorKind::Timeout, "no report within the step's timeout");
+                let took = now.since(state.started_at.unwrap_or(now)).as_micros();
+                let took = u64::try_from(took).unwrap_or(u64::MAX);
+                self.reported(step, Outcome::Failed(error), took, now, limits, decision);
+            }
         }
     }
 
     /// The steps inside of this one that have begun and not ended, each behind those inside of it.
-    fn active_inside(&self, step: StepIndex) -> Vec<StepIndex> {
+    pub(super) fn active_inside(&self, step: StepIndex) -> Vec<StepIndex> {
         let mut active = Vec::new();
         let mut around = vec![step];
         while let Some(step) = around.pop() {

@@ -9,9 +9,9 @@
 //!   part 2   item 1 of page        page.1.fetch, page.1.summary    index 5, 6
 //! ```
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
-use crate::event::Numbers;
+use crate::event::{AgentCall, Numbers};
 use crate::ids::{Address, BodyIndex, PartIndex, StepIndex};
 use crate::plan::{Body, BodyKind, Plan, Repeat, Step};
 
@@ -22,6 +22,8 @@ pub struct Part {
     pub parent: Option<StepIndex>,
     /// Which item (from 0) or turn (from 1) it is; 0 for a group.
     pub number: u32,
+    /// Which call of an agent's turn it is, from 1; 0 for its model, and for all other parts.
+    pub call: u32,
     /// The steps in the plan.
     pub body: BodyIndex,
     /// The first of them in the run; the others follow.
@@ -35,6 +37,8 @@ pub struct Graph {
     parts: Vec<Part>,
     /// The parts of each step that has some, by number.
     inside: HashMap<StepIndex, Vec<PartIndex>>,
+    /// What the steps call that models have asked for.
+    calls: BTreeMap<StepIndex, AgentCall>,
     /// Steps in all.
     steps: u32,
 }
@@ -43,14 +47,25 @@ impl Graph {
     /// That of a run of this plan before it grows.
     pub fn of(plan: &Plan) -> Self {
         let mut graph = Self::default();
-        graph.push(plan, None, 0, BodyIndex(0));
+        graph.push(plan, None, (0, 0), BodyIndex(0));
         graph
     }
 
-    fn push(&mut self, plan: &Plan, parent: Option<StepIndex>, number: u32, body: BodyIndex) {
+    fn push(
+        &mut self,
+        plan: &Plan,
+        parent: Option<StepIndex>,
+        (number, call): (u32, u32),
+        body: BodyIndex,
+    ) {
+        if let Some(parent) = parent {
+            let index = PartIndex(self.part_count());
+            self.inside.entry(parent).or_default().push(index);
+        }
         self.parts.push(Part {
             parent,
             number,
+            call,
             body,
             first: StepIndex(self.steps),
         });
@@ -58,17 +73,63 @@ impl Graph {
         self.steps = self.steps.saturating_add(steps.0);
     }
 
-    /// Adds the steps of `parent` once for each of these items or turns; the first new part.
-    pub fn add(&mut self, plan: &Plan, parent: StepIndex, numbers: Numbers) -> PartIndex {
-        let first = PartIndex(u32::try_from(self.parts.len()).unwrap_or(u32::MAX));
-        let body = self.definition(plan, parent).and_then(Step::body);
-        let Some(body) = body else { return first };
-        for number in numbers.iter() {
-            let index = PartIndex(u32::try_from(self.parts.len()).unwrap_or(u32::MAX));
-            self.push(plan, Some(parent), number, body);
-            self.inside.entry(parent).or_default().push(index);
+    fn part_count(&self) -> u32 {
+        u32::try_from(self.parts.len()).unwrap_or(u32::MAX)
+    }
+
+    /// Adds the steps of `parent` once for each of these items or turns, or the calls of an agent's turn. Returns the
+    /// indexes of the new parts.
+    pub fn add(
+        &mut self,
+        plan: &Plan,
+        parent: StepIndex,
+        numbers: Numbers,
+        calls: &[AgentCall],
+    ) -> std::ops::Range<u32> {
+        let first = self.part_count();
+        let definition = self.definition(plan, parent);
+        if let Some(agent) = definition
+            .and_then(|step| plan.agent(step))
+            .filter(|_| !calls.is_empty())
+        {
+            for (call, position) in calls.iter().zip(1..) {
+                let of_plan = agent.plans.get(call.name.as_str()).filter(|_| call.is_plan);
+                self.calls.insert(StepIndex(self.steps), call.clone());
+                self.push(
+                    plan,
+                    Some(parent),
+                    (numbers.first, position),
+                    *of_plan.unwrap_or(&agent.tool_call),
+                );
+            }
+        } else if let Some(body) = definition.and_then(Step::body) {
+            for number in numbers.iter() {
+                self.push(plan, Some(parent), (number, 0), body);
+            }
         }
-        first
+        first..self.part_count()
+    }
+
+    /// What a step calls, if a model has asked for it.
+    pub fn call(&self, step: StepIndex) -> Option<&AgentCall> {
+        self.calls.get(&step)
+    }
+
+    /// The parts of a step, in their order.
+    pub(super) fn parts_inside(&self, step: StepIndex) -> impl DoubleEndedIterator<Item = Part> {
+        self.inside(step)
+            .iter()
+            .filter_map(|part| self.part(*part).copied())
+    }
+
+    /// A call of an agent's turn; call 0 is that of its model.
+    pub(super) fn agent_step(&self, agent: StepIndex, turn: u32, call: u32) -> Option<StepIndex> {
+        let parts = self.inside(agent);
+        let place = |part: &PartIndex| self.part(*part).map(|part| (part.number, part.call));
+        let found = parts
+            .binary_search_by_key(&Some((turn, call)), place)
+            .ok()?;
+        Some(self.part(parts[found])?.first)
     }
 
     /// The part that a step is in.
@@ -140,7 +201,15 @@ impl Graph {
         let definition = self.definition(plan, step)?;
         if let Some(parent) = part.parent {
             self.write_address(plan, parent, any_turn, text)?;
-            match self.definition(plan, parent)?.repeat.as_deref() {
+            let around = self.definition(plan, parent)?;
+            if plan.agent(around).is_some() {
+                let numbers = [part.number, part.call]
+                    .into_iter()
+                    .filter(|number| *number > 0);
+                text.extend(numbers.map(|number| format!(".{number}")));
+                return Some(());
+            }
+            match around.repeat.as_deref() {
                 Some(Repeat::Until { .. }) if any_turn => text.push_str(".*"),
                 Some(_) => {
                     text.push('.');
@@ -186,13 +255,21 @@ impl Graph {
         loop {
             let (first, body) = self.steps_of(plan, part)?;
             let step = match body.kind {
-                BodyKind::Single => first,
+                BodyKind::Single | BodyKind::Agent(_) => first,
                 BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) => {
                     first.plus(*body.index.get(words.next()?)?)
                 }
             };
             if words.peek().is_none() {
                 return Some(step);
+            }
+            if plan.agent(self.definition(plan, step)?).is_some() {
+                let turn = words.next()?.parse().ok()?;
+                let call = words
+                    .next()
+                    .map_or(Some(0), |call| call.parse().ok().filter(|call| *call > 0))?;
+                part = self.part_of(self.agent_step(step, turn, call)?);
+                continue;
             }
             let number = match self.definition(plan, step)?.repeat.as_deref() {
                 None => 0,

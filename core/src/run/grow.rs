@@ -8,7 +8,7 @@
 
 use super::part::{Group, Items, Progress};
 use super::{Run, StepState, StepStatus};
-use crate::event::Numbers;
+use crate::event::{AgentCall, Numbers};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, Repeat, Step};
@@ -105,19 +105,19 @@ impl Run {
     }
 
     /// Items or turns of this step begin.
-    pub(super) fn add_parts(&mut self, step: StepIndex, numbers: Numbers) {
+    pub(super) fn add_parts(&mut self, step: StepIndex, numbers: Numbers, calls: &[AgentCall]) {
         let Some(plan) = self.plan.clone() else {
             return;
         };
         self.promised -= self.promised_by(step);
-        let first = self.graph.add(&plan, step, numbers);
+        let parts = self.graph.add(&plan, step, numbers, calls);
         self.promised += self.promised_by(step);
         self.limit_group(step);
         self.change(step, |state| state.status = StepStatus::Running);
         if let Some(group) = self.groups.get_mut(&step) {
-            group.open += numbers.count;
+            group.open += parts.end - parts.start;
         }
-        for part in first.0..first.0.saturating_add(numbers.count) {
+        for part in parts {
             self.enter(PartIndex(part));
         }
     }
@@ -131,6 +131,8 @@ impl Run {
                 self.change(step, |state| state.until = Some(next));
             }
             false => {
+                self.agents.start_over(step);
+                self.ledger.renew(step);
                 self.timers.insert((next, step));
                 self.change(step, |state| state.retry_at = Some(next));
             }
@@ -175,6 +177,9 @@ impl Run {
         // What a retry has opened again begins with its part, and behind the steps that it waits for.
         if !is_stopped && (part.is_held || state.blocked_by > 0) {
             return false;
+        }
+        if self.held.contains_key(&step) {
+            return is_stopped || self.is_hold_answered(step);
         }
         match (&definition.action, state.status) {
             (
@@ -232,7 +237,10 @@ impl Run {
         }
         part.is_over = true;
         let part = *part;
-        let tolerated = self.tolerated(parent);
+        let is_fatal = part
+            .failed
+            .is_some_and(|step| self.ledger.fatal.contains(&step));
+        let tolerated = if is_fatal { 0 } else { self.tolerated(parent) };
         let Some(group) = self.groups.get_mut(&parent) else {
             return;
         };
@@ -265,8 +273,7 @@ impl Run {
         let (Some(plan), Some(definition)) = (&self.plan, self.definition(step)) else {
             return false;
         };
-        let has_output = |body| plan.body(body).output.is_some() && definition.repeat.is_none();
-        definition.body().is_some_and(|body| !has_output(body))
+        plan.is_output_inside(definition)
     }
 
     /// Nothing new begins in this part.

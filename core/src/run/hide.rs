@@ -62,6 +62,9 @@ pub(super) fn event(event: &Event) -> Cow<'_, Event> {
         }),
         Event::RunPlanned { plan } => hidden(plan).map(|plan| Event::RunPlanned { plan }),
         Event::StepStarted { input } => hidden(input).map(|input| Event::StepStarted { input }),
+        Event::StepReleased { input: Some(input) } => {
+            hidden(input).map(|input| Event::StepReleased { input: Some(input) })
+        }
         _ => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)

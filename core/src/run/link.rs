@@ -30,14 +30,12 @@ use super::{Run, StepStatus};
 use crate::expr::{Scope, ScopeSource, StepRef, Template, Word};
 use crate::ids::{Address, Attempt, BodyIndex, PartIndex, RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::plan::{Action, BodyKind, Plan, Repeat, Step, StepKind};
+use crate::plan::{BodyKind, Plan, Repeat, Step, StepKind};
 
 /// What a link begins with as long as it is only a placeholder.
 pub const LINK: &str = "answer://";
 /// Stands for each character of a placeholder while they are looked for; no placeholder has it.
 const MARK: &str = "~";
-/// Tools that never get a link: what they are given goes to a model.
-const OF_MODELS: [&str; 2] = ["llm", "agent"];
 
 /// What a link answers, by its place in the plan and never by a turn or a round.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -207,9 +205,9 @@ impl Run {
         let Some(definition) = self.definition(step) else {
             return Vec::new();
         };
-        match &definition.action {
-            Action::Call(tool) if !OF_MODELS.contains(&tool.as_str()) => {}
-            Action::Call(_) | Action::Wait(_) | Action::Steps(_) => return Vec::new(),
+        // No link goes to a model, or comes from one.
+        if !definition.is_call() || definition.is_model_call() || self.graph.call(step).is_some() {
+            return Vec::new();
         }
         let marked = self.marked(step, &definition.input);
         marked.map_or_else(Vec::new, |marked| placeholders(input, &marked))
@@ -234,7 +232,7 @@ impl Run {
             let (_, body) = self.graph.steps_of(plan, part)?;
             if let BodyKind::Plan(called) = &body.kind {
                 let input = self.payloads.value(self.step(parent)?.input.as_ref()?)?;
-                let has_links = input.as_str().contains(LINK);
+                let has_links = input.as_str().contains(LINK) && self.graph.call(parent).is_none();
                 let template = &self.definition(parent).filter(|_| has_links)?.input;
                 let given = self.marked(parent, template)?;
                 return Some(input_of_plan(called, &given));

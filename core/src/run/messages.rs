@@ -10,11 +10,13 @@ use serde::{Deserialize, Serialize};
 
 use super::RunStatus;
 use super::link::{LinkRef, LinkTarget};
+use crate::budget::Budget;
 use crate::event::{Accepted, Fact, Record, TaskLease, WaitKind};
 use crate::expr::SecretRef;
 use crate::ids::{Address, Attempt, Round, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits;
+use crate::model::{Completion, EarlierStep, Message, ModelCall, ModelFailure};
 use crate::payload::Payload;
 use crate::plan::{Delivery, Finding, Plan};
 use crate::time::Timestamp;
@@ -66,6 +68,8 @@ pub enum Input {
     Signal(Box<Signal>),
     /// The payloads that [`Effect::Load`] has asked for, each under the hash of its reference.
     Loaded(Vec<Payload>),
+    /// The messages that [`Effect::Recall`] has asked for, for this agent.
+    Recalled(StepIndex, Result<Arc<[Message]>, ToolError>),
     /// The earliest timer is due.
     TimerFired,
     /// Somebody wants the run cancelled.
@@ -89,6 +93,9 @@ pub struct RetryOptions {
     pub assume: BTreeMap<String, Json>,
     /// Steps that run again, by id.
     pub repeat: BTreeSet<String>,
+    /// What is added to the budget of the run, and to those of steps that are used up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Budget>,
 }
 
 /// Something that was sent to a run.
@@ -171,6 +178,10 @@ pub enum Outcome {
     Lost,
     /// Its worker has given it back.
     Released,
+    /// A model has answered.
+    Answered(Arc<Completion>),
+    /// A model has not.
+    Unanswered(ModelFailure),
 }
 
 /// Something to do once the events it follows from are durable.
@@ -198,6 +209,8 @@ pub enum Effect {
     /// Read the values of these references once all events so far are durable, and bring them as [`Input::Loaded`].
     /// No step starts until then.
     Load(Vec<Json>),
+    /// As [`Effect::Load`], for the conversation that this agent continues, with all that it continues itself.
+    Recall(StepIndex, EarlierStep),
     /// The run has ended: its actor may go.
     Close,
 }
@@ -232,6 +245,8 @@ pub struct StartStep {
     pub refused_since: Option<Timestamp>,
     /// Whether an attempt of unknown outcome may be repeated.
     pub delivery: Delivery,
+    /// The request, if a model is called in place of a tool.
+    pub model: Option<Box<ModelCall>>,
 }
 
 /// Why an input was refused; the run is as it was.

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use crate::expr::items;
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
+use crate::model::task::ModelTask;
 
 /// How far a part is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,6 +57,8 @@ pub(super) struct Group {
     pub(super) items: Option<Items>,
     /// Parts that a retry has opened again and that wait for a place, in their order.
     pub(super) held: VecDeque<PartIndex>,
+    /// The input of an agent, once it was read.
+    pub(super) task: OnceLock<Arc<ModelTask>>,
     /// The output, once somebody has asked for it: it follows from the steps.
     pub(super) output: OnceLock<Json>,
     /// The same of the error, which lists all items that have failed.

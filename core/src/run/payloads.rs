@@ -108,6 +108,11 @@ impl Payloads {
         self.is_loading
     }
 
+    /// A decision waits for something else from the store, and nothing starts meanwhile.
+    pub(super) fn pause(&mut self) {
+        self.is_loading = true;
+    }
+
     /// Keeps what was loaded for the decision whose first event will be `next`.
     pub(super) fn loaded(&mut self, payloads: Vec<Payload>, next: Seq) {
         self.is_loading = false;
@@ -184,13 +189,13 @@ impl Run {
     }
 
     /// Whether this input may be refused as [`NotLoaded`](super::Rejected::NotLoaded), so that the caller must keep a
-    /// copy: only the report of a poll is decided by an expression.
+    /// copy: the report of a poll is decided by an expression, and that of a model by its task.
     pub fn may_need_payload(&self, input: &Input) -> bool {
-        let is_poll = |step| {
+        let reads = |step| {
             self.definition(step)
-                .is_some_and(|step| step.repeat.is_some())
+                .is_some_and(|step| step.repeat.is_some() || step.is_model_call())
         };
-        matches!(input, Input::StepReported { step, .. } if is_poll(*step))
+        matches!(input, Input::StepReported { step, .. } if reads(*step))
     }
 
     /// Whether a value is within the limits, on its own and with the rest of the run; `what` names it in an error.

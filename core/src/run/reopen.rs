@@ -168,6 +168,7 @@ impl Run {
         };
         self.phase = Phase::Running;
         self.started_at = self.started_at.or(Some(at));
+        self.ledger.reopen();
         self.ready.clear();
         self.unsettled.clear();
         self.reopen_part(&plan, PartIndex(0), ended);
@@ -188,6 +189,7 @@ impl Run {
             let step = first.plus(offset);
             let has_begun = self.groups.contains_key(&step);
             self.change(step, |state| *state = state.reopened(ended, has_begun));
+            self.agents.start_over(step);
             match has_begun {
                 true => self.reopen_group(plan, step, ended),
                 false => self.signals.ask_again(step),
@@ -259,7 +261,9 @@ impl Run {
             .and_then(|step| step.repeat.as_deref());
         let places = match repeat {
             Some(Repeat::Each { max_parallel, .. }) => *max_parallel as usize,
-            Some(Repeat::Until { .. }) | None => 1,
+            Some(Repeat::Until { .. }) => 1,
+            // A group has one part, and the calls of an agent run side by side.
+            None => usize::MAX,
         };
         while let Some(group) = self.groups.get_mut(&step)
             && !group.is_stopped

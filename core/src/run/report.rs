@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::follow::not_done;
-use super::messages::{Decision, Outcome, Rejected, Turn};
+use super::messages::{Decision, Outcome, Rejected};
 use super::payloads::over_payload;
 use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Event, Fact, FailureReason};
@@ -40,6 +40,9 @@ impl Run {
             return;
         };
         let attempt = state.attempt;
+        let Some(outcome) = self.settle_model(step, outcome, duration_us, now, decision) else {
+            return;
+        };
         if self.phase == Phase::Cancelling {
             let late = self.late(outcome, limits);
             decision.note(Event::StepCancelled { late }.of(step, attempt));
@@ -72,7 +75,10 @@ impl Run {
                 false => self.refused(step, definition, state, error, now),
                 true => cancelled(step, attempt),
             }),
-            Outcome::Aborted => self.lost(step, CRASHED, state, limits, decision),
+            // Only steps without a model get here with the outcome of one.
+            Outcome::Aborted | Outcome::Answered(_) | Outcome::Unanswered(_) => {
+                self.lost(step, CRASHED, state, limits, decision)
+            }
             Outcome::Lost => self.lost(step, SILENT, state, limits, decision),
             Outcome::Released => {
                 decision.note(self.interrupted(step, RELEASED, attempt, now, duration_us))
@@ -80,34 +86,6 @@ impl Run {
             Outcome::Interrupted => {
                 decision.note(self.interrupted(step, STOPPED, attempt, now, duration_us))
             }
-        }
-    }
-
-    /// Ends what has taken too long, and lets those continue whose time has come, of all steps for which no
-    /// call runs here.
-    pub(super) fn end_overdue(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
-        while let Some((until, step)) = self.deadlines.first().copied()
-            && until <= now
-            && !self.must_pause(turn)
-        {
-            if self.definition(step).is_some_and(Step::is_call) {
-                let problem = "no report within the step's timeout";
-                let error = ToolError::new(ErrorKind::Timeout, problem);
-                let started_at = self.step(step).and_then(|state| state.started_at);
-                let took = now.since(started_at.unwrap_or(now)).as_micros();
-                let took = u64::try_from(took).unwrap_or(u64::MAX);
-                self.reported(step, Outcome::Failed(error), took, now, limits, decision);
-            } else {
-                self.time_is_over(step, limits, decision);
-            }
-            self.commit(decision, now, limits, turn);
-            self.settle(now, limits, decision, turn);
         }
     }
 
@@ -300,6 +278,8 @@ impl Run {
             | Outcome::Aborted
             | Outcome::Interrupted
             | Outcome::Lost
+            | Outcome::Answered(_)
+            | Outcome::Unanswered(_)
             | Outcome::Released => None,
         }
     }

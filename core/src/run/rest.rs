@@ -20,7 +20,7 @@ impl Run {
     pub fn rest(&self) -> Rest {
         // What continues outside the node needs no actor here.
         let is_outside = self.running == self.outside + self.queued;
-        let is_settled = self.ready.is_empty() && self.unsettled.is_empty();
+        let is_settled = self.ready.is_empty() && self.unsettled.is_empty() && !self.may_get_room();
         match self.phase {
             Phase::Running if is_outside && is_settled && self.part(PartIndex(0)).open > 0 => {
                 self.wake_at().map_or(Rest::UntilTold, Rest::Until)
@@ -37,11 +37,16 @@ impl Run {
 
     /// When the earliest timer of the run is due; `None` when nothing waits.
     pub fn wake_at(&self) -> Option<Timestamp> {
-        let next = self
-            .timers
-            .first()
+        let retry = self.timers.first().map(|(at, _)| *at);
+        retry.into_iter().chain(self.next_deadline()).min()
+    }
+
+    /// When the time of a step or of a budget is over next.
+    pub(super) fn next_deadline(&self) -> Option<Timestamp> {
+        let of_step = self.deadlines.first().map(|(at, _)| *at);
+        of_step
             .into_iter()
-            .chain(self.deadlines.first());
-        next.map(|(at, _)| *at).min()
+            .chain(self.time_limit().map(|(at, _)| at))
+            .min()
     }
 }

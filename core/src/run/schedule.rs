@@ -18,18 +18,9 @@ use crate::event::{Event, FailureReason, Record};
 use crate::ids::{Address, Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
-use crate::plan::{Action, Step};
+use crate::plan::Step;
 use crate::time::Timestamp;
 use crate::tool::ToolError;
-
-/// What happens to a step that may start.
-enum Start {
-    With(Json),
-    Skip,
-    Fail(ToolError),
-    /// Not even its start fits into the run.
-    RunIsFull(ToolError),
-}
 
 impl Run {
     /// Starts what may start, until the run's share of steps is running.
@@ -40,17 +31,37 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
-        while self.phase == Phase::Running
+        if !self.held.is_empty() {
+            self.start_held(now, limits, decision, turn);
+        }
+        while self.has_place(limits, turn)
+            && let Some(step) = self.next_to_start(now)
+        {
+            self.try_start(step, now, limits, decision, turn);
+        }
+    }
+
+    /// Whether another call may start in this turn.
+    pub(super) fn has_place(&self, limits: &Limits, turn: &Turn) -> bool {
+        self.phase == Phase::Running
             && self.running < limits.parallel_steps
             && !self.must_pause(turn)
-        {
-            let Some(step) = self.next_to_start(now) else {
-                return;
-            };
-            self.decide_start(step, limits, decision);
-            self.commit(decision, now, limits, turn);
-            self.settle(now, limits, decision, turn);
+    }
+
+    /// A call starts, is skipped, is held, or fails.
+    pub(super) fn try_start(
+        &mut self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        if let Err(error) = self.decide_start(step, now, limits, decision) {
+            decision.note(failed(step, Attempt(0), error));
         }
+        self.commit(decision, now, limits, turn);
+        self.settle(now, limits, decision, turn);
     }
 
     /// Steps whose back-off is over come before those that never ran.
@@ -61,30 +72,58 @@ impl Run {
         }
     }
 
-    fn decide_start(&self, step: StepIndex, limits: &Limits, decision: &mut Decision) {
-        let is_call = self.definition(step).is_some_and(Step::is_call);
-        let Some(state) = self.step(step).filter(|_| is_call) else {
-            return;
+    fn decide_start(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        let Some(input) = self.input_of_attempt(step, limits, decision)? else {
+            return Ok(());
         };
-        let attempt = state.attempt.next();
-        match self.consider(step, limits) {
-            Start::With(input) => {
-                let event = Event::StepStarted {
-                    input: input.clone(),
-                };
-                decision.note(event.of(step, attempt));
-                decision
-                    .effects
-                    .extend(self.start_of(step, attempt, input).map(Effect::StartStep));
-            }
-            Start::Skip => decision.note(Event::StepSkipped.of(step, Attempt(0))),
-            Start::Fail(error) => decision.note(failed(step, Attempt(0), error)),
-            Start::RunIsFull(error) => {
-                let text = self.blame(step, &error.message);
-                decision.note(failed(step, Attempt(0), error));
-                self.end_at_once(FailureReason::Limit, text, Some(step), decision);
-            }
+        if let Some(error) = over_payload("input", &input, limits) {
+            return Err(error);
         }
+        if let Some(error) = self.over_run(&input, limits) {
+            let text = self.blame(step, &error.message);
+            decision.note(failed(step, Attempt(0), error));
+            self.end_at_once(FailureReason::Limit, text, Some(step), decision);
+        } else if self.definition(step).is_some_and(Step::is_model_call) {
+            self.start_model(step, input, now, limits, decision)?;
+        } else if let Some(short) = self.tool_shortfall(step, now) {
+            self.lack_budget(step, short, now, limits, decision);
+        } else {
+            let delivery = self.new_delivery(step);
+            let terms = delivery.map(|delivery| Event::DeliverySet { delivery });
+            self.start_call(step, input, terms, decision, |start| {
+                start.delivery = delivery.unwrap_or(start.delivery)
+            });
+        }
+        Ok(())
+    }
+
+    /// Starts the next attempt. Its `terms` are recorded behind its start, and `adjust` puts them into the call.
+    pub(super) fn start_call(
+        &self,
+        step: StepIndex,
+        input: Json,
+        terms: Option<Event>,
+        decision: &mut Decision,
+        adjust: impl FnOnce(&mut StartStep),
+    ) {
+        let attempt = self
+            .step(step)
+            .map_or(Attempt(0), |state| state.attempt)
+            .next();
+        if let Some(mut start) = self.start_of(step, attempt, input.clone()) {
+            adjust(&mut start);
+            decision.effects.push(Effect::StartStep(start));
+        }
+        decision.note(Event::StepStarted { input }.of(step, attempt));
+        decision
+            .events
+            .extend(terms.map(|terms| terms.of(step, attempt)));
     }
 
     /// What the call of an attempt is made with.
@@ -95,9 +134,7 @@ impl Run {
         input: Json,
     ) -> Option<Box<StartStep>> {
         let (definition, state) = (self.definition(step)?, self.step(step)?);
-        let Action::Call(tool) = &definition.action else {
-            return None;
-        };
+        let tool = self.tool(step).filter(|_| definition.is_call())?;
         let is_poll = definition.repeat.is_some();
         Some(Box::new(StartStep {
             step,
@@ -111,42 +148,43 @@ impl Run {
             secrets: self.secrets(step, &input),
             links: self.links(step, &input),
             input,
-            timeout: definition.timeout,
+            timeout: self.timeout(step),
             start_within: definition.start_within,
             refused_since: state.refused_since,
             delivery: self.delivery(step),
+            model: None,
         }))
     }
 
-    fn consider(&self, step: StepIndex, limits: &Limits) -> Start {
+    /// The input of the next attempt; `None` if the step is skipped or held instead.
+    fn input_of_attempt(
+        &self,
+        step: StepIndex,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<Option<Json>, ToolError> {
         // A further attempt of a round gets what the first got: nothing it depends on has changed.
-        let known = self.step(step).and_then(|state| state.input.as_ref());
-        let input = match known {
-            Some(input) => self
-                .payloads
-                .value(input)
-                .cloned()
-                .unwrap_or_else(Json::null),
-            None => {
-                let template = self.definition(step).map(|step| &step.input);
-                let resolve = |template| self.resolve(step, "input", template);
-                match (self.is_wanted(step), template) {
-                    (Ok(false), _) => return Start::Skip,
-                    (Err(error), _) => return Start::Fail(error),
-                    (Ok(true), template) => match template.map(resolve).transpose() {
-                        Ok(input) => input.unwrap_or_else(Json::null),
-                        Err(error) => return Start::Fail(error),
-                    },
-                }
-            }
-        };
-        if let Some(error) = over_payload("input", &input, limits) {
-            return Start::Fail(error);
+        if let Some(input) = self.step(step).and_then(|state| state.input.as_ref()) {
+            return Ok(Some(
+                self.payloads
+                    .value(input)
+                    .cloned()
+                    .unwrap_or_else(Json::null),
+            ));
         }
-        match self.over_run(&input, limits) {
-            Some(error) => Start::RunIsFull(error),
-            None => Start::With(input),
+        if self.graph.call(step).is_some() {
+            return self.input_of_call(step, limits, decision);
         }
+        if self.agent_of(step).is_some() {
+            return Ok(Some(self.input_of_turn(step)));
+        }
+        if !self.is_wanted(step)? {
+            decision.note(Event::StepSkipped.of(step, Attempt(0)));
+            return Ok(None);
+        }
+        self.definition(step)
+            .map(|definition| self.resolve(step, "input", &definition.input))
+            .transpose()
     }
 
     /// Carries out what follows from the run's state without an input, as far as the turn has room for it.
@@ -212,6 +250,9 @@ impl Run {
             self.absorb(&record);
             turn.records.push(record);
         }
+        if matches!(decision.effects.last(), Some(Effect::Recall(..))) {
+            self.payloads.pause();
+        }
         turn.effects.append(&mut decision.effects);
         true
     }
@@ -246,6 +287,8 @@ impl Run {
             | Event::StepSkipped
             | Event::StepsAdded { .. }
             | Event::StepRepeats { .. } => false,
+            // The default of the node would be set again.
+            Event::BudgetSet { .. } => self.phase != Phase::Pending,
             // The safe side: what is not named above is eager, also events that will be added.
             _ => true,
         }

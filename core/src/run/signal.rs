@@ -96,6 +96,9 @@ impl Run {
             SignalTo::Link(link) => link.step.as_ref(),
             SignalTo::Name(_) => None,
         };
+        if let Some(step) = address.and_then(|address| self.find(address.as_str())) {
+            return Vec::from_iter(self.wait(step));
+        }
         let place = self.place_of(to);
         let mut open = self
             .open_waits()
@@ -190,14 +193,7 @@ impl Run {
                     self.waited(state, Json::from_value(&output), *at)
                         .of(step, state.attempt)
                 } else {
-                    let by = by.as_deref().unwrap_or("somebody");
-                    let comment = comment.map(|comment| format!(": {comment}"));
-                    let problem = format!("rejected by {by}{}", comment.unwrap_or_default());
-                    failed(
-                        step,
-                        state.attempt,
-                        ToolError::new(ErrorKind::Rejected, problem),
-                    )
+                    failed(step, state.attempt, rejection(by.as_deref(), comment))
                 }
             }
             WaitFor::Signal(_) | WaitFor::Answer(_) | WaitFor::Duration(_) | WaitFor::Time(_) => {
@@ -320,8 +316,10 @@ impl Run {
     pub(super) fn answerable(&self, address: &Address) -> Result<StepIndex, Rejected> {
         let step = self.find(address.as_str());
         let waits = |step: &StepIndex| {
-            let answers_to = self.definition(*step).and_then(Step::answers_to);
-            answers_to.is_some() && self.has_asked(*step)
+            let is_answerable = self
+                .wait(*step)
+                .is_some_and(|wait| wait.kind().is_answerable());
+            is_answerable && self.has_asked(*step) || self.signals.answer(*step).is_some()
         };
         let Some(step) = step.filter(waits) else {
             return Err(self.no_such_wait(address.as_str()));
@@ -385,4 +383,15 @@ impl Run {
         let address = self.address(step);
         address.map_or_else(|| format!("step {step}"), |address| address.to_string())
     }
+}
+
+/// The error of a step that a person has rejected.
+pub(super) fn rejection(by: Option<&str>, comment: Option<&str>) -> ToolError {
+    let comment = comment
+        .map(|comment| format!(": {comment}"))
+        .unwrap_or_default();
+    ToolError::new(
+        ErrorKind::Rejected,
+        format!("rejected by {}{comment}", by.unwrap_or("somebody")),
+    )
 }

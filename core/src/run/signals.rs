@@ -144,6 +144,11 @@ impl Signals {
         self.answers.remove(&step);
     }
 
+    /// What was sent to this very step.
+    pub(super) fn sent_to(&self, step: StepIndex) -> Option<&Given> {
+        self.direct.get(&step)
+    }
+
     /// What ends the wait of this step, which answers to `name`.
     pub(super) fn for_step(&self, step: StepIndex, name: &str) -> Option<&Given> {
         let kept = || self.kept.get(name)?.front();

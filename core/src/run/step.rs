@@ -6,6 +6,7 @@ use crate::event::{TaskLease, WaitKind};
 use crate::ids::{Attempt, Round};
 use crate::json::Json;
 use crate::names::named;
+use crate::plan::Delivery;
 use crate::time::Timestamp;
 use crate::tool::{BREAKER, ErrorKind, ToolError, UNAVAILABLE};
 
@@ -108,6 +109,10 @@ pub struct StepState {
     /// Turns of earlier rounds behind which its turns are numbered, as long as it uses the idempotency key of such
     /// a round.
     pub turns_before: u32,
+    /// Whether budgets have counted its call; further attempts are free.
+    pub is_counted: bool,
+    /// The delivery that it has from its tool or its agent.
+    pub delivery: Option<Delivery>,
     /// Resolved input of the last attempt.
     pub input: Option<Json>,
     /// Output, once completed.
@@ -183,6 +188,7 @@ impl StepState {
     pub(super) fn repeat(&mut self, at: Timestamp) {
         self.status = StepStatus::Waiting;
         self.turns += 1;
+        self.is_counted = false;
         self.failed_attempts = 0;
         self.was_lost = false;
         self.is_unanswered = false;

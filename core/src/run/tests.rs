@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 #![allow(clippy::needless_pass_by_value, reason = "helpers take json! literals")]
 
+mod agents;
 mod answers;
 mod ending;
 mod failures;
@@ -221,6 +222,7 @@ impl Bench {
                 | Effect::AbortStep { .. }
                 | Effect::MakePlan { .. }
                 | Effect::Load(_)
+                | Effect::Recall(..)
                 | Effect::Close => {}
             }
         }
@@ -235,6 +237,7 @@ impl Bench {
                 Event::StepStarted { .. } => _ = self.out.insert(attempt),
                 // It continues outside the node.
                 Event::StepTaken { .. } => {}
+                Event::ModelCalled(_) | Event::DeliverySet { .. } | Event::BudgetSet { .. } => {}
                 _ => _ = self.out.remove(&attempt),
             }
         }
@@ -256,6 +259,11 @@ impl Bench {
             .collect();
         let asked: Vec<(StepIndex, Attempt, Json)> = starts(turn)
             .map(|start| {
+                start
+                    .model
+                    .as_deref()
+                    .into_iter()
+                    .for_each(agents::check_history);
                 assert!(start.round <= self.run.round);
                 (start.step, start.attempt, start.input.clone())
             })

@@ -65,8 +65,8 @@ impl Run {
             self.end_overdue(now, limits, &mut decision, &mut turn);
             self.start_ready(now, limits, &mut decision, &mut turn);
             // A wait may have begun just now whose time is over already.
-            let next = self.deadlines.first();
-            if self.must_pause(&turn) || next.is_none_or(|(until, _)| *until > now) {
+            let next = self.next_deadline();
+            if self.must_pause(&turn) || next.is_none_or(|until| until > now) {
                 break;
             }
         }
@@ -74,7 +74,39 @@ impl Run {
         turn.eager |= turn.is_full();
         self.revise(timer, now, &mut turn);
         self.close_ended(&mut turn);
+        self.catalog = super::TurnCatalog::default();
         (turn, answers)
+    }
+
+    /// Ends what has taken too long, and lets those continue whose time has come, of all steps for which no
+    /// call runs here.
+    fn end_overdue(
+        &mut self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        while let Some(due) = self.next_deadline()
+            && due <= now
+            && !self.must_pause(turn)
+        {
+            match self
+                .deadlines
+                .first()
+                .copied()
+                .filter(|(until, _)| *until == due)
+            {
+                Some((_, step)) => self.time_is_over(step, now, limits, decision),
+                None => self.run_out_of_time(
+                    self.time_limit().and_then(|(_, owner)| owner),
+                    now,
+                    decision,
+                ),
+            }
+            self.commit(decision, now, limits, turn);
+            self.settle(now, limits, decision, turn);
+        }
     }
 
     /// Whether what follows from the run's state must wait for the next turn.
@@ -94,6 +126,10 @@ impl Run {
         if let Input::Loaded(payloads) = &mut input {
             self.payloads
                 .loaded(std::mem::take(payloads), self.seq.next());
+        }
+        if let Input::Recalled(agent, messages) = &input {
+            self.agents.recalled.insert(*agent, messages.clone());
+            self.payloads.loaded(Vec::new(), self.seq.next());
         }
         let aside = self.prepare(&input)?;
         self.decide_into(input, now, limits, decision)?;
@@ -130,6 +166,7 @@ impl Run {
             | Input::StepQueued { .. }
             | Input::Signal(_)
             | Input::Loaded(_)
+            | Input::Recalled(..)
             | Input::TimerFired
             | Input::Cancel
             | Input::Recovered { .. }
@@ -150,9 +187,11 @@ impl Run {
                 gone = true;
                 false
             }
-            Effect::Load(_) | Effect::StartStep(_) | Effect::AbortStep { .. } | Effect::Close => {
-                true
-            }
+            Effect::Load(_)
+            | Effect::Recall(..)
+            | Effect::StartStep(_)
+            | Effect::AbortStep { .. }
+            | Effect::Close => true,
         });
         if let Some(at) = self.next_timer(now)
             && at > now
@@ -167,7 +206,7 @@ impl Run {
     fn next_timer(&self, now: Timestamp) -> Option<Timestamp> {
         let later = (Timestamp(now.0.saturating_add(1)), StepIndex(0));
         let next = self.timers.range(later..).next().into_iter();
-        next.chain(self.deadlines.first()).map(|(at, _)| *at).min()
+        next.map(|(at, _)| *at).chain(self.next_deadline()).min()
     }
 
     /// Closes the run if it has ended. An end that a later input of the same turn took back does not count.

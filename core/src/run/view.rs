@@ -17,8 +17,9 @@ use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::graph::Graph;
-use super::{Run, RunStatus, hide};
-use crate::event::{Event, Labels, Numbers, Record};
+use super::{Run, RunStatus, Spent, hide};
+use crate::budget::Budget;
+use crate::event::{AgentCall, Event, FailureReason, Labels, Numbers, Record};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::plan::{Body, Plan, Step, StepKind};
@@ -51,6 +52,9 @@ pub struct RunView<'a> {
     unused_signals: BTreeMap<&'a str, usize>,
     result: Option<&'a Json>,
     error: Option<&'a str>,
+    reason: Option<FailureReason>,
+    budget: Option<Budget>,
+    spent: Option<Spent>,
     seq: Seq,
     node: &'a str,
     created_at: Timestamp,
@@ -78,6 +82,9 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         unused_signals: run.unused_signals(),
         result: run.result.as_ref(),
         error: run.error.as_deref(),
+        reason: run.failure,
+        budget: run.budget(None),
+        spent: run.spent(None),
         seq: run.seq,
         node,
         created_at: run.created_at,
@@ -102,6 +109,9 @@ impl Serialize for PlanView<'_> {
             .is_some_and(|input| !input.is_empty())
         {
             map.serialize_entry("input", &self.0.input)?;
+        }
+        if let Some(budget) = &self.0.budget {
+            map.serialize_entry("budget", budget)?;
         }
         if let Some(plans) = &self.0.written_plans {
             map.serialize_entry("plans", &hide::input(plans))?;
@@ -222,34 +232,55 @@ struct AddedSteps<'a> {
     under: Option<Address>,
     numbers: Numbers,
     steps: Vec<AddedStep<'a>>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    calls: &'a [AgentCall],
 }
 
 #[derive(Debug, Serialize)]
 struct AddedStep<'a> {
-    id: &'a StepId,
+    id: Cow<'a, str>,
     kind: StepKind,
     tool_name: Option<&'a ToolName>,
     depends_on: Vec<&'a StepId>,
 }
 
 impl<'a> AddedSteps<'a> {
-    fn of(plan: &'a Plan, graph: &Graph, under: StepIndex, numbers: Numbers) -> Self {
+    fn of(
+        plan: &'a Plan,
+        graph: &Graph,
+        under: StepIndex,
+        numbers: Numbers,
+        calls: &'a [AgentCall],
+    ) -> Self {
         let body = graph.definition(plan, under).and_then(Step::body);
         let body = body.map(|body| plan.body(body));
         let steps = body.map_or(&[][..], |body| &body.steps);
         let name = |step: &StepIndex| steps.get(step.position()).map(|step| &step.id);
+        let planned = |step: &'a Step| AddedStep {
+            id: step.id.as_str().into(),
+            kind: plan.kind(step),
+            tool_name: plan.tool(step),
+            depends_on: step.depends_on.iter().filter_map(name).collect(),
+        };
+        let called = |(call, position): (&'a AgentCall, u32)| AddedStep {
+            id: position.to_string().into(),
+            kind: if call.is_plan {
+                StepKind::Plan
+            } else {
+                StepKind::Tool
+            },
+            tool_name: (!call.is_plan).then_some(&call.name),
+            depends_on: Vec::new(),
+        };
+        let steps = match calls {
+            [] => steps.iter().map(planned).collect(),
+            calls => calls.iter().zip(1..).map(called).collect(),
+        };
         Self {
             under: graph.address(plan, under),
             numbers,
-            steps: steps
-                .iter()
-                .map(|step| AddedStep {
-                    id: &step.id,
-                    kind: plan.kind(step),
-                    tool_name: plan.tool(step),
-                    depends_on: step.depends_on.iter().filter_map(name).collect(),
-                })
-                .collect(),
+            steps,
+            calls,
         }
     }
 }
@@ -283,8 +314,8 @@ pub fn event_view_with<'a>(
         round,
         by: record.by.as_deref(),
         data: match (&record.event, plan, step) {
-            (Event::StepsAdded { numbers }, Some(plan), Some(step)) => {
-                Data::Added(AddedSteps::of(plan, graph, step, *numbers))
+            (Event::StepsAdded { numbers, calls }, Some(plan), Some(step)) => {
+                Data::Added(AddedSteps::of(plan, graph, step, *numbers, calls))
             }
             (Event::StepCompleted { duration_us, .. }, Some(plan), Some(step))
                 if is_output_inside(plan, graph, step) =>

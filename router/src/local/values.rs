@@ -46,12 +46,38 @@ impl Local {
         Ok(response(&run, false, render::steps(&run, &steps)))
     }
 
+    /// The conversation of one of its steps.
+    async fn conversation(
+        &self,
+        mut run: Run,
+        address: &str,
+        is_whole: bool,
+    ) -> Result<Response, ReadError> {
+        while let Some(step) = run.find(address) {
+            match run.conversation(step, is_whole) {
+                Ok(Some(found)) => {
+                    return Ok(response(&run, false, Ok(json!(found).to_string().into())));
+                }
+                Ok(None) => break,
+                Err(missing) => run.lend(self.runtime.payloads().load(&missing).await?),
+            }
+        }
+        let error = RouteError::new(
+            ErrorKind::NotInRun,
+            format!("run {} has no llm or agent step {address}", run.id),
+        );
+        Ok(Response::Refused(error.with(json!({ "step": address }))))
+    }
+
     /// A piece of one of its values.
     pub(super) async fn piece(
         &self,
         run: Run,
         query: &PayloadQuery,
     ) -> Result<Response, ReadError> {
+        if let RunValue::Conversation { step, is_whole } = &query.value {
+            return Box::pin(self.conversation(run, step, *is_whole)).await;
+        }
         let value = match find_value(&run, &query.value) {
             Ok(value) => value,
             Err(error) => return Ok(Response::Refused(error)),
@@ -65,7 +91,7 @@ impl Local {
                     .range(&without_credentials(&input), start..usize::MAX)
                     .await?
             }
-            RunValue::Input | RunValue::Result | RunValue::StepOutput(_) => {
+            _ => {
                 let end = start.saturating_add(DOWNLOAD_PIECE_BYTES);
                 payloads.range(value, start..end).await?
             }
@@ -88,7 +114,9 @@ fn find_value<'a>(run: &'a Run, value: &RunValue) -> Result<&'a Json, RouteError
             );
         }
         RunValue::Result => return of_run("result", run.result.as_ref()),
-        RunValue::StepInput(address) | RunValue::StepOutput(address) => address,
+        RunValue::StepInput(address)
+        | RunValue::StepOutput(address)
+        | RunValue::Conversation { step: address, .. } => address,
     };
     let missing = |message| missing(message).with(json!({ "step": address }));
     let found = run

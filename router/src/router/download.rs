@@ -1,15 +1,30 @@
 //! Downloads of inputs and outputs: a piece is read when the client has taken the one before.
 
 use bytes::Bytes;
+use crane_actors::conversations::with_earlier;
 use crane_core::RunId;
 use crane_core::limits::DOWNLOAD_PIECE_BYTES;
+use crane_core::model::{Conversation, EarlierStep};
 use futures_util::Stream;
 
 use super::Router;
-use crate::error::RouteError;
+use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{PayloadQuery, Request, RunValue};
 
 impl Router {
+    /// The conversation of an `llm` or `agent` step, behind those that it continues.
+    ///
+    /// # Errors
+    /// Those of [`Router::load`], or there is no such run or step.
+    pub async fn conversation(&self, run: RunId, step: String) -> Result<Conversation, RouteError> {
+        let own = self
+            .routing
+            .read_conversation(EarlierStep { run, step }, true)
+            .await?;
+        let whole = with_earlier(&self.routing, own, true).await;
+        whole.map_err(|error| RouteError::new(ErrorKind::Unavailable, error.message))
+    }
+
     /// The whole JSON text of a value, in pieces. Errors are those of [`Router::load`]; the first item is an error
     /// if there is no such run or step, or it has no such value.
     pub fn download(

@@ -43,6 +43,8 @@ pub(super) struct RetryBody<'a> {
     #[serde(default)]
     pub(super) repeat: Cow<'a, BTreeSet<String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) budget: Option<crane_core::budget::Budget>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) by: By,
 }
 

@@ -182,6 +182,7 @@ fn retry(options: &RetryOptions, by: &By) -> Vec<u8> {
     json(&RetryBody {
         assume: Cow::Borrowed(&options.assume),
         repeat: Cow::Borrowed(&options.repeat),
+        budget: options.budget,
         by: by.clone(),
     })
 }
@@ -285,6 +286,7 @@ impl Request {
         let options = RetryOptions {
             assume: body.assume.into_owned(),
             repeat: body.repeat.into_owned(),
+            budget: body.budget,
         };
         Ok(Self::Retry(Box::new(options), body.by))
     }

@@ -92,6 +92,7 @@ fn questions_arrive_as_they_were_sent() {
         Request::Retry(Box::default(), Some("anna".into())),
         Request::Retry(
             Box::new(RetryOptions {
+                budget: None,
                 assume: [("pay".to_owned(), Json::from_trusted("{\"id\":7}"))].into(),
                 repeat: ["ship".to_owned()].into(),
             }),

@@ -174,7 +174,8 @@ fn question(kind: WaitKind, text: Option<&str>) -> String {
         | WaitKind::Breaker
         | WaitKind::Rate
         | WaitKind::AllBusy
-        | WaitKind::NoWorker => text.to_owned(),
+        | WaitKind::NoWorker
+        | WaitKind::Budget => text.to_owned(),
     }
 }
 

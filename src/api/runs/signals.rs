@@ -152,10 +152,14 @@ async fn decide(
     is_approved: bool,
 ) -> Result<Response, ApiError> {
     let given: Value = body::read_options(request, api.limits.request_bytes).await?;
-    let DecisionComment { comment } = decision(given)?;
+    let DecisionComment { comment, input } = decision(given.clone())?;
+    let mut data = Signal::decision(is_approved, comment.as_deref()).to_value();
+    if input.is_some() {
+        data["input"] = given["input"].clone();
+    }
     let signal = Signal {
         to: SignalTo::Step(Address::new(step)),
-        data: Signal::decision(is_approved, comment.as_deref()),
+        data: Json::from_value(&data),
         by: caller.name.clone(),
         key: None,
         kind: SignalKind::Decision,
@@ -168,11 +172,6 @@ fn decision(given: Value) -> Result<DecisionComment, ApiError> {
         let path = path.to_owned();
         ApiError::invalid(&[Finding { path, message }])
     };
-    if given.get("input").is_some_and(|input| !input.is_null()) {
-        let message = "only the call of an agent has an input that can be changed, and this step is \
-                       not one; leave it out";
-        return Err(refuse("input", message.to_owned()));
-    }
     match given {
         Value::Null => Ok(DecisionComment::default()),
         given => serde_json::from_value(given).map_err(|error| refuse("", error.to_string())),

@@ -68,6 +68,26 @@ pub(super) async fn get_input(
     download(&api, run, RunValue::StepInput(step)).await
 }
 
+/// Returns the conversation of an `llm` or `agent` step, behind those that it continues.
+#[utoipa::path(
+    get, path = "/runs/{id}/steps/{address}/messages", tag = "runs", operation_id = "get_step_messages",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, description = "The step, such as `solve`"),
+    ),
+    responses((status = OK, body = Vec<crane_api_types::Message>, description = "The messages, oldest first")),
+)]
+pub(super) async fn get_messages(
+    State(api): State<Api>,
+    NamedInRun(run, step): NamedInRun,
+) -> Result<Response, ApiError> {
+    let messages = api.node.router().conversation(run, step).await?.into_json();
+    Ok(answer::respond(
+        axum::http::StatusCode::OK,
+        bytes::Bytes::from(messages.to_string()),
+    ))
+}
+
 async fn download(api: &Api, run: RunId, value: RunValue) -> Result<Response, ApiError> {
     answer::in_parts(api.node.router().download(run, value).err_into()).await
 }

@@ -6,6 +6,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod agents;
+
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -23,7 +25,7 @@ use crate::{Receipt, RowWrite, Summary, Table, codec};
 const GOLDEN: &str = include_str!("../../tests/golden/stored.txt");
 
 /// Lines of forms that have more fields by now: they are only read.
-const GROWN: [&str; 1] = ["step_taken"];
+const GROWN: [&str; 2] = ["step_taken", "steps_added"];
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -150,6 +152,7 @@ fn events() -> Vec<(String, Fact)> {
                 first: 300,
                 count: 2,
             },
+            calls: Vec::new(),
         }),
         of(Event::StepWaiting {
             kind: WaitKind::Approval,
@@ -166,6 +169,7 @@ fn events() -> Vec<(String, Fact)> {
         })
         .by(Some("anna".into())),
     ];
+    let facts: Vec<Fact> = facts.into_iter().chain(agents::events().map(of)).collect();
     let names: Vec<&str> = facts.iter().map(|fact| fact.event.name()).collect();
     assert_eq!(names, Event::NAMES, "a sample for each event, in order");
     let mut named: Vec<(String, Fact)> = facts
@@ -200,6 +204,7 @@ fn events() -> Vec<(String, Fact)> {
         named.push((format!("run_failed_{}", reason.as_str()), event.into()));
     }
     named.push(("step_taken_by_worker".into(), of(taken_by_worker())));
+    named.push(("steps_added_by_agent".into(), of(agents::calls())));
     named
 }
 

@@ -54,11 +54,10 @@ fn document(run: &Run) -> Value {
 }
 
 fn step(run: &Run, step: StepIndex, state: &StepState) -> Value {
-    let tool = run.plan.as_deref().zip(run.definition(step));
     json!({
         "position": step.position() + 1,
         "step": run.address(step),
-        "tool": tool.and_then(|(plan, step)| plan.tool(step)),
+        "tool": run.tool(step),
         "status": state.status.as_str(),
         "attempts": state.attempt,
         "started_at": state.started_at,

@@ -20,6 +20,13 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/runs/{id}/events", "/runs/ID/events", "", 200),
     ("GET", "/runs/{id}/input", "/runs/ID/input", "", 200),
     ("GET", "/runs/{id}/result", "/runs/ID/result", "", 404),
+    (
+        "GET",
+        "/runs/{id}/steps/{address}/messages",
+        "/runs/OPEN/steps/first/messages",
+        "",
+        404,
+    ),
     ("GET", "/waits", "/waits", "", 200),
     ("POST", "/runs/{id}/retry", "/runs/ID/retry", "", 202),
     ("DELETE", "/runs/{id}", "/runs/LIVE", "", 202),

@@ -44,6 +44,7 @@ impl Bench {
         &mut self,
         inputs: Vec<Input>,
     ) -> (Turn, Vec<Result<(), Rejected>>) {
+        self.run.use_catalog(agents::SHOP.clone());
         let (mut turn, mut answers) = self.run.turn(inputs.clone(), self.now, &self.limits);
         for Payload { hash, value } in self.run.new_payloads(&turn.records) {
             self.store.payloads.insert(hash, value);

@@ -13,6 +13,7 @@ fn once(id: &str) -> Value {
 fn retry(assume: &[(&str, Value)], repeat: &[&str]) -> Input {
     let assume = assume.iter();
     Input::Retry(Box::new(RetryOptions {
+        budget: None,
         assume: assume
             .map(|(step, output)| ((*step).to_owned(), Json::from_value(output)))
             .collect(),

@@ -169,6 +169,7 @@ fn items_that_are_assumed_to_be_done_take_no_place() {
     bench.finish_with(&turn, |_| failed(ErrorKind::Timeout));
     let assume = ["pay.1", "pay.2"].map(|id| (id.to_owned(), Json::from_value(&json!(id))));
     let options = RetryOptions {
+        budget: None,
         assume: assume.into(),
         repeat: ["pay.0".to_owned()].into(),
     };

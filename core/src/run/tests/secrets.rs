@@ -106,6 +106,10 @@ impl ToolCatalog for Anything {
         Vec::new()
     }
 
+    fn check_data(&self, _: &Value, _: &Value) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
     fn check_schema(&self, _: &Value) -> Result<(), String> {
         Ok(())
     }

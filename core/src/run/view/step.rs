@@ -4,7 +4,8 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
-use super::super::{Run, RunStatus, StepState, StepStatus, hide};
+use super::super::{Hold, ModelUse, Run, RunStatus, Spent, StepState, StepStatus, hide};
+use crate::budget::Budget;
 use crate::event::WaitKind;
 use crate::ids::{Address, Attempt, PartIndex, StepIndex, ToolName};
 use crate::json::Json;
@@ -31,6 +32,12 @@ pub struct StepView<'a> {
     waiting_for: Option<Waiting<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     parts: Option<PartCounts>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    budget: Option<Budget>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    spent: Option<Spent>,
+    #[serde(flatten)]
+    model: Option<&'a ModelUse>,
 }
 
 /// What a step waits for.
@@ -118,7 +125,7 @@ pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
         step_number: step.0.saturating_add(1),
         id: run.address(step)?,
         kind: plan.kind(definition),
-        tool_name: plan.tool(definition),
+        tool_name: run.tool(step),
         tool_input: state.input.as_ref().map(without_credentials),
         status: status.as_str(),
         success: state.status == StepStatus::Completed,
@@ -130,6 +137,9 @@ pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
         completed_at: state.completed_at,
         waiting_for: waiting_for(run, step),
         parts: PartCounts::of(run, step),
+        budget: run.budget(Some(step)),
+        spent: run.spent(Some(step)),
+        model: run.model_use(step),
     })
 }
 
@@ -140,7 +150,7 @@ pub fn without_credentials(input: &Json) -> Cow<'_, Json> {
 
 /// What a step waits for; `None` when it does not wait.
 pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
-    let (plan, definition, state) = (run.plan.as_deref()?, run.definition(step)?, run.step(step)?);
+    let (definition, state) = (run.definition(step)?, run.step(step)?);
     if state.status == StepStatus::Running && all_waits(run, step) {
         return waiting_for(run, first_wait(run, step)?);
     }
@@ -149,14 +159,16 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
     }
     let kind = match &definition.action {
         Action::Wait(wait) => wait.kind(),
-        Action::Call(_) | Action::Steps(_) => state.waits_for(),
+        Action::Call(_) | Action::Steps(_) => {
+            run.hold(step).map_or_else(|| state.waits_for(), Hold::kind)
+        }
     };
     Some(Waiting {
         kind,
         since: state.attempted_at,
         until: state.until.or(state.retry_at),
         text: state.question.as_deref(),
-        tool: plan.tool(definition),
+        tool: run.tool(step),
     })
 }
 

@@ -7,7 +7,6 @@ use super::super::Run;
 use super::NO_LABELS;
 use crate::event::{Labels, WaitKind};
 use crate::ids::{Address, RunId, StepIndex};
-use crate::plan::Action;
 use crate::time::Timestamp;
 
 /// A wait that somebody can end, as users see it.
@@ -25,11 +24,7 @@ pub struct WaitView<'a> {
 
 /// The wait of a step, whose kind [`Run::open_waits`] gives; `None` for a step that does not wait.
 pub fn wait_view(run: &Run, step: StepIndex, kind: WaitKind) -> Option<WaitView<'_>> {
-    let (definition, state) = (run.definition(step)?, run.step(step)?);
-    let schema = match &definition.action {
-        Action::Wait(wait) => wait.schema.as_ref(),
-        Action::Call(_) | Action::Steps(_) => return None,
-    };
+    let (schema, state) = (run.wait(step)?.schema.as_ref(), run.step(step)?);
     Some(WaitView {
         run_id: run.id,
         step: run.address(step)?,

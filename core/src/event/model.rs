@@ -1,0 +1,74 @@
+//! What events record of models and of the calls that they ask for.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::ToolName;
+use crate::json::Json;
+use crate::model::{StopReason, TokenUsage};
+use crate::money::Usd;
+use crate::time::Timestamp;
+use crate::tool::ErrorKind;
+
+/// A call in the answer of an agent's model. It is stored as it stands here, and cannot get new fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgentCall {
+    /// The tool or plan; the model may have invented it.
+    pub name: ToolName,
+    /// Whether it is a plan.
+    pub is_plan: bool,
+    /// Longest time of one attempt, if the agent sets one.
+    pub timeout_ms: Option<u64>,
+}
+
+/// What a model is called for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Purpose {
+    /// An answer, which may call tools.
+    #[default]
+    Answer,
+    /// An answer without calls, since the budget is nearly used up.
+    LastAnswer,
+    /// A summary that replaces the conversation so far.
+    Summary,
+}
+
+/// A request to a model, without the conversation: that follows from the other events.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reservation {
+    /// The name of the model.
+    pub model: Arc<str>,
+    /// What it is called for.
+    pub purpose: Purpose,
+    /// About how many bytes it reads.
+    pub request_bytes: u64,
+    /// The results of turns before this one are stubs; turn 0 is an earlier conversation.
+    pub stubs_before: u32,
+    /// Whether the answer may have fewer tokens than usual, to fit into a budget.
+    pub is_shortened: bool,
+    /// The estimated input and the longest output.
+    pub reserved_tokens: u64,
+    /// Their price, if the model has one.
+    pub reserved_usd: Option<Usd>,
+}
+
+/// How a request to a model has ended. A request without this event costs its reservation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settlement {
+    /// Whether it costs anything: its usage, or without one its reservation.
+    pub is_billed: bool,
+    /// As the provider has reported it.
+    pub usage: Option<TokenUsage>,
+    /// The price of the usage, if both are known.
+    pub cost_usd: Option<Usd>,
+    /// Why the answer ends, if there is one.
+    pub stop: Option<StopReason>,
+    /// The kind of failure, if the step cannot use the outcome.
+    pub failure: Option<ErrorKind>,
+    /// When the step may call this model again after that failure; `None` for never.
+    pub not_before: Option<Timestamp>,
+    /// An answer that the model is asked to repair: `{text, problem}`.
+    pub rejected: Option<Json>,
+}

@@ -1,0 +1,71 @@
+//! The kinds of waits.
+
+use crate::names::named;
+
+/// What a step waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum WaitKind {
+    /// A time.
+    Time,
+    /// A signal.
+    Signal,
+    /// A person's yes or no.
+    Approval,
+    /// A person's answer.
+    Ask,
+    /// The next attempt, or the next turn.
+    Retry,
+    /// A tool whose breaker is open.
+    Breaker,
+    /// A tool that has used up its rate, or has asked for a pause.
+    Rate,
+    /// A free place of a tool.
+    AllBusy,
+    /// A worker that serves the tool.
+    NoWorker,
+    /// Room in a budget.
+    Budget,
+}
+
+impl WaitKind {
+    /// All kinds.
+    pub const ALL: [Self; 10] = [
+        Self::Time,
+        Self::Signal,
+        Self::Approval,
+        Self::Ask,
+        Self::Retry,
+        Self::Breaker,
+        Self::Rate,
+        Self::AllBusy,
+        Self::NoWorker,
+        Self::Budget,
+    ];
+
+    /// The kinds that end when somebody sends something. Stores number them in this order, so that new ones
+    /// go to the end.
+    pub const ANSWERABLE: [Self; 3] = [Self::Signal, Self::Approval, Self::Ask];
+
+    /// Whether such a wait ends when somebody sends something.
+    pub fn is_answerable(self) -> bool {
+        Self::ANSWERABLE.contains(&self)
+    }
+
+    /// The kind as users read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Time => "time",
+            Self::Signal => "signal",
+            Self::Approval => "approval",
+            Self::Ask => "ask",
+            Self::Retry => "retry",
+            Self::Breaker => "breaker",
+            Self::Rate => "rate",
+            Self::AllBusy => "all_busy",
+            Self::NoWorker => "no_worker",
+            Self::Budget => "budget",
+        }
+    }
+}
+
+named!(WaitKind);

@@ -1,0 +1,28 @@
+//! The bounds of `llm` and `agent` steps.
+
+/// Answers of an agent that names no `max_turns`.
+pub const AGENT_TURNS: u32 = 50;
+/// Most tools of an agent.
+pub const AGENT_TOOLS: usize = 512;
+/// Turns in a row with nothing but failed calls, after which an agent fails.
+pub const USELESS_TURNS: usize = 3;
+/// Most calls in one answer of a model.
+pub const ANSWER_CALLS: usize = 256;
+/// How often in a row a model is asked to repair its answer.
+pub const ANSWER_REPAIRS: usize = 2;
+/// Most tokens of an answer, if neither the step nor the model has `max_output`.
+pub const ANSWER_TOKENS: u64 = 4_096;
+/// A budget that has room for fewer tokens of output is used up.
+pub const SHORTEST_ANSWER_TOKENS: u64 = 256;
+/// Bytes of a tool's output that a model gets.
+pub const RESULT_BYTES: usize = 64 << 10;
+/// Of a larger output a model gets only the size, since the whole is read for each request.
+pub const READ_RESULT_BYTES: usize = 8 << 20;
+/// How often a step shortens a request that its model has refused as too long.
+pub const SHORTER_REQUESTS: u32 = 4;
+/// How often a step waits for a model that asks for a pause.
+pub const MODEL_PAUSES: u32 = 10;
+/// Most steps of a conversation over several runs that are read; older ones are left out.
+pub const CONTINUED_STEPS: usize = 1_000;
+/// Bytes of such a conversation, after which older steps are left out.
+pub const CONTINUED_BYTES: usize = 16 << 20;

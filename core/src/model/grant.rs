@@ -1,0 +1,219 @@
+//! The tools of an agent: from the names and patterns in its input to the list that is journaled at its start.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{AGENT, LLM, ToolOffer};
+use crate::limits;
+use crate::plan::{AgentBodies, Delivery, Plan, parse_duration, unknown_tool};
+use crate::tool::ToolCatalog;
+
+/// Which calls of a tool a person must approve.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Approve {
+    #[default]
+    Destructive,
+    Always,
+    Never,
+}
+
+/// A tool or a plan that an agent may call.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Grant {
+    pub(crate) name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) plan: Option<String>,
+    description: String,
+    pub(crate) schema: Value,
+    approve: Approve,
+    destructive: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) delivery: Option<Delivery>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) timeout: Option<String>,
+}
+
+impl Grant {
+    /// Whether a call with these arguments waits for a person. `is_destructive` is what the tool declares by now.
+    pub(crate) fn needs_approval(&self, arguments: &Value, is_destructive: bool) -> bool {
+        let reads = |method: &str| {
+            ["GET", "HEAD"]
+                .iter()
+                .any(|read| read.eq_ignore_ascii_case(method))
+        };
+        match self.approve {
+            Approve::Always => true,
+            Approve::Never => false,
+            Approve::Destructive if self.name == "http" => {
+                !arguments["method"].as_str().is_none_or(reads)
+            }
+            Approve::Destructive => self.destructive || is_destructive,
+        }
+    }
+
+    /// As the model sees it.
+    pub(crate) fn offer(&self) -> ToolOffer {
+        ToolOffer {
+            name: wire_name(&self.name),
+            description: self.description.clone(),
+            schema: self.schema.clone(),
+        }
+    }
+
+    /// An entry of `tools`.
+    fn read(written: &Value, catalog: &dyn ToolCatalog) -> Result<Self, String> {
+        let entry = match written {
+            Value::String(name) => Self {
+                name: name.clone(),
+                ..Self::default()
+            },
+            other => Self::deserialize(other).map_err(|error| error.to_string())?,
+        };
+        entry.timeout.as_deref().map(parse_duration).transpose()?;
+        if !entry.schema.is_null() {
+            catalog
+                .check_schema(&entry.schema)
+                .map_err(|problem| format!("the schema {problem}"))?;
+        }
+        match (&entry.plan, entry.name.is_empty()) {
+            (None, true) => Err("missing tool: add \"name\" or \"plan\"".to_owned()),
+            (Some(_), false) => {
+                Err("\"name\" cannot be combined with \"plan\": make two entries of it".to_owned())
+            }
+            (Some(_), _) if entry.delivery.is_some() || entry.timeout.is_some() => Err(
+                "\"delivery\" and \"timeout\" are for tools: write them at the steps of the plan"
+                    .to_owned(),
+            ),
+            _ => Ok(entry),
+        }
+    }
+
+    /// This entry for one tool or plan, whose declaration fills in what is not written.
+    fn of(&self, name: &str, description: &str, schema: &Value) -> Self {
+        let mut grant = Self {
+            name: name.to_owned(),
+            ..self.clone()
+        };
+        if grant.description.is_empty() {
+            description.clone_into(&mut grant.description);
+        }
+        if grant.schema.is_null() {
+            grant.schema = schema.clone();
+        }
+        grant
+    }
+}
+
+/// What the entries of an agent's `tools` can name.
+pub(crate) struct Grantable<'a> {
+    pub(crate) catalog: &'a dyn ToolCatalog,
+    pub(crate) plan: &'a Plan,
+    pub(crate) agent: &'a AgentBodies,
+}
+
+impl Grantable<'_> {
+    /// The tools of all entries, sorted. Where several entries match a tool, an object comes before a string, and a
+    /// name before a pattern.
+    pub(crate) fn all(&self, written: &[Value]) -> Result<Vec<Grant>, String> {
+        let mut entries: Vec<&Value> = written.iter().collect();
+        entries.sort_by_key(|entry| {
+            (
+                entry.is_string(),
+                entry["name"]
+                    .as_str()
+                    .is_some_and(|name| name.contains('*')),
+            )
+        });
+        let mut grants = BTreeMap::new();
+        for entry in entries {
+            for grant in self.one(entry)? {
+                let first = grants
+                    .entry(wire_name(&grant.name))
+                    .or_insert_with(|| grant.clone());
+                if (&first.name, &first.plan) != (&grant.name, &grant.plan) {
+                    let (first, second) = (&first.name, grant.name);
+                    return Err(format!(
+                        "\"{first}\" and \"{second}\" have the same name for a model; leave one out"
+                    ));
+                }
+            }
+        }
+        let (count, most) = (grants.len(), limits::AGENT_TOOLS);
+        if count > most {
+            return Err(format!(
+                "{count} tools match, and the limit is {most}; use narrower patterns"
+            ));
+        }
+        Ok(grants.into_values().collect())
+    }
+
+    /// The tools of one entry; at least one.
+    pub(crate) fn one(&self, written: &Value) -> Result<Vec<Grant>, String> {
+        let entry = Grant::read(written, self.catalog)?;
+        if let Some(name) = &entry.plan {
+            let Some(called) = self.agent.plan(self.plan, name) else {
+                return Err(format!(
+                    "unknown plan \"{name:.64}\": its name must be written in the step, not computed"
+                ));
+            };
+            return Ok(vec![entry.of(
+                name,
+                called.goal.as_deref().unwrap_or(name),
+                &called.input_schema(),
+            )]);
+        }
+        if [LLM, AGENT].contains(&&*entry.name) {
+            return Err(format!(
+                "an agent cannot call \"{}\" itself: put that step into a plan, and add {{plan: NAME}}",
+                entry.name
+            ));
+        }
+        let mut known = self.catalog.names();
+        known.retain(|name| ![LLM, AGENT].contains(name));
+        let matching = known.iter().filter(|name| matches(&entry.name, name));
+        let grants = matching
+            .filter_map(|name| self.catalog.spec(name))
+            .map(|spec| Grant {
+                destructive: spec.destructive,
+                ..entry.of(spec.name.as_str(), &spec.description, &spec.input_schema)
+            });
+        let grants: Vec<_> = grants.collect();
+        match grants.is_empty() {
+            true => Err(unknown_tool(&entry.name, &known)),
+            false => Ok(grants),
+        }
+    }
+}
+
+/// Whether a name fits a pattern, in which `*` stands for any characters.
+fn matches(pattern: &str, name: &str) -> bool {
+    let mut pieces = pattern.split('*');
+    let (Some(first), Some(last)) = (pieces.next(), pieces.next_back()) else {
+        return pattern == name;
+    };
+    let middle = name
+        .strip_prefix(first)
+        .and_then(|rest| rest.strip_suffix(last));
+    middle.is_some_and(|middle| {
+        pieces
+            .try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1))
+            .is_some()
+    })
+}
+
+/// The name of a tool as all providers accept it: `orders.find` becomes `orders__find`.
+pub(crate) fn wire_name(name: &str) -> String {
+    let is_foreign = |c: char| !c.is_ascii_alphanumeric() && c != '-';
+    let plain = name.replace('.', "__").replace(is_foreign, "_");
+    match plain.len() {
+        1..=64 => plain,
+        _ => format!(
+            "{plain:.55}_{:08x}",
+            xxhash_rust::xxh3::xxh3_64(name.as_bytes()) >> 32
+        ),
+    }
+}

@@ -1,0 +1,255 @@
+//! Steps with models, from JSON. Each step that an agent can add to a run is a list of its own.
+//!
+//! ```text
+//!   agent ── Steps ──> a call of its model          solve.1
+//!                        ├─ tool_call ──> a call    solve.1.1    which tool, only the run knows
+//!                        └─ plans ──────> a plan    solve.1.2
+//! ```
+
+use std::collections::{BTreeMap, HashSet};
+
+use serde_json::{Map, Value, json};
+
+use super::ids::Ids;
+use super::inputs::holds_template;
+use super::step::Reader;
+use super::work::{Reading, find_plan};
+use super::{Action, AgentBodies, Body, BodyKind, Finding, NamedPlan, OnError, Plan, Step};
+use crate::budget::{Budget, BudgetKind};
+use crate::ids::ToolName;
+use crate::limits::{self, Limits};
+use crate::model::grant::Grantable;
+use crate::model::task::NO_PROMPT;
+use crate::model::{AGENT, LLM, Models};
+use crate::tool::ToolCatalog;
+
+impl Reader<'_> {
+    /// Makes a step that grows of a call of `agent`.
+    pub(super) fn agent(&self, step: Step, reading: &mut Reading<'_, '_, '_>) -> Step {
+        let list = |kind, action, on_error| {
+            let inner = Step {
+                on_error,
+                start_within: step.start_within,
+                ..Step::new(step.id.clone(), action)
+            };
+            Some(Body::new(kind, vec![inner], None, Ids::default()))
+        };
+        // The failure of a call is a result for the model.
+        let call = |action| list(BodyKind::Single, action, OnError::Continue);
+        let input = self.place.key("input");
+        let tools = input.key("tools");
+        let mut plans = BTreeMap::new();
+        for (position, entry) in entries(&step.written_input).iter().enumerate() {
+            if let Some(name) = entry["plan"].as_str()
+                && let Some(plan) = find_plan(name, &tools.index(position).key("plan"), reading)
+            {
+                plans.insert(name.into(), reading.lists.add(call(Action::Steps(plan))));
+            }
+        }
+        let tool = ToolName::new(AGENT);
+        let tool_call = reading.lists.add(call(Action::Call(tool.clone())));
+        let kind = BodyKind::Agent(Box::new(AgentBodies {
+            tool,
+            tool_call,
+            plans,
+        }));
+        let model_call =
+            reading
+                .lists
+                .add(list(kind, Action::Call(ToolName::new(LLM)), OnError::Fail));
+        Step {
+            action: Action::Steps(model_call),
+            ..step
+        }
+    }
+}
+
+/// The entries of `tools` in the input of an agent.
+pub(crate) fn entries(input: &Value) -> &[Value] {
+    input["tools"].as_array().map_or(&[], Vec::as_slice)
+}
+
+impl AgentBodies {
+    /// The plan of this name that the agent may call.
+    pub(crate) fn plan<'p>(&self, plan: &'p Plan, name: &str) -> Option<&'p NamedPlan> {
+        plan.called_by(plan.body(*self.plans.get(name)?).steps.first()?)
+    }
+}
+
+impl NamedPlan {
+    /// JSON Schema of its input, as far as its defaults and expressions show it.
+    pub(crate) fn input_schema(&self) -> Value {
+        let of_default = |(name, default): (&String, &Value)| {
+            let schema = match default {
+                Value::Null => json!({}),
+                Value::Bool(_) => json!({ "type": "boolean" }),
+                Value::Number(_) => json!({ "type": "number" }),
+                Value::String(_) => json!({ "type": "string" }),
+                Value::Array(_) => json!({ "type": "array", "items": {} }),
+                Value::Object(_) => json!({ "type": "object" }),
+            };
+            (name.clone(), schema)
+        };
+        let mut properties: Map<_, _> = self
+            .input
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(of_default)
+            .collect();
+        for name in self.inputs.sorted() {
+            properties.entry(name).or_insert_with(|| json!({}));
+        }
+        json!({ "type": "object", "properties": properties })
+    }
+}
+
+impl Plan {
+    /// The steps that this one can add, if it is an agent.
+    pub fn agent(&self, step: &Step) -> Option<&AgentBodies> {
+        match &self.body(step.body()?).kind {
+            BodyKind::Agent(agent) => Some(agent),
+            _ => None,
+        }
+    }
+
+    /// The plan that a step carries out.
+    fn called_by(&self, step: &Step) -> Option<&NamedPlan> {
+        match &self.body(step.body()?).kind {
+            BodyKind::Plan(called) => Some(called),
+            _ => None,
+        }
+    }
+
+    /// The budget of a step, within that of the plan that it carries out.
+    pub fn budget_of(&self, step: &Step) -> Option<Budget> {
+        let of_plan = self.called_by(step).and_then(|called| called.budget);
+        step.budget
+            .as_deref()
+            .copied()
+            .into_iter()
+            .chain(of_plan)
+            .reduce(|own, other| own.within(&other))
+    }
+
+    /// The budget of a run of this plan under these limits.
+    pub(crate) fn run_budget(&self, limits: &Limits) -> Budget {
+        self.budget
+            .unwrap_or_default()
+            .or(&limits.default_budget)
+            .within(&limits.max_budget)
+    }
+
+    /// What is wrong with its budget, and with the models, schemas and tools of its steps where they are literal.
+    pub(super) fn check_models(&self, catalog: &dyn ToolCatalog, limits: &Limits) -> Vec<Finding> {
+        let mut findings = Vec::from_iter(
+            self.budget
+                .and_then(|budget| budget.above(&limits.max_budget)),
+        );
+        if !self.steps().any(Step::is_model_call) {
+            return findings;
+        }
+        let limits_money = |budget: Budget| budget.limit(BudgetKind::Usd).is_some();
+        let mut paid = HashSet::new();
+        let mut open: Vec<&Step> = self
+            .steps()
+            .filter(|step| self.budget_of(step).is_some_and(limits_money))
+            .collect();
+        while let Some(step) = open.pop() {
+            if paid.insert(std::ptr::from_ref(step)) {
+                let plans = self
+                    .agent(step)
+                    .into_iter()
+                    .flat_map(|agent| agent.plans.values().copied());
+                open.extend(
+                    plans
+                        .chain(step.body())
+                        .flat_map(|body| &self.body(body).steps),
+                );
+            }
+        }
+        self.visit(&mut |path, _, step| {
+            if step.is_model_call() || self.agent(step).is_some() {
+                let needs_price = limits_money(self.run_budget(limits))
+                    || paid.contains(&std::ptr::from_ref(step));
+                let finding = |(field, message)| Finding {
+                    path: format!("{path}.input.{field}"),
+                    message,
+                };
+                findings.extend(
+                    self.check_task(step, needs_price, catalog)
+                        .into_iter()
+                        .map(finding),
+                );
+            }
+        });
+        findings.truncate(limits::FINDINGS);
+        findings
+    }
+
+    /// The first step that needs a model, if there are none at all. [`Plan::check`] accepts that, so that plans can be
+    /// checked and drawn on a machine without models.
+    pub fn lacks_models(&self, models: &Models) -> Option<Finding> {
+        let mut first = None;
+        if models.specs.is_empty() && self.steps().any(Step::is_model_call) {
+            self.visit(&mut |path, _, step| {
+                if first.is_none() && (step.is_model_call() || self.agent(step).is_some()) {
+                    let path = format!("{path}.input.model");
+                    first = models
+                        .named(&step.written_input["model"])
+                        .err()
+                        .map(|message| Finding { path, message });
+                }
+            });
+        }
+        first
+    }
+
+    /// What is wrong with the input of an `llm` or `agent` step, by field.
+    fn check_task(
+        &self,
+        step: &Step,
+        needs_price: bool,
+        catalog: &dyn ToolCatalog,
+    ) -> Vec<(String, String)> {
+        let (input, models) = (&step.written_input, catalog.models());
+        let mut problems = Vec::new();
+        let mut check = |field: &str, checked: Result<(), String>| {
+            problems.extend(checked.err().map(|problem| (field.to_owned(), problem)));
+        };
+        if input["prompt"].is_null() && input["messages"].is_null() {
+            check("prompt", Err(NO_PROMPT.to_owned()));
+        }
+        if !models.specs.is_empty() && !holds_template(&input["model"]) {
+            let priced = |names: Vec<_>| {
+                if needs_price {
+                    models.check_prices(&names)
+                } else {
+                    Ok(())
+                }
+            };
+            check("model", models.named(&input["model"]).and_then(priced));
+        }
+        if input["schema"].is_object() && !holds_template(&input["schema"]) {
+            check("schema", catalog.check_schema(&input["schema"]));
+        }
+        if let Some(agent) = self.agent(step) {
+            let grantable = Grantable {
+                catalog,
+                plan: self,
+                agent,
+            };
+            for (position, entry) in entries(input)
+                .iter()
+                .enumerate()
+                .filter(|(_, entry)| !holds_template(entry))
+            {
+                check(
+                    &format!("tools[{position}]"),
+                    grantable.one(entry).map(drop),
+                );
+            }
+        }
+        problems
+    }
+}

@@ -1,0 +1,308 @@
+//! An agent is a step that grows by the answers of its model.
+//!
+//! ```text
+//!   solve ──> solve.1 ── calls ──> solve.1.1, solve.1.2 ── all ended ──> solve.2 ── no calls ──> solve is done
+//! ```
+//!
+//! Here is what follows of the agent itself and how its tool calls start. A call of a model, of an agent or as `llm`,
+//! starts in [`request`] and ends in [`answer`].
+
+mod answer;
+mod context;
+mod request;
+pub(super) mod state;
+mod transcript;
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::follow::not_done;
+use super::graph::Part;
+use super::messages::Decision;
+use super::{Run, StepStatus};
+use crate::event::{AgentCall, Event, Numbers, WaitKind};
+use crate::ids::{StepIndex, ToolName};
+use crate::json::Json;
+use crate::limits::{self, Limits};
+use crate::model::conversation::arguments;
+use crate::model::grant::{Grant, Grantable, wire_name};
+use crate::model::task::ModelTask;
+use crate::model::{AGENT, Reply};
+use crate::plan::{Delivery, agent_entries, parse_duration};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolCatalog, ToolError};
+
+impl Run {
+    /// Whether the step is an agent.
+    pub fn is_agent(&self, step: StepIndex) -> bool {
+        let found = self.plan.as_deref().zip(self.definition(step));
+        found.is_some_and(|(plan, step)| plan.agent(step).is_some())
+    }
+
+    /// The agent that has added this step.
+    pub fn agent_of(&self, step: StepIndex) -> Option<StepIndex> {
+        self.outward_steps(step)
+            .nth(1)
+            .filter(|around| self.is_agent(*around))
+    }
+
+    /// The tools and models of the node, during a turn.
+    fn catalog(&self) -> Result<&dyn ToolCatalog, ToolError> {
+        self.catalog
+            .get()
+            .ok_or_else(|| ToolError::permanent("this node has no models"))
+    }
+
+    /// The task of an agent, or of an `llm` step that has started. An error may also mean that a payload is missing.
+    fn task(&self, step: StepIndex) -> Result<Arc<ModelTask>, ToolError> {
+        let kept = self.groups.get(&step).map(|group| &group.task);
+        if let Some(task) = kept.and_then(|task| task.get()) {
+            return Ok(task.clone());
+        }
+        let input = self
+            .step(step)
+            .and_then(|state| self.payloads.value(state.input.as_ref()?));
+        let task = read_task(input.unwrap_or(&Json::null()))?;
+        Ok(kept
+            .map_or(&task, |kept| kept.get_or_init(|| task.clone()))
+            .clone())
+    }
+
+    /// Checks the resolved input of an `llm` or `agent` step.
+    fn check_task(&self, tool: &str, input: &Value) -> Result<(), ToolError> {
+        let catalog = self.catalog()?;
+        sentences(catalog.check_input(tool, input)).map_err(ToolError::invalid_input)?;
+        let schema = Some(&input["schema"]).filter(|schema| !schema.is_null());
+        let checked = schema.map_or(Ok(()), |schema| catalog.check_schema(schema));
+        checked.map_err(|problem| ToolError::invalid_input(format!("schema {problem}")))
+    }
+
+    /// The input of an agent with its tools in place of names and patterns.
+    pub(super) fn input_of_agent(&self, step: StepIndex, input: Json) -> Result<Json, ToolError> {
+        let plan = self.plan.as_deref();
+        let Some((plan, agent)) =
+            plan.and_then(|plan| Some((plan, plan.agent(self.definition(step)?)?)))
+        else {
+            return Ok(input);
+        };
+        let mut input = input.to_value();
+        self.check_task(AGENT, &input)?;
+        let grants = Grantable {
+            catalog: self.catalog()?,
+            plan,
+            agent,
+        }
+        .all(agent_entries(&input));
+        input["tools"] =
+            json!(grants.map_err(|problem| ToolError::invalid_input(format!("tools: {problem}")))?);
+        let input = Json::from_value(&input);
+        read_task(&input)?;
+        Ok(input)
+    }
+
+    /// The answer of an agent's model step, once it is completed.
+    fn reply(&self, step: StepIndex) -> Option<Reply> {
+        let output = self.payloads.value(self.output(step)?)?;
+        // A user who has assumed the step to be done may have given any output.
+        Some(
+            serde_json::from_str(output.as_str())
+                .unwrap_or_else(|_| Reply::of_text(output.to_string())),
+        )
+    }
+
+    /// The model and tool calls of an agent that count in this round.
+    fn parts_of_round(&self, agent: StepIndex) -> Vec<Part> {
+        let before = self
+            .groups
+            .get(&agent)
+            .map_or(0, |group| group.turns_before);
+        self.graph
+            .parts_inside(agent)
+            .skip(before as usize)
+            .collect()
+    }
+
+    /// What follows of an agent whose steps have all ended: the calls of its model, its next turn, or its end.
+    pub(super) fn continue_agent(
+        &self,
+        agent: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+    ) -> Result<Event, ToolError> {
+        let task = self.task(agent)?;
+        let last = self.graph.parts_inside(agent).next_back();
+        let turn = last.map_or(0, |part| part.number);
+        let is_answer = |part: &Part| part.call == 0 && !self.is_summary(part.first);
+        let add = |first, calls: Vec<AgentCall>| {
+            self.check_steps(calls.len().max(1), limits)?;
+            Ok(Event::StepsAdded {
+                numbers: Numbers { first, count: 1 },
+                calls,
+            })
+        };
+        let round = self.parts_of_round(agent);
+        let Some(answer) = last.filter(is_answer) else {
+            self.check_progress(&round)?;
+            return add(turn + 1, Vec::new());
+        };
+        let reply = self.reply(answer.first).unwrap_or_default();
+        if reply.calls.is_empty() {
+            let output = task
+                .output(&reply.text)
+                .map_err(|problem| ToolError::new(ErrorKind::InvalidAnswer, problem))?;
+            let output = Json::from_value(&output);
+            self.check_value("output", &output, limits)?;
+            return Ok(self.group_done(agent, output, now));
+        }
+        if round.into_iter().filter(is_answer).count() >= task.max_turns as usize {
+            return Err(ToolError::permanent(format!(
+                "{} (max_turns)",
+                not_done(task.max_turns)
+            )));
+        }
+        add(
+            turn,
+            reply
+                .calls
+                .iter()
+                .map(|call| agent_call(&call.name, task.grant(&call.name)))
+                .collect(),
+        )
+    }
+
+    /// Fails an agent whose last turns had nothing but failed calls.
+    fn check_progress(&self, parts: &[Part]) -> Result<(), ToolError> {
+        let error = |part: &Part| {
+            let state = self
+                .step(part.first)
+                .filter(|state| state.status == StepStatus::Failed)?;
+            // These are decisions of people, and no mistakes of the model.
+            state
+                .error
+                .as_ref()
+                .filter(|error| !matches!(error.kind, ErrorKind::Rejected | ErrorKind::Budget))
+        };
+        let calls: Vec<Part> = parts.iter().copied().filter(|part| part.call > 0).collect();
+        let turns = calls.chunk_by(|a, b| a.number == b.number).rev();
+        let useless = turns
+            .take_while(|calls| calls.iter().all(|call| error(call).is_some()))
+            .count();
+        match calls
+            .last()
+            .and_then(error)
+            .filter(|_| useless >= limits::USELESS_TURNS)
+        {
+            Some(last) => {
+                let problem = format!(
+                    "all calls have failed in {useless} turns in a row; the last error: {last}"
+                );
+                Err(ToolError::new(ErrorKind::InvalidAnswer, problem))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The arguments of an agent's call, as the model or a person wrote them; `None` if it waits for approval instead.
+    pub(super) fn input_of_call(
+        &self,
+        step: StepIndex,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<Option<Json>, ToolError> {
+        let approved = self.agents.approved.get(&step);
+        if let Some(Some(edited)) = approved {
+            return Ok(Some(
+                self.payloads
+                    .value(edited)
+                    .cloned()
+                    .unwrap_or_else(Json::null),
+            ));
+        }
+        let agent = self.agent_of(step).unwrap_or(step);
+        let task = self.task(agent)?;
+        let call = self.graph.part(self.graph.part_of(step)).and_then(|part| {
+            let reply = self.reply(self.graph.agent_step(agent, part.number, 0)?)?;
+            reply.calls.into_iter().nth(part.call as usize - 1)
+        });
+        let call = call.unwrap_or_default();
+        let grant = task
+            .grant(&call.name)
+            .ok_or_else(|| invented(&call.name, &task))?;
+        let input = arguments(&call.arguments).map_err(ToolError::invalid_input)?;
+        let catalog = self.catalog()?;
+        let spec = catalog.spec(&grant.name).filter(|_| grant.plan.is_none());
+        let findings = match spec {
+            Some(spec) if spec.input_schema == grant.schema => {
+                catalog.check_input(&grant.name, &input)
+            }
+            _ => catalog.check_data(&grant.schema, &input),
+        };
+        sentences(findings)
+            .map_err(|all| ToolError::invalid_input(format!("invalid arguments: {all}")))?;
+        if approved.is_some()
+            || !grant.needs_approval(&input, spec.is_some_and(|spec| spec.destructive))
+        {
+            return Ok(Some(Json::from_value(&input)));
+        }
+        let text = Some(format!("Call {} with {input}?", grant.name).into());
+        let event = Event::StepWaiting {
+            kind: WaitKind::Approval,
+            text,
+            until: None,
+        };
+        self.check_room(&event, limits)?;
+        decision.note(self.about(step, event));
+        Ok(None)
+    }
+
+    /// The delivery that an agent sets for the tool of this call.
+    pub(super) fn granted_delivery(&self, step: StepIndex) -> Option<Delivery> {
+        let name = &self.graph.call(step)?.name;
+        self.task(self.agent_of(step)?)
+            .ok()?
+            .grant(name.as_str())?
+            .delivery
+    }
+}
+
+fn read_task(input: &Json) -> Result<Arc<ModelTask>, ToolError> {
+    ModelTask::read(input)
+        .map(Arc::new)
+        .map_err(ToolError::invalid_input)
+}
+
+fn agent_call(name: &str, grant: Option<&Grant>) -> AgentCall {
+    let timeout = grant.and_then(|grant| parse_duration(grant.timeout.as_deref()?).ok());
+    AgentCall {
+        name: ToolName::new(name),
+        is_plan: grant.is_some_and(|grant| grant.plan.is_some()),
+        timeout_ms: timeout.and_then(|timeout| u64::try_from(timeout.as_millis()).ok()),
+    }
+}
+
+/// The result of a call of a tool that the agent does not have.
+fn invented(name: &str, task: &ModelTask) -> ToolError {
+    let known: Vec<String> = task
+        .tools
+        .iter()
+        .map(|grant| wire_name(&grant.name))
+        .collect();
+    ToolError::invalid_input(match known.is_empty() {
+        true => format!("unknown tool \"{name}\"; answer without tools"),
+        false => format!(
+            "unknown tool \"{name}\"; the tools are {}",
+            known.join(", ")
+        ),
+    })
+}
+
+/// The first findings of a schema as one sentence, if there are any.
+fn sentences(findings: Vec<(String, String)>) -> Result<(), String> {
+    let all: Vec<String> = findings
+        .into_iter()
+        .take(20)
+        .map(|(_, sentence)| sentence)
+        .collect();
+    all.is_empty().then_some(()).ok_or_else(|| all.join("; "))
+}

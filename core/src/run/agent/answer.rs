@@ -1,0 +1,274 @@
+//! The end of a call of a model: its cost, whether its answer can be used, and which model is next.
+//!
+//! | failure | the same model again |
+//! |---|---|
+//! | limited | after the time that it asks for; no attempt of `retry` |
+//! | overloaded, broken | by the step's `retry` |
+//! | context full | at once with a shorter conversation, if there is one |
+//! | invalid answer | at once with the findings, twice; then the step fails |
+//! | out of money, refused | never |
+//!
+//! Another model that is ready earlier comes first.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::super::messages::{Decision, Outcome};
+use super::super::report::bounded;
+use super::super::{Phase, Run};
+use super::sentences;
+use super::state::{FailedCall, ModelState};
+use crate::budget::{BudgetKind, OnExhausted};
+use crate::event::{Event, Purpose, Settlement};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits;
+use crate::model::conversation::excerpt;
+use crate::model::grant::wire_name;
+use crate::model::task::ModelTask;
+use crate::model::{Completion, StopReason};
+use crate::plan::Delivery;
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+/// An attempt of a model step that has just ended.
+struct EndedCall<'a> {
+    run: &'a Run,
+    step: StepIndex,
+    task: &'a ModelTask,
+    state: &'a ModelState,
+    now: Timestamp,
+}
+
+impl Run {
+    /// Settles the request of a model step. Returns the outcome that is left to decide as for any other call.
+    pub(crate) fn settle_model(
+        &self,
+        step: StepIndex,
+        outcome: Outcome,
+        duration_us: u64,
+        now: Timestamp,
+        decision: &mut Decision,
+    ) -> Option<Outcome> {
+        let Some(state) = self.agents.calls.get(&step) else {
+            return Some(outcome);
+        };
+        let task = match self.task(self.agent_of(step).unwrap_or(step)) {
+            Ok(task) => task,
+            Err(error) => return Some(Outcome::Failed(error)),
+        };
+        let call = EndedCall {
+            run: self,
+            step,
+            task: &task,
+            state,
+            now,
+        };
+        let mut end = Settlement::default();
+        let result = match outcome {
+            Outcome::Answered(completion) => {
+                call.answered(&completion, &mut end).map(Outcome::Completed)
+            }
+            Outcome::Unanswered(failure) => {
+                end.is_billed = failure.is_billed;
+                Err(failure.error)
+            }
+            refused @ Outcome::Refused(_) => Ok(refused),
+            other => return Some(other),
+        };
+        let (outcome, event) = match result.map_err(bounded) {
+            Ok(outcome) => (Some(outcome), None),
+            Err(error) if self.phase == Phase::Cancelling => (Some(Outcome::Failed(error)), None),
+            Err(error) => match call.failed(&error, &mut end) {
+                Some(retry_at) => (
+                    None,
+                    Some(Event::StepAttemptFailed {
+                        error,
+                        retry_at,
+                        duration_us,
+                    }),
+                ),
+                None => (None, Some(Event::StepFailed { error, duration_us })),
+            },
+        };
+        let is_over_label = end.failure == Some(ErrorKind::Budget) && !end.is_billed;
+        decision.note(self.about(step, Event::ModelSettled(Box::new(end))));
+        decision.events.extend(
+            is_over_label.then(|| self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail)),
+        );
+        decision
+            .events
+            .extend(event.map(|event| self.about(step, event)));
+        outcome
+    }
+}
+
+impl EndedCall<'_> {
+    /// The output of the step for this answer.
+    fn answered(&self, completion: &Completion, end: &mut Settlement) -> Result<Json, ToolError> {
+        let (request, text) = (&self.state.request, &completion.reply.text);
+        let spec = self
+            .run
+            .catalog
+            .get()
+            .and_then(|catalog| catalog.models().specs.get(&request.model));
+        end.is_billed = true;
+        end.usage = completion.usage;
+        end.cost_usd = spec.and_then(|spec| Some(spec.price?.of(&completion.usage?)));
+        end.stop = Some(completion.stop);
+        match completion.stop {
+            StopReason::Refusal => Err(ToolError::permanent(format!(
+                "model {} refuses to answer: {text:.500}",
+                request.model
+            ))),
+            StopReason::Length
+                if request.is_shortened && request.purpose != Purpose::LastAnswer =>
+            {
+                Err(ToolError::new(
+                    ErrorKind::Budget,
+                    "the answer is longer than the budget had room for",
+                ))
+            }
+            StopReason::Length | StopReason::End => {
+                self.output(completion).map_err(|mut problem| {
+                    if completion.stop == StopReason::Length {
+                        problem.push_str("; it was cut off at max_output");
+                    }
+                    let (text, problem) = (
+                        excerpt(text, limits::RESULT_BYTES),
+                        excerpt(&problem, limits::ERROR_BYTES),
+                    );
+                    end.rejected = Some(Json::from_value(
+                        &json!({ "text": text, "problem": problem }),
+                    ));
+                    ToolError::new(ErrorKind::InvalidAnswer, problem)
+                })
+            }
+        }
+    }
+
+    /// The output, or why the model has to answer again.
+    fn output(&self, completion: &Completion) -> Result<Json, String> {
+        let (purpose, is_of_agent) = (
+            self.state.request.purpose,
+            self.run.agent_of(self.step).is_some(),
+        );
+        let mut reply = completion.reply.clone();
+        if (purpose != Purpose::Answer || !is_of_agent) && !reply.calls.is_empty() {
+            (reply.calls, reply.opaque) = (Vec::new(), None);
+        }
+        for call in &mut reply.calls {
+            let grant = self
+                .task
+                .tools
+                .iter()
+                .find(|grant| wire_name(&grant.name) == call.name);
+            call.name =
+                grant.map_or_else(|| format!("{:.200}", call.name), |grant| grant.name.clone());
+            call.id.clear();
+        }
+        let most = limits::ANSWER_CALLS;
+        match reply.calls.len() {
+            0 if is_of_agent && purpose != Purpose::LastAnswer && reply.text.trim().is_empty() => {
+                return Err("the answer is empty".to_owned());
+            }
+            0 if purpose != Purpose::Summary => {
+                let output = self.task.output(&reply.text)?;
+                if let Some((schema, catalog)) =
+                    self.task.schema.as_ref().zip(self.run.catalog.get())
+                {
+                    sentences(catalog.check_data(schema, &output))
+                        .map_err(|all| format!("the answer does not fit the schema: {all}"))?;
+                }
+                if !is_of_agent {
+                    return Ok(Json::from_value(&output));
+                }
+            }
+            1.. if completion.stop == StopReason::Length => {
+                return Err("the calls are incomplete".to_owned());
+            }
+            calls if calls > most => {
+                return Err(format!(
+                    "the answer has {calls} calls, and the limit is {most}"
+                ));
+            }
+            _ => {}
+        }
+        Ok(Json::from_value(&json!(reply)))
+    }
+
+    /// Notes the failure. Returns when the next attempt is due, if one follows.
+    fn failed(&self, error: &ToolError, end: &mut Settlement) -> Option<Timestamp> {
+        end.failure = Some(error.kind);
+        end.not_before = self.pause(error).map(|pause| self.now.after(pause));
+        let is_final = match error.kind {
+            ErrorKind::InvalidAnswer => self.state.rejected.len() >= limits::ANSWER_REPAIRS,
+            // The budget of a label has refused the call.
+            ErrorKind::Budget => !end.is_billed,
+            _ => end.is_billed && self.run.delivery(self.step) == Delivery::AtMostOnce,
+        };
+        if is_final || self.run.is_given_up(self.step) {
+            return None;
+        }
+        let request = &self.state.request;
+        let latest = FailedCall {
+            model: request.model.clone(),
+            kind: error.kind,
+            not_before: end.not_before,
+            request_bytes: request.request_bytes,
+        };
+        let candidates = self
+            .run
+            .candidates(self.step, self.task, Some(&latest), self.now);
+        Some(candidates.ok()?.first()?.ready_at)
+    }
+
+    /// How long until the step may call the same model again; `None` for never.
+    fn pause(&self, error: &ToolError) -> Option<Duration> {
+        let own = self
+            .state
+            .failures
+            .iter()
+            .filter(|call| call.model == self.state.request.model);
+        let count = |counts: &dyn Fn(ErrorKind) -> bool| {
+            1 + own.clone().filter(|call| counts(call.kind)).count() as u32
+        };
+        let (alike, retry) = (
+            count(&|kind| kind == error.kind),
+            self.run.retry_policy(self.step)?,
+        );
+        let seed = self.run.seed(
+            self.step,
+            self.run.definition(self.step)?,
+            self.run.step(self.step)?.attempt,
+        );
+        let asked = error
+            .retry_after
+            .map(|pause| pause.min(limits::LONGEST_DURATION));
+        match error.kind {
+            ErrorKind::InvalidAnswer | ErrorKind::Budget => Some(Duration::ZERO),
+            ErrorKind::ContextFull => (alike <= limits::SHORTER_REQUESTS
+                && self.run.has_history(self.step, self.task))
+            .then_some(Duration::ZERO),
+            ErrorKind::RateLimited => (alike <= limits::MODEL_PAUSES)
+                .then(|| asked.unwrap_or_else(|| retry.delay(alike, seed))),
+            // With a fallback the call has not waited; without one it has, for as long as it may.
+            ErrorKind::Unavailable => {
+                let others = self
+                    .run
+                    .candidates(self.step, self.task, None, self.now)
+                    .ok()?
+                    .len()
+                    > 1;
+                (others && alike <= limits::MODEL_PAUSES)
+                    .then(|| asked.unwrap_or(limits::REFUSED_PAUSE))
+            }
+            kind => {
+                let failed = count(&|kind| kind.is_retryable() && kind != ErrorKind::RateLimited);
+                (kind.is_retryable() && failed < retry.max_attempts)
+                    .then(|| retry.delay(failed, seed).max(asked.unwrap_or_default()))
+            }
+        }
+    }
+}

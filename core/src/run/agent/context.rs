@@ -1,0 +1,229 @@
+//! The request of a model step, made to fit into the context of its model.
+//!
+//! ```text
+//!   the conversation ── too long ──> old results become stubs ── still too long ──> this step asks for a summary
+//! ```
+//!
+//! Too long is what passes the configured `context`, and what the provider has refused as too long. Stubs stay stubs,
+//! so that the following requests begin with the same bytes again.
+
+use super::super::Run;
+use super::state::ModelState;
+use super::transcript::Extent;
+use crate::event::Purpose;
+use crate::ids::StepIndex;
+use crate::limits;
+use crate::model::conversation::{self, excerpt, for_wire, stub};
+use crate::model::grant::Grant;
+use crate::model::task::ModelTask;
+use crate::model::{Message, ModelRequest, ModelSpec};
+use crate::tool::ErrorKind;
+
+/// Bytes for each token of ordinary text.
+const TYPICAL_TOKEN_BYTES: u64 = 4;
+/// The same on the safe side, for reservations.
+const SMALL_TOKEN_BYTES: u64 = 2;
+
+/// Makes the request of one attempt.
+pub(super) struct Prompter<'a> {
+    pub(super) run: &'a Run,
+    pub(super) step: StepIndex,
+    pub(super) task: &'a ModelTask,
+    /// The conversation that the agent continues.
+    pub(super) earlier: &'a [Message],
+    pub(super) model: &'a str,
+    pub(super) spec: &'a ModelSpec,
+}
+
+/// A request whose output is not limited yet.
+pub(super) struct Draft {
+    pub(super) request: ModelRequest,
+    pub(super) purpose: Purpose,
+    pub(super) stubs_before: u32,
+    pub(super) bytes: u64,
+}
+
+impl Run {
+    /// Which turn of its agent a model step is.
+    pub(super) fn turn_of(&self, step: StepIndex) -> u32 {
+        self.graph
+            .part(self.graph.part_of(step))
+            .map_or(0, |part| part.number)
+    }
+
+    /// The model step of the turn before.
+    fn turn_before(&self, step: StepIndex) -> Option<StepIndex> {
+        self.graph
+            .agent_step(self.agent_of(step)?, self.turn_of(step) - 1, 0)
+    }
+
+    /// Whether the request of a model step has messages that a summary can replace.
+    pub(super) fn has_history(&self, step: StepIndex, task: &ModelTask) -> bool {
+        self.turn_before(step)
+            .map_or(task.earlier.is_some(), |before| !self.is_summary(before))
+    }
+}
+
+impl Prompter<'_> {
+    /// The longest request that is likely to fit.
+    pub(super) fn fitting(&self) -> Draft {
+        let stubs = self
+            .known()
+            .map(|state| state.request.stubs_before)
+            .max()
+            .unwrap_or(0);
+        let whole = self.draft(Purpose::Answer, stubs);
+        let is_refused = |draft: &Draft| {
+            self.refused_bytes()
+                .is_some_and(|refused| draft.bytes >= refused)
+        };
+        if !(is_refused(&whole) || self.passes_context(&whole))
+            || !self.run.has_history(self.step, self.task)
+        {
+            return whole;
+        }
+        // The model has not seen the results of the last turn yet.
+        let short = self.draft(
+            Purpose::Answer,
+            (self.run.turn_of(self.step) - 1).max(stubs).max(1),
+        );
+        let history =
+            conversation::bytes(&short.request.messages) - conversation::bytes(&self.task.opening);
+        let is_worth_a_summary = history as u64 > short.bytes / 4;
+        if !(is_refused(&short) || self.passes_context(&short) && is_worth_a_summary) {
+            return short;
+        }
+        let context = self
+            .spec
+            .context
+            .map(|tokens| tokens.saturating_mul(TYPICAL_TOKEN_BYTES));
+        let room = context
+            .into_iter()
+            .chain(self.refused_bytes())
+            .min()
+            .unwrap_or(0)
+            / 2;
+        let request = ModelRequest::for_summary(self.messages(stubs), room as usize);
+        Draft {
+            bytes: request.bytes() as u64,
+            request,
+            purpose: Purpose::Summary,
+            stubs_before: stubs,
+        }
+    }
+
+    /// The request for an answer.
+    pub(super) fn draft(&self, purpose: Purpose, stubs_before: u32) -> Draft {
+        let mut messages = for_wire(self.messages(stubs_before));
+        let forbids_calls = purpose == Purpose::LastAnswer;
+        if forbids_calls {
+            messages.push(Message::User(
+                "The budget is used up. Give your final answer now, without tools.".to_owned(),
+            ));
+        }
+        let request = ModelRequest {
+            instructions: self.task.instructions.clone(),
+            messages,
+            tools: self.task.tools.iter().map(Grant::offer).collect(),
+            forbids_calls,
+            schema: self.task.schema.clone(),
+            max_output: 0,
+        };
+        Draft {
+            bytes: request.bytes() as u64,
+            request,
+            purpose,
+            stubs_before,
+        }
+    }
+
+    /// The input tokens to reserve.
+    pub(super) fn input_tokens(&self, draft: &Draft) -> u64 {
+        self.tokens(draft, SMALL_TOKEN_BYTES)
+    }
+
+    /// Most tokens of the answer: some servers refuse more than the context has left.
+    pub(super) fn output_tokens(&self, draft: &Draft) -> u64 {
+        let left = |context: u64| {
+            context
+                .saturating_sub(self.input_tokens(draft))
+                .max(context.div_ceil(4))
+        };
+        self.wanted_output()
+            .min(self.spec.context.map_or(u64::MAX, left))
+    }
+
+    fn wanted_output(&self) -> u64 {
+        self.task
+            .max_output
+            .into_iter()
+            .chain(self.spec.max_output)
+            .min()
+            .unwrap_or(limits::ANSWER_TOKENS)
+    }
+
+    fn passes_context(&self, draft: &Draft) -> bool {
+        let room = |context: u64| context - self.wanted_output().min(context / 4);
+        self.spec
+            .context
+            .is_some_and(|context| self.tokens(draft, TYPICAL_TOKEN_BYTES) > room(context))
+    }
+
+    /// The tokens that were reported last, and an estimate of what has been added since.
+    fn tokens(&self, draft: &Draft, token_bytes: u64) -> u64 {
+        let is_alike = |state: &&ModelState| {
+            *state.request.model == *self.model && state.request.purpose != Purpose::Summary
+        };
+        let grown = self.known().filter(is_alike).find_map(|state| {
+            Some((
+                state.input_tokens?,
+                draft.bytes.checked_sub(state.request.request_bytes)?,
+            ))
+        });
+        let (reported, added) = grown.unwrap_or((0, draft.bytes));
+        reported.saturating_add(added.div_ceil(token_bytes))
+    }
+
+    /// The last request of this step, and that of the turn before.
+    fn known(&self) -> impl Iterator<Item = &ModelState> {
+        let steps = [self.step]
+            .into_iter()
+            .chain(self.run.turn_before(self.step));
+        steps.filter_map(|step| self.run.agents.calls.get(&step))
+    }
+
+    /// The shortest request of this step that the model has refused as too long.
+    fn refused_bytes(&self) -> Option<u64> {
+        let failures = self.run.agents.calls.get(&self.step)?.failures.iter();
+        let refused = failures
+            .filter(|call| call.kind == ErrorKind::ContextFull && *call.model == *self.model);
+        refused.map(|call| call.request_bytes).min()
+    }
+
+    fn messages(&self, stubs_before: u32) -> Vec<Message> {
+        // As many bytes as the context has tokens: about a quarter of it.
+        let result_bytes = self
+            .spec
+            .context
+            .map_or(usize::MAX, |tokens| tokens as usize)
+            .min(limits::RESULT_BYTES);
+        let mut messages = self.earlier.to_vec();
+        for message in &mut messages {
+            if let Message::Tool(result) = message {
+                let stub = stub(result.text.len()).filter(|_| stubs_before > 0);
+                result.text = stub.unwrap_or_else(|| excerpt(&result.text, result_bytes));
+            }
+        }
+        let step = self.run.agent_of(self.step).unwrap_or(self.step);
+        messages.extend(self.run.transcript(
+            step,
+            self.task,
+            Extent {
+                is_whole: false,
+                stubs_before,
+                result_bytes,
+            },
+        ));
+        messages
+    }
+}

@@ -1,0 +1,308 @@
+//! The start of a call of a model: which model, and how much is reserved.
+
+use std::sync::Arc;
+
+use super::super::Run;
+use super::super::budget::Shortfall;
+use super::super::messages::{Decision, Effect};
+use super::context::{Draft, Prompter};
+use super::read_task;
+use super::state::FailedCall;
+use crate::budget::{Amounts, BudgetKind, OnExhausted};
+use crate::event::{Event, Purpose, Reservation};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::{self, Limits};
+use crate::model::task::ModelTask;
+use crate::model::{LLM, ModelCall, ModelRequest, TokenUsage};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+/// A model that a step may still call.
+pub(super) struct Candidate {
+    model: Arc<str>,
+    pub(super) ready_at: Timestamp,
+    failures: usize,
+    /// Whether its breaker or a pause has turned the step away last time.
+    was_unavailable: bool,
+}
+
+/// A request that fits into its budgets.
+struct Allowance {
+    draft: Draft,
+    max_output: u64,
+    /// The limit because of which it is the last one.
+    last_for: Option<Shortfall>,
+}
+
+impl Run {
+    /// The models that a step may still call, best first; `latest` is a failure that is not recorded yet.
+    pub(super) fn candidates(
+        &self,
+        step: StepIndex,
+        task: &ModelTask,
+        latest: Option<&FailedCall>,
+        now: Timestamp,
+    ) -> Result<Vec<Candidate>, ToolError> {
+        let failures_of = |step| {
+            self.agents
+                .calls
+                .get(&step)
+                .into_iter()
+                .flat_map(|state| &state.failures)
+        };
+        let turns = self
+            .agent_of(step)
+            .map(|agent| self.parts_of_round(agent))
+            .unwrap_or_default();
+        let lasting = turns
+            .iter()
+            .flat_map(|turn| failures_of(turn.first))
+            .filter(|call| call.kind == ErrorKind::OutOfMoney);
+        let failures: Vec<&FailedCall> = lasting.chain(failures_of(step)).chain(latest).collect();
+        let candidate = |model: Arc<str>| {
+            let own = || failures.iter().filter(|call| call.model == model);
+            let last = own().next_back();
+            // After these the request changes, and the model is as good as before.
+            let counts = |kind| {
+                !matches!(
+                    kind,
+                    ErrorKind::ContextFull | ErrorKind::InvalidAnswer | ErrorKind::Budget
+                )
+            };
+            Some(Candidate {
+                ready_at: last.map_or(Some(now), |call| call.not_before)?.max(now),
+                failures: own().filter(|call| counts(call.kind)).count(),
+                was_unavailable: last.is_some_and(|call| call.kind == ErrorKind::Unavailable),
+                model: model.clone(),
+            })
+        };
+        let models = self.catalog()?.models();
+        let names = models
+            .named(&task.model)
+            .map_err(ToolError::invalid_input)?;
+        if self.budget_owners(step).any(|owner| {
+            self.budget(owner)
+                .is_some_and(|budget| budget.limit(BudgetKind::Usd).is_some())
+        }) {
+            models
+                .check_prices(&names)
+                .map_err(ToolError::invalid_input)?;
+        }
+        let mut candidates: Vec<Candidate> = names.into_iter().filter_map(candidate).collect();
+        candidates.sort_by_key(|candidate| (candidate.ready_at, candidate.failures));
+        Ok(candidates)
+    }
+
+    /// The input of an agent's model step. It is not the conversation, or the journal would grow with its square.
+    pub(crate) fn input_of_turn(&self, step: StepIndex) -> Json {
+        Json::from_trusted(format!(r#"{{"turn":{}}}"#, self.turn_of(step)))
+    }
+
+    /// Starts an attempt of a model step, unless it has to wait for a budget or for an earlier conversation.
+    pub(crate) fn start_model(
+        &self,
+        step: StepIndex,
+        input: Json,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        let task = match self.agent_of(step) {
+            Some(agent) => self.task(agent)?,
+            None => self
+                .check_task(LLM, &input.to_value())
+                .and_then(|()| read_task(&input))?,
+        };
+        let agent = self
+            .agent_of(step)
+            .filter(|agent| self.last_summary(*agent).is_none());
+        let earlier = match agent.zip(task.earlier.clone()) {
+            None => Arc::default(),
+            Some((agent, earlier)) => match self.agents.recalled.get(&agent) {
+                Some(recalled) => recalled.clone()?,
+                None => {
+                    decision.effects.push(Effect::Recall(agent, earlier));
+                    return Ok(());
+                }
+            },
+        };
+        let candidates = self.candidates(step, &task, None, now)?;
+        let specs = &self.catalog()?.models().specs;
+        let chosen = candidates
+            .first()
+            .and_then(|first| specs.get_key_value(&first.model));
+        let (model, spec) =
+            chosen.ok_or_else(|| ToolError::permanent("all models of the step have failed"))?;
+        let prompter = Prompter {
+            run: self,
+            step,
+            task: &task,
+            earlier: &earlier,
+            model,
+            spec,
+        };
+        let Allowance {
+            draft,
+            max_output,
+            last_for,
+        } = match prompter.allowance(now) {
+            Ok(allowance) => allowance,
+            Err(short) => {
+                self.lack_budget(step, short, now, limits, decision);
+                return Ok(());
+            }
+        };
+        decision.events.extend(
+            last_for
+                .map(|short| self.exhaustion(step, short.owner, short.kind, OnExhausted::Finish)),
+        );
+        let estimate = estimate(prompter.input_tokens(&draft), max_output);
+        let reservation = Reservation {
+            model: model.clone(),
+            purpose: draft.purpose,
+            request_bytes: draft.bytes,
+            stubs_before: draft.stubs_before,
+            is_shortened: max_output < prompter.output_tokens(&draft),
+            reserved_tokens: estimate.total(),
+            reserved_usd: spec.price.map(|price| price.of(&estimate)),
+        };
+        let request = ModelRequest {
+            max_output,
+            ..draft.request
+        };
+        let has_fallback = candidates
+            .iter()
+            .skip(1)
+            .any(|other| !other.was_unavailable);
+        let call = Box::new(ModelCall {
+            model: model.clone(),
+            request,
+            estimate,
+            has_fallback,
+        });
+        self.start_call(
+            step,
+            input,
+            Some(Event::ModelCalled(Box::new(reservation))),
+            decision,
+            |start| start.model = Some(call),
+        );
+        Ok(())
+    }
+}
+
+fn estimate(input: u64, output: u64) -> TokenUsage {
+    TokenUsage {
+        input,
+        output,
+        ..TokenUsage::default()
+    }
+}
+
+impl Prompter<'_> {
+    /// The request that the budgets allow.
+    fn allowance(&self, now: Timestamp) -> Result<Allowance, Shortfall> {
+        let draft = self.fitting();
+        let (input, time) = (self.input_tokens(&draft), Amounts::of(BudgetKind::Time, 1));
+        let call = |output| self.cost(input, output).plus(time);
+        let finishes = |owner| self.run.on_exhausted(owner) == OnExhausted::Finish;
+        if !self.task.tools.is_empty() && self.run.budget_owners(self.step).any(finishes) {
+            // A tool call and the last answer, which reads this one, must fit as well.
+            let last =
+                |output| self.cost(input.saturating_add(output), limits::SHORTEST_ANSWER_TOKENS);
+            let with_last = |output| {
+                call(output)
+                    .plus(last(output))
+                    .plus(Amounts::of(BudgetKind::ToolCalls, 1))
+            };
+            match self.longest_output(&draft, with_last, now) {
+                Ok(max_output) => {
+                    return Ok(Allowance {
+                        draft,
+                        max_output,
+                        last_for: None,
+                    });
+                }
+                Err(short) if short.may_pass => return Err(short),
+                Err(short) if finishes(short.owner) => {
+                    let all_stubs = |_| self.last_answer(self.run.turn_of(self.step), short, now);
+                    return self
+                        .last_answer(draft.stubs_before, short, now)
+                        .or_else(all_stubs);
+                }
+                Err(_) => {}
+            }
+        }
+        let max_output = self.longest_output(&draft, call, now)?;
+        Ok(Allowance {
+            draft,
+            max_output,
+            last_for: None,
+        })
+    }
+
+    fn last_answer(
+        &self,
+        stubs_before: u32,
+        cause: Shortfall,
+        now: Timestamp,
+    ) -> Result<Allowance, Shortfall> {
+        let draft = self.draft(Purpose::LastAnswer, stubs_before);
+        let input = self.input_tokens(&draft);
+        let max_output = self.longest_output(&draft, |output| self.cost(input, output), now)?;
+        Ok(Allowance {
+            draft,
+            max_output,
+            last_for: Some(cause),
+        })
+    }
+
+    fn cost(&self, input: u64, output: u64) -> Amounts {
+        let estimate = estimate(input, output);
+        Amounts::of_call(
+            estimate.total(),
+            self.spec.price.map(|price| price.of(&estimate)),
+        )
+    }
+
+    /// The most tokens of output whose `cost` fits. A call waits for others to settle before it accepts fewer than it
+    /// wants, and accepts no fewer once that has cut its answer off.
+    fn longest_output(
+        &self,
+        draft: &Draft,
+        cost: impl Fn(u64) -> Amounts,
+        now: Timestamp,
+    ) -> Result<u64, Shortfall> {
+        let check = |output| {
+            self.run
+                .shortfall(self.step, cost(output), now)
+                .map_or(Ok(output), Err)
+        };
+        let state = self
+            .run
+            .agents
+            .calls
+            .get(&self.step)
+            .filter(|_| draft.purpose != Purpose::LastAnswer);
+        let was_cut_off = state.is_some_and(|state| {
+            state
+                .failures
+                .iter()
+                .any(|call| call.kind == ErrorKind::Budget)
+        });
+        let mut too_long = self.output_tokens(draft);
+        match check(too_long) {
+            Err(short) if !short.may_pass && !was_cut_off => {}
+            decided => return decided,
+        }
+        let mut fits = check(too_long.min(limits::SHORTEST_ANSWER_TOKENS))?;
+        while fits + 1 < too_long {
+            match check(fits.midpoint(too_long)) {
+                Ok(output) => fits = output,
+                Err(_) => too_long = fits.midpoint(too_long),
+            }
+        }
+        Ok(fits)
+    }
+}

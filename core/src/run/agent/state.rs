@@ -1,0 +1,165 @@
+//! The fold of calls of models: what was reserved and paid, and which models have failed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use super::super::Run;
+use crate::budget::Amounts;
+use crate::event::{Purpose, Reservation, Settlement};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::model::{Message, StopReason, TokenUsage};
+use crate::money::Usd;
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+/// What a run knows of its agents and models beside their steps.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Agents {
+    pub(super) calls: BTreeMap<StepIndex, ModelState>,
+    /// The approved calls, with the arguments of a person who has changed them.
+    pub(crate) approved: BTreeMap<StepIndex, Option<Json>>,
+    /// The conversations that agents continue. Only the live actor has any.
+    pub(crate) recalled: BTreeMap<StepIndex, Result<Arc<[Message]>, ToolError>>,
+}
+
+impl PartialEq for Agents {
+    fn eq(&self, other: &Self) -> bool {
+        self.calls == other.calls && self.approved == other.approved
+    }
+}
+
+/// A step that has called a model.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct ModelState {
+    /// Its last request.
+    pub(super) request: Reservation,
+    /// Whether that is in progress.
+    is_open: bool,
+    /// The input tokens that were reported for it.
+    pub(super) input_tokens: Option<u64>,
+    /// The failed attempts of this round.
+    pub(super) failures: Vec<FailedCall>,
+    /// The answers that the model was asked to repair.
+    pub(super) rejected: Vec<Json>,
+    used: ModelUse,
+}
+
+/// A request to a model that gave no usable answer.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct FailedCall {
+    pub(super) model: Arc<str>,
+    pub(super) kind: ErrorKind,
+    /// As [`Settlement::not_before`].
+    pub(super) not_before: Option<Timestamp>,
+    pub(super) request_bytes: u64,
+}
+
+/// What users see of a step that has called a model.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct ModelUse {
+    /// The model of its last attempt.
+    pub model: Arc<str>,
+    /// What providers have reported for all attempts.
+    pub usage: Option<TokenUsage>,
+    /// The price of that; `None` if it is unknown.
+    pub cost_usd: Option<Usd>,
+    /// Why its last answer ends.
+    pub stop: Option<StopReason>,
+}
+
+impl Agents {
+    /// The step asks anew, in another round or as the next call of a poll.
+    pub(crate) fn start_over(&mut self, step: StepIndex) {
+        if let Some(state) = self.calls.get_mut(&step) {
+            state.failures.clear();
+            state.rejected.clear();
+        }
+    }
+}
+
+impl Run {
+    /// The model, tokens and cost of a step, if it has called a model.
+    pub fn model_use(&self, step: StepIndex) -> Option<&ModelUse> {
+        self.agents.calls.get(&step).map(|state| &state.used)
+    }
+
+    /// Whether the step was last asked for a summary.
+    pub(super) fn is_summary(&self, step: StepIndex) -> bool {
+        self.agents
+            .calls
+            .get(&step)
+            .is_some_and(|state| state.request.purpose == Purpose::Summary)
+    }
+
+    /// The fold of a request.
+    pub(crate) fn reserve(&mut self, step: StepIndex, request: &Reservation, at: Timestamp) {
+        let state = self.agents.calls.entry(step).or_default();
+        state.request = request.clone();
+        state.is_open = true;
+        state.input_tokens = None;
+        state.used.model = request.model.clone();
+        let reserved = Amounts::of_call(request.reserved_tokens, request.reserved_usd);
+        self.charge(step, at, |account| {
+            account.reserved = account.reserved.plus(reserved)
+        });
+    }
+
+    /// The fold of its end.
+    pub(crate) fn settle_call(&mut self, step: StepIndex, end: &Settlement, at: Timestamp) {
+        let Some(state) = self
+            .agents
+            .calls
+            .get_mut(&step)
+            .filter(|state| state.is_open)
+        else {
+            return;
+        };
+        let (request, used) = (&state.request, &mut state.used);
+        state.is_open = false;
+        state.input_tokens = end.usage.map(|usage| usage.input);
+        state.rejected.extend(end.rejected.clone());
+        state.failures.extend(end.failure.map(|kind| FailedCall {
+            model: request.model.clone(),
+            kind,
+            not_before: end.not_before,
+            request_bytes: request.request_bytes,
+        }));
+        used.stop = end.stop;
+        if let Some(usage) = end.usage {
+            let before = used.usage.map_or(Some(Usd(0)), |_| used.cost_usd);
+            used.cost_usd = before
+                .zip(end.cost_usd)
+                .map(|(a, b)| Usd(a.0.saturating_add(b.0)));
+            used.usage = Some(used.usage.unwrap_or_default().plus(usage));
+        }
+        let reserved = Amounts::of_call(request.reserved_tokens, request.reserved_usd);
+        let cost = match end.usage {
+            Some(usage) => Amounts::of_call(usage.total(), end.cost_usd),
+            None if end.is_billed => reserved,
+            None => Amounts::default(),
+        };
+        let is_unpriced = end.is_billed && request.reserved_usd.is_none();
+        self.charge(step, at, |account| {
+            account.reserved = account.reserved.minus(reserved);
+            account.spent = account.spent.plus(cost);
+            account.is_unpriced |= is_unpriced;
+        });
+    }
+
+    /// An attempt ends. If its request has not settled, it costs its reservation.
+    pub(crate) fn forfeit(&mut self, step: StepIndex, at: Timestamp) {
+        if !self.agents.calls.is_empty() {
+            self.settle_call(
+                step,
+                &Settlement {
+                    is_billed: true,
+                    ..Settlement::default()
+                },
+                at,
+            );
+        }
+    }
+}

@@ -1,0 +1,288 @@
+//! Whether a call fits into the budgets around it, and what happens if it does not.
+//!
+//! ```text
+//!   fits ───────────────────────────────────────────────> it starts
+//!   fits when calls in progress have settled ───────────> step_waiting; looked at again in each turn
+//!   does not fit ──> budget_exhausted ─┬─ fail, finish ─> step_failed
+//!                                      └─ ask ──────────> step_waiting ──> budget_set, step_released
+//! ```
+
+pub(super) mod ledger;
+
+use super::follow::failed;
+use super::hold::Hold;
+use super::messages::{Decision, Effect, Rejected};
+use super::{Run, StepStatus};
+use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
+use crate::event::{Event, Fact, FailureReason, WaitKind};
+use crate::ids::StepIndex;
+use crate::limits::Limits;
+use crate::plan::Plan;
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+use ledger::BudgetOwner;
+
+/// A limit that a call would pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Shortfall {
+    pub(super) owner: BudgetOwner,
+    pub(super) kind: BudgetKind,
+    /// What the call needs of it.
+    pub(super) need: u64,
+    /// Whether calls in progress hold reservations of it, which may cost less in the end.
+    pub(super) may_pass: bool,
+}
+
+impl Run {
+    /// The innermost limit around a step that has no room for `need`.
+    pub(super) fn shortfall(
+        &self,
+        step: StepIndex,
+        need: Amounts,
+        now: Timestamp,
+    ) -> Option<Shortfall> {
+        self.budget_owners(step).find_map(|owner| {
+            let (budget, account) = (self.budget(owner)?, self.ledger.account(owner));
+            let total = account.spent_at(now).plus(account.reserved).plus(need);
+            let is_short = |kind: &BudgetKind| {
+                need[*kind] > 0
+                    && budget
+                        .limit(*kind)
+                        .is_some_and(|limit| total[*kind] > limit)
+            };
+            let kind = BudgetKind::ALL.into_iter().find(is_short)?;
+            Some(Shortfall {
+                owner,
+                kind,
+                need: need[kind],
+                may_pass: account.reserved[kind] > 0,
+            })
+        })
+    }
+
+    /// The limit that the next attempt of a tool would pass.
+    pub(super) fn tool_shortfall(&self, step: StepIndex, now: Timestamp) -> Option<Shortfall> {
+        let calls = Amounts::of(
+            BudgetKind::ToolCalls,
+            u64::from(!self.step(step)?.is_counted),
+        );
+        self.shortfall(step, calls.plus(Amounts::of(BudgetKind::Time, 1)), now)
+    }
+
+    /// What happens when this budget is used up.
+    pub(super) fn on_exhausted(&self, owner: BudgetOwner) -> OnExhausted {
+        self.budget(owner).unwrap_or_default().on_exhausted()
+    }
+
+    /// A call does not fit: it waits, asks for more, or fails.
+    pub(super) fn lack_budget(
+        &self,
+        step: StepIndex,
+        short: Shortfall,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let owner = short.owner;
+        let wait = |text| {
+            self.about(
+                step,
+                Event::StepWaiting {
+                    kind: WaitKind::Budget,
+                    text,
+                    until: None,
+                },
+            )
+        };
+        if short.may_pass || self.budget_questions().any(|(_, asked)| asked == owner) {
+            if !self.held.contains_key(&step) {
+                decision.note(wait(None));
+            }
+            return;
+        }
+        let limit = self
+            .budget(owner)
+            .and_then(|budget| budget.limit(short.kind));
+        let raised = self.raised(owner, None, limits).limit(short.kind);
+        let can_be_raised =
+            raised > limit && self.ledger.account(owner).exhausted != Some(OnExhausted::Fail);
+        let mut around = self
+            .outward_steps(step)
+            .take_while(|step| Some(*step) != owner);
+        let action = match self.on_exhausted(owner) {
+            OnExhausted::Ask if can_be_raised => OnExhausted::Ask,
+            // The failure of an agent's call is a result for its last answer.
+            OnExhausted::Finish if around.any(|step| self.graph.call(step).is_some()) => {
+                OnExhausted::Finish
+            }
+            _ => OnExhausted::Fail,
+        };
+        decision.note(self.exhaustion(step, owner, short.kind, action));
+        let problem = self.describe_shortfall(short, now);
+        decision.note(match action {
+            OnExhausted::Ask => {
+                let raised = short.kind.describe(raised.unwrap_or_default());
+                wait(Some(format!("{problem}. Raise it to {raised}?").into()))
+            }
+            OnExhausted::Fail | OnExhausted::Finish => {
+                self.failure(step, ToolError::new(ErrorKind::Budget, problem))
+            }
+        });
+    }
+
+    /// The record that a step has met a limit.
+    pub(super) fn exhaustion(
+        &self,
+        step: StepIndex,
+        owner: BudgetOwner,
+        kind: BudgetKind,
+        action: OnExhausted,
+    ) -> Fact {
+        let levels_up = self
+            .outward_steps(step)
+            .position(|step| Some(step) == owner);
+        self.about(
+            step,
+            Event::BudgetExhausted {
+                kind,
+                action,
+                levels_up,
+            },
+        )
+    }
+
+    fn describe_shortfall(
+        &self,
+        Shortfall {
+            owner, kind, need, ..
+        }: Shortfall,
+        now: Timestamp,
+    ) -> String {
+        let whose = owner.map_or_else(
+            || "the run".to_owned(),
+            |step| format!("step {}", self.name_of(step)),
+        );
+        let limit = self
+            .budget(owner)
+            .and_then(|budget| budget.limit(kind))
+            .unwrap_or_default();
+        let spent = self.ledger.account(owner).spent_at(now)[kind];
+        let [limit, spent, need] = [limit, spent, need].map(|amount| kind.describe(amount));
+        let next = match kind {
+            BudgetKind::Usd | BudgetKind::Tokens => format!(", and the next call needs {need}"),
+            BudgetKind::ModelCalls | BudgetKind::ToolCalls | BudgetKind::Time => String::new(),
+        };
+        format!(
+            "budget exhausted: {whose} has spent {spent} of {limit} ({}){next}",
+            kind.as_str()
+        )
+    }
+
+    /// The steps that ask a person for more, each with the owner of the budget.
+    pub(super) fn budget_questions(&self) -> impl Iterator<Item = (StepIndex, BudgetOwner)> {
+        self.held.iter().filter_map(|(step, hold)| match hold {
+            Hold::Raise(owner, _) => Some((*step, *owner)),
+            Hold::Approval | Hold::Room => None,
+        })
+    }
+
+    /// A budget with `more`, or else with what it had at first once more.
+    pub(super) fn raised(
+        &self,
+        owner: BudgetOwner,
+        more: Option<Budget>,
+        limits: &Limits,
+    ) -> Budget {
+        let budget = self.budget(owner).unwrap_or_default();
+        match (owner, &self.plan) {
+            (None, Some(plan)) => budget
+                .plus(&more.unwrap_or_else(|| plan.run_budget(limits)))
+                .within(&limits.max_budget),
+            _ => budget.plus(
+                &more
+                    .or_else(|| self.planned_budget(owner))
+                    .unwrap_or_default(),
+            ),
+        }
+    }
+
+    /// The record of what the node adds to the budget in the plan, if the run has not started before.
+    pub(super) fn first_budget(&self, plan: &Plan, limits: &Limits) -> Option<Fact> {
+        let budget = plan.run_budget(limits);
+        let is_new =
+            self.started_at.is_none() && !budget.is_unlimited() && Some(budget) != plan.budget;
+        is_new.then(|| self.budget_set(None, budget))
+    }
+
+    /// The record of a new budget.
+    pub(super) fn budget_set(&self, owner: BudgetOwner, budget: Budget) -> Fact {
+        let event = Event::BudgetSet {
+            budget: Box::new(budget),
+        };
+        match owner {
+            Some(step) => self.about(step, event),
+            None => event.into(),
+        }
+    }
+
+    /// Adds to the budget of the run, and to those of steps that are used up. Steps that have asked for that continue.
+    pub(super) fn add_budget(&self, more: &Budget, limits: &Limits) -> Result<Vec<Fact>, Rejected> {
+        let mut facts = Vec::new();
+        for owner in self.ledger.exhausted_steps().map(Some).chain([None]) {
+            let budget = match (self.started_at, &self.plan) {
+                (None, Some(plan)) => plan.run_budget(limits),
+                _ => self.budget(owner).unwrap_or_default(),
+            };
+            let raised = budget.plus(more);
+            if let Some(finding) = raised.above(&limits.max_budget).filter(|_| owner.is_none()) {
+                return Err(Rejected::RetryOptions(finding.to_string()));
+            }
+            facts.extend((raised != budget).then(|| self.budget_set(owner, raised)));
+        }
+        if facts.is_empty() {
+            let problem = "budget: the run has none of these limits; name one that it has, or leave \"budget\" out";
+            return Err(Rejected::RetryOptions(problem.to_owned()));
+        }
+        let release = |(step, _)| self.about(step, Event::StepReleased { input: None });
+        facts.extend(self.budget_questions().map(release));
+        Ok(facts)
+    }
+
+    /// The time of a budget is over: everything under it is given up.
+    pub(super) fn run_out_of_time(
+        &self,
+        owner: BudgetOwner,
+        now: Timestamp,
+        decision: &mut Decision,
+    ) {
+        let (kind, action) = (BudgetKind::Time, OnExhausted::Fail);
+        let problem = self.describe_shortfall(
+            Shortfall {
+                owner,
+                kind,
+                need: 1,
+                may_pass: false,
+            },
+            now,
+        );
+        let Some((step, state)) = owner.and_then(|step| Some((step, self.step(step)?))) else {
+            decision.note(Event::BudgetExhausted {
+                kind,
+                action,
+                levels_up: None,
+            });
+            return self.end_at_once(FailureReason::Budget, problem.into(), None, decision);
+        };
+        let attempt = state.attempt;
+        decision.note(self.exhaustion(step, owner, kind, action));
+        self.give_up(&self.active_inside(step), decision);
+        if state.status == StepStatus::Running && !self.groups.contains_key(&step) {
+            decision.effects.push(Effect::AbortStep { step, attempt });
+        }
+        decision.note(failed(
+            step,
+            attempt,
+            ToolError::new(ErrorKind::Budget, problem),
+        ));
+    }
+}

@@ -1,0 +1,259 @@
+//! The fold of what a run has spent: an account for the run, and one for each step with a budget.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::ser::SerializeMap;
+use serde::{Serialize, Serializer};
+
+use super::super::hold::Hold;
+use super::super::{Phase, Run, StepStatus};
+use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
+use crate::event::WaitKind;
+use crate::ids::StepIndex;
+use crate::plan::Step;
+use crate::time::Timestamp;
+
+/// The step that has a budget; `None` for the run.
+pub(crate) type BudgetOwner = Option<StepIndex>;
+
+/// What was used under one budget.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Account {
+    /// By calls that have ended, and the time until `since`.
+    pub(crate) spent: Amounts,
+    /// For calls in progress.
+    pub(crate) reserved: Amounts,
+    /// Whether a model without a price was called.
+    pub(crate) is_unpriced: bool,
+    /// What happened when it was used up last.
+    pub(crate) exhausted: Option<OnExhausted>,
+    /// Steps that run, or wait for something other than a person. The time runs while there are any.
+    busy: u32,
+    since: Timestamp,
+    deadline: Option<Timestamp>,
+}
+
+impl Account {
+    /// What was spent, with the time until now.
+    pub(crate) fn spent_at(&self, now: Timestamp) -> Amounts {
+        let micros = u64::try_from(now.0 - self.since.0)
+            .ok()
+            .filter(|_| self.busy > 0);
+        self.spent
+            .plus(Amounts::of(BudgetKind::Time, micros.unwrap_or(0)))
+    }
+}
+
+/// What a run or a step has spent, up to its last event.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Spent(Account);
+
+impl Spent {
+    /// The amount of one kind; `None` for money if a model had no price.
+    pub fn of(&self, kind: BudgetKind) -> Option<u64> {
+        (kind != BudgetKind::Usd || !self.0.is_unpriced).then_some(self.0.spent[kind])
+    }
+}
+
+impl Serialize for Spent {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        for kind in BudgetKind::ALL {
+            map.serialize_entry(
+                kind.as_str(),
+                &self.of(kind).map(|amount| kind.write(amount)),
+            )?;
+        }
+        map.end()
+    }
+}
+
+/// The accounts of a run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Ledger {
+    run: Account,
+    steps: BTreeMap<StepIndex, Account>,
+    /// Budgets that differ from those in the plan.
+    changed: BTreeMap<BudgetOwner, Budget>,
+    /// When budgets run out of time.
+    deadlines: BTreeSet<(Timestamp, BudgetOwner)>,
+    /// What the next event asks a person.
+    pub(crate) question: Option<Hold>,
+    /// Steps that fail for a budget further out: neither `on_error` nor `tolerate` allows for that.
+    pub(crate) fatal: BTreeSet<StepIndex>,
+}
+
+impl Ledger {
+    pub(crate) fn account(&self, owner: BudgetOwner) -> Account {
+        owner.map_or(self.run, |step| {
+            self.steps.get(&step).copied().unwrap_or_default()
+        })
+    }
+
+    fn account_mut(&mut self, owner: BudgetOwner) -> &mut Account {
+        match owner {
+            Some(step) => self.steps.entry(step).or_default(),
+            None => &mut self.run,
+        }
+    }
+
+    /// The steps whose own budgets are used up.
+    pub(crate) fn exhausted_steps(&self) -> impl Iterator<Item = StepIndex> {
+        self.steps
+            .iter()
+            .filter_map(|(step, account)| account.exhausted.map(|_| *step))
+    }
+
+    /// Another round begins; what was spent still counts.
+    pub(crate) fn reopen(&mut self) {
+        self.fatal.clear();
+        for account in self.steps.values_mut().chain([&mut self.run]) {
+            account.exhausted = None;
+        }
+    }
+
+    /// The next call of a poll has the whole budget of its step again.
+    pub(crate) fn renew(&mut self, step: StepIndex) {
+        if let Some(account) = self.steps.get_mut(&step) {
+            account.spent = Amounts::of(BudgetKind::Time, account.spent[BudgetKind::Time]);
+        }
+    }
+}
+
+impl Run {
+    /// The budget of a step, or for `None` that of the run.
+    pub fn budget(&self, owner: Option<StepIndex>) -> Option<Budget> {
+        self.ledger
+            .changed
+            .get(&owner)
+            .copied()
+            .or_else(|| self.planned_budget(owner))
+    }
+
+    /// What an agent or a step with a budget has spent, or for `None` the run.
+    pub fn spent(&self, owner: Option<StepIndex>) -> Option<Spent> {
+        owner
+            .is_none_or(|step| self.has_account(step))
+            .then(|| Spent(self.ledger.account(owner)))
+    }
+
+    pub(crate) fn planned_budget(&self, owner: BudgetOwner) -> Option<Budget> {
+        let plan = self.plan.as_deref()?;
+        owner.map_or(plan.budget, |step| plan.budget_of(self.definition(step)?))
+    }
+
+    fn has_account(&self, step: StepIndex) -> bool {
+        self.is_agent(step) || self.planned_budget(Some(step)).is_some()
+    }
+
+    /// The accounts that a step is charged to, from the inside out.
+    pub(crate) fn budget_owners(&self, step: StepIndex) -> impl Iterator<Item = BudgetOwner> {
+        self.outward_steps(step)
+            .filter(|step| self.has_account(*step))
+            .map(Some)
+            .chain([None])
+    }
+
+    /// Changes the accounts that a step is charged to.
+    pub(crate) fn charge(&mut self, step: StepIndex, at: Timestamp, change: impl Fn(&mut Account)) {
+        let steps: Vec<StepIndex> = self.budget_owners(step).flatten().collect();
+        for owner in steps.into_iter().map(Some).chain([None]) {
+            let account = self.ledger.account_mut(owner);
+            (account.spent, account.since) = (account.spent_at(at), at);
+            change(account);
+            self.set_deadline(owner);
+        }
+    }
+
+    /// Counts the first attempt of a tool's call.
+    pub(crate) fn count_call(&mut self, step: StepIndex, at: Timestamp) {
+        let is_new = self.step(step).is_some_and(|state| !state.is_counted);
+        if is_new && !self.definition(step).is_some_and(Step::is_model_call) {
+            self.change(step, |state| state.is_counted = true);
+            self.charge(step, at, |account| {
+                account.spent[BudgetKind::ToolCalls] += 1
+            });
+        }
+    }
+
+    /// Whether the time of the budgets around a step runs because of it.
+    pub(crate) fn takes_time(&self, step: StepIndex) -> bool {
+        match self.step(step).map(|state| state.status) {
+            Some(StepStatus::Running) => !self.groups.contains_key(&step),
+            Some(StepStatus::Waiting) => {
+                !self.held.contains_key(&step)
+                    && self
+                        .asking
+                        .get(&step)
+                        .is_none_or(|kind| *kind == WaitKind::Signal)
+            }
+            _ => false,
+        }
+    }
+
+    /// Starts or stops the clocks around a step after an event.
+    pub(crate) fn keep_time(&mut self, step: StepIndex, took_time: bool, at: Timestamp) {
+        match (took_time, self.takes_time(step)) {
+            (false, true) => self.charge(step, at, |account| account.busy += 1),
+            (true, false) => self.charge(step, at, |account| {
+                account.busy = account.busy.saturating_sub(1)
+            }),
+            _ => {}
+        }
+    }
+
+    /// Only `on_exhausted: fail` ends calls in progress; the others act before the next call.
+    fn set_deadline(&mut self, owner: BudgetOwner) {
+        let budget = self
+            .budget(owner)
+            .filter(|budget| budget.on_exhausted() == OnExhausted::Fail);
+        let account = self.ledger.account_mut(owner);
+        let limit = budget
+            .and_then(|budget| budget.limit(BudgetKind::Time))
+            .filter(|_| account.busy > 0);
+        let left = limit.map(|limit| limit.saturating_sub(account.spent[BudgetKind::Time]));
+        let deadline = left.map(|left| account.since.after(Duration::from_micros(left)));
+        if let Some(before) = std::mem::replace(&mut account.deadline, deadline) {
+            self.ledger.deadlines.remove(&(before, owner));
+        }
+        self.ledger.deadlines.extend(deadline.map(|at| (at, owner)));
+    }
+
+    /// The budget that runs out of time first.
+    pub(crate) fn time_limit(&self) -> Option<(Timestamp, BudgetOwner)> {
+        self.ledger
+            .deadlines
+            .first()
+            .copied()
+            .filter(|_| self.phase == Phase::Running)
+    }
+
+    /// The fold of a new budget.
+    pub(crate) fn set_budget(&mut self, owner: BudgetOwner, budget: Budget) {
+        self.ledger.changed.insert(owner, budget);
+        self.ledger.account_mut(owner).exhausted = None;
+        self.set_deadline(owner);
+    }
+
+    /// The fold of a limit that a step has met.
+    pub(crate) fn exhaust(
+        &mut self,
+        step: StepIndex,
+        kind: BudgetKind,
+        action: OnExhausted,
+        levels_up: Option<usize>,
+    ) {
+        let around: Vec<StepIndex> = self.outward_steps(step).collect();
+        let owner = levels_up.and_then(|levels| around.get(levels).copied());
+        self.ledger.account_mut(owner).exhausted = Some(action);
+        match action {
+            OnExhausted::Fail => self
+                .ledger
+                .fatal
+                .extend(around.into_iter().take_while(|step| Some(*step) != owner)),
+            OnExhausted::Ask => self.ledger.question = Some(Hold::Raise(owner, kind)),
+            OnExhausted::Finish => {}
+        }
+    }
+}

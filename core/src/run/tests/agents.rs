@@ -1,0 +1,231 @@
+//! Steps with models: a catalog, answers, and what must hold of every request.
+
+mod budgets;
+mod calls;
+mod models;
+mod random;
+
+use std::sync::LazyLock;
+
+use super::*;
+use crate::budget::BudgetKind;
+use crate::model::{
+    Completion, Message, ModelCall, ModelFailure, ModelSpec, Models, Price, Reply, TokenUsage,
+    ToolCall, tool_specs,
+};
+use crate::money::Usd;
+use crate::run::{Signal, SignalKind, SignalTo};
+use crate::tool::{ToolCatalog, ToolSpec};
+
+/// Tools and models; of schemas it knows only `required`.
+pub(super) struct Shop(Vec<ToolSpec>, Models);
+
+pub(super) static SHOP: LazyLock<Arc<Shop>> = LazyLock::new(|| {
+    let tool = |name| ToolSpec::new(name, "a tool", json!({"required": ["id"]}));
+    let refund = ToolSpec {
+        destructive: true,
+        ..tool("orders.refund")
+    };
+    let mail = ToolSpec {
+        at_most_once: true,
+        ..tool("mail.send")
+    };
+    let tools = [tool("orders.find"), refund, mail, tool("http")]
+        .into_iter()
+        .chain(tool_specs());
+    let [input, cached, output] =
+        [1.0, 0.1, 4.0].map(|dollars| Usd::from_dollars(dollars).unwrap());
+    let price = Some(Price {
+        input,
+        cached,
+        output,
+    });
+    let models = [
+        ("smart", None, price),
+        ("backup", None, price),
+        ("small", Some(4_000), None),
+    ];
+    let specs = models.map(|(name, context, price)| {
+        (
+            name.into(),
+            ModelSpec {
+                context,
+                max_output: Some(1_000),
+                price,
+            },
+        )
+    });
+    Arc::new(Shop(
+        tools.collect(),
+        Models {
+            specs: specs.into(),
+            default: vec!["smart".into()],
+        },
+    ))
+});
+
+impl ToolCatalog for Shop {
+    fn spec(&self, tool: &str) -> Option<&ToolSpec> {
+        self.0.iter().find(|spec| spec.name.as_str() == tool)
+    }
+
+    fn names(&self) -> Vec<&str> {
+        self.0.iter().map(|spec| spec.name.as_str()).collect()
+    }
+
+    fn check_input(&self, tool: &str, input: &Value) -> Vec<(String, String)> {
+        self.check_data(&self.spec(tool).unwrap().input_schema, input)
+    }
+
+    fn check_schema(&self, _: &Value) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)> {
+        let required = schema["required"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str);
+        required
+            .filter(|name| data[name].is_null())
+            .map(|name| (String::new(), format!("{name} is required")))
+            .collect()
+    }
+
+    fn models(&self) -> &Models {
+        &self.1
+    }
+}
+
+const FIND: (&str, &str) = ("orders__find", r#"{"id":1}"#);
+const REFUND: (&str, &str) = ("orders__refund", r#"{"id":1}"#);
+const MAIL: (&str, &str) = ("mail__send", r#"{"id":1}"#);
+
+/// A plan with the agent `a`, which has these fields in its input as well.
+fn agent(more: Value) -> Value {
+    let mut input = json!({"prompt": "help", "tools": ["orders.*", "mail.send", "http"]});
+    input
+        .as_object_mut()
+        .unwrap()
+        .extend(more.as_object().unwrap().clone());
+    json!({"steps": [{"id": "a", "tool": "agent", "input": input}]})
+}
+
+fn completion(text: &str, calls: &[(&str, &str)]) -> Completion {
+    let call = |(name, arguments): &(&str, &str)| ToolCall {
+        id: String::new(),
+        name: (*name).into(),
+        arguments: (*arguments).into(),
+    };
+    Completion {
+        reply: Reply {
+            text: text.into(),
+            calls: calls.iter().map(call).collect(),
+            opaque: None,
+        },
+        usage: Some(TokenUsage {
+            input: 40,
+            output: 10,
+            ..TokenUsage::default()
+        }),
+        ..Completion::default()
+    }
+}
+
+fn refusal(kind: ErrorKind, seconds: Option<u64>) -> Outcome {
+    let error = ToolError {
+        retry_after: seconds.map(Duration::from_secs),
+        ..ToolError::new(kind, "no luck")
+    };
+    Outcome::Unanswered(ModelFailure {
+        error,
+        is_billed: kind == ErrorKind::Disconnected,
+    })
+}
+
+fn decision(address: &str, data: Value) -> Input {
+    let (to, data) = (
+        SignalTo::Step(crate::Address::new(address)),
+        Json::from_value(&data),
+    );
+    Input::Signal(Box::new(Signal {
+        to,
+        data,
+        by: Some("anna".into()),
+        key: None,
+        kind: SignalKind::Decision,
+    }))
+}
+
+fn retry(options: Value) -> Input {
+    Input::Retry(serde_json::from_str(&options.to_string()).unwrap())
+}
+
+/// The model call that the turn starts.
+#[track_caller]
+fn asked(turn: &Turn) -> &ModelCall {
+    starts(turn)
+        .find_map(|start| start.model.as_deref())
+        .unwrap()
+}
+
+/// The texts of the results in that call.
+#[track_caller]
+fn results(turn: &Turn) -> Vec<&str> {
+    let messages = asked(turn).request.messages.iter();
+    let results = messages.filter_map(|message| match message {
+        Message::Tool(result) => Some(&*result.text),
+        Message::User(_) | Message::Assistant(_) => None,
+    });
+    results.collect()
+}
+
+fn addresses(turn: &Turn) -> Vec<&str> {
+    starts(turn).map(|start| start.address.as_str()).collect()
+}
+
+/// Each call has an object as its arguments and exactly one result, right behind it.
+#[track_caller]
+pub(super) fn check_history(call: &ModelCall) {
+    let mut open: Vec<&str> = Vec::new();
+    for message in &call.request.messages {
+        match message {
+            Message::Tool(result) => assert_eq!(open.remove(0), result.id),
+            Message::User(_) => assert!(open.is_empty()),
+            Message::Assistant(reply) => {
+                assert!(open.is_empty());
+                assert!(
+                    reply
+                        .calls
+                        .iter()
+                        .all(|call| Json::from_trusted(&*call.arguments).to_value().is_object())
+                );
+                open.extend(reply.calls.iter().map(|call| &*call.id));
+            }
+        }
+    }
+    assert!(open.is_empty());
+}
+
+impl Bench {
+    #[track_caller]
+    fn end_call(&mut self, address: &str, outcome: Outcome) -> Turn {
+        self.turn([self.report(address, outcome)])
+    }
+
+    #[track_caller]
+    fn reply(&mut self, address: &str, text: &str, calls: &[(&str, &str)]) -> Turn {
+        self.end_call(address, Outcome::Answered(completion(text, calls).into()))
+    }
+
+    fn used(&self, kind: BudgetKind) -> u64 {
+        self.run.spent(None).unwrap().of(kind).unwrap()
+    }
+
+    #[track_caller]
+    fn ring(&mut self) -> Turn {
+        self.now = self.run.wake_at().unwrap().max(self.now);
+        self.turn([Input::TimerFired])
+    }
+}

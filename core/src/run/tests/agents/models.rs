@@ -1,0 +1,105 @@
+//! Failover, repairs, and a context that gets full.
+
+use super::super::growth::result;
+use super::*;
+
+#[test]
+fn takes_the_model_that_is_ready_first() {
+    let mut bench = Bench::started(&agent(json!({"model": ["smart", "backup"]})));
+    assert_eq!(
+        &*asked(&bench.end_call("a.1", refusal(ErrorKind::RateLimited, Some(7)))).model,
+        "backup"
+    );
+    let turn = bench.end_call("a.1", refusal(ErrorKind::RateLimited, Some(60)));
+    assert_eq!(timer(&turn), Some(bench.now.after(Duration::from_secs(7))));
+    assert_eq!(&*asked(&bench.ring()).model, "smart");
+    assert_eq!(bench.used(BudgetKind::Tokens), 0);
+}
+
+#[test]
+fn never_repeats_a_model_that_is_out_of_money() {
+    let mut bench = Bench::started(&agent(json!({"model": ["smart", "backup"]})));
+    bench.end_call("a.1", refusal(ErrorKind::OutOfMoney, None));
+    bench.reply("a.1", "", &[FIND]);
+    assert_eq!(&*asked(&bench.complete("a.1.1")).model, "backup");
+    bench.end_call("a.2", refusal(ErrorKind::Permanent, None));
+    assert_eq!(bench.error(), "a.2: no luck");
+}
+
+#[test]
+fn asks_for_two_repairs_at_most() {
+    let input = json!({"prompt": "which?", "schema": {"required": ["team"]}});
+    let mut bench = Bench::started(&json!({"steps": [{"id": "a", "tool": "llm", "input": input}]}));
+    bench.reply("a", "billing", &[]);
+    let turn = bench.reply("a", "{}", &[]);
+    assert!(
+        matches!(&asked(&turn).request.messages[4], Message::User(text) if text.contains("team is required"))
+    );
+    bench.reply("a", "{}", &[]);
+    assert_eq!(
+        bench.error(),
+        "a: the answer does not fit the schema: team is required"
+    );
+    bench.turn([retry(json!({}))]);
+    bench.reply("a", "```json\n{\"team\": 1}\n```", &[]);
+    assert_eq!(
+        (result(&bench), bench.used(BudgetKind::ModelCalls)),
+        (json!({"team": 1}), 4)
+    );
+}
+
+#[test]
+fn makes_stubs_and_then_a_summary_when_refused() {
+    let mut bench = Bench::started(&agent(json!({})));
+    for turn in 1..=2 {
+        bench.reply(&format!("a.{turn}"), "", &[FIND]);
+        bench.end_call(&format!("a.{turn}.1"), ok(&json!("é".repeat(500_000))));
+    }
+    let turn = bench.end_call("a.3", refusal(ErrorKind::ContextFull, None));
+    assert!(results(&turn)[0].len() < 100 && (65_000..66_000).contains(&results(&turn)[1].len()));
+    let turn = bench.end_call("a.3", refusal(ErrorKind::ContextFull, None));
+    assert!(asked(&turn).request.tools.is_empty() && asked(&turn).request.bytes() < 35_000);
+    let turn = bench.reply("a.3", "two orders", &[]);
+    assert!(
+        matches!(&*asked(&turn).request.messages, [_, Message::User(text)] if text.contains("two orders"))
+    );
+    bench.end_call("a.4", refusal(ErrorKind::ContextFull, None));
+    assert_eq!(bench.error(), "a.4: no luck");
+}
+
+#[test]
+fn stays_within_a_configured_context() {
+    let mut bench = Bench::empty();
+    let turn = bench.start(&agent(json!({"model": "small", "max_turns": 60})));
+    let mut summaries = 0;
+    bench.finish_with(&turn, |start| {
+        let Some(call) = &start.model else {
+            return ok(&json!("x".repeat(3_000)));
+        };
+        assert!(call.request.bytes() as u64 / 4 + call.request.max_output <= 4_000);
+        summaries += usize::from(call.request.tools.is_empty());
+        Outcome::Answered(
+            Completion {
+                usage: None,
+                ..completion("so far", &[FIND])
+            }
+            .into(),
+        )
+    });
+    assert_eq!(
+        (bench.error(), summaries),
+        ("a: not done after 60 turns (max_turns)", 1)
+    );
+}
+
+#[test]
+fn puts_an_earlier_conversation_first() {
+    let mut bench = Bench::empty();
+    let turn = bench.start(&agent(
+        json!({"continue": {"run": "${run.id}", "step": "b"}}),
+    ));
+    assert!(matches!(*turn.effects, [Effect::Recall(..)]));
+    let messages = ["hello", "help"].map(|text| Message::User(text.into()));
+    let turn = bench.turn([Input::Recalled(StepIndex(0), Ok(messages[..1].into()))]);
+    assert_eq!(asked(&turn).request.messages, messages);
+}
