@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { type Connection, Endpoint, path } from './http.js'
 import { type Call, Transport } from './transport.js'
-import type { Duration, Event, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
+import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
 import { duration } from './values.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
@@ -37,7 +37,17 @@ export interface EventOptions {
   after?: number
   /** Gets the progress of running steps, which has no `seq` and is not stored. */
   onProgress?: (progress: Progress) => void
+  /** Gets the text of models as it comes, each piece once. It is not stored either. */
+  onText?: (delta: Delta) => void
   signal?: AbortSignal
+}
+
+/** How to resume a run. */
+export interface RetryOptions {
+  assume?: Record<string, unknown>
+  repeat?: string[]
+  /** Is added to the budget of the run. */
+  budget?: { usd?: number; tokens?: number; model_calls?: number; tool_calls?: number; time?: string }
 }
 
 /** Which runs to list. */
@@ -73,6 +83,11 @@ export class Client {
     return this.#json('POST', `/runs${query({ wait: duration(wait) })}`, { data, key })
   }
 
+  /** Returns the plan for a prompt without running it. `submit` accepts it. */
+  plan(prompt: string, options: Pick<Submission, 'input' | 'labels'> = {}): Promise<Plan> {
+    return this.#json('POST', '/runs?plan=only', { data: { ...options, prompt } })
+  }
+
   /** Returns the run as it is now. Values above 1 MiB appear as `{ $payload: { bytes, hash } }`. */
   get(run: RunRef): Promise<Run> {
     return this.#json('GET', runPath(run))
@@ -90,10 +105,17 @@ export class Client {
   }
 
   /** Yields the run's events until it ends: each once, also across interruptions. */
-  async *events(run: RunRef, { after = 0, onProgress, signal }: EventOptions = {}): AsyncGenerator<Event> {
+  async *events(run: RunRef, { after = 0, onProgress, onText, signal }: EventOptions = {}): AsyncGenerator<Event> {
+    const seen = new Map<string, number>()
     for await (const { id, event, data } of this.#transport.follow(runPath(run, 'events'), after, signal)) {
-      if (data && id) yield JSON.parse(data) as Event
-      else if (data && event === 'step_progress') onProgress?.(JSON.parse(data) as Progress)
+      if (data && id) {
+        const stored = JSON.parse(data) as Event
+        if (event === 'step_started') seen.delete(stored.step ?? '')
+        yield stored
+      } else if (data && onText && event === 'step_delta') {
+        const delta = fresh(JSON.parse(data) as Delta, seen)
+        if (delta.text) onText(delta)
+      } else if (data && event === 'step_progress') onProgress?.(JSON.parse(data) as Progress)
     }
   }
 
@@ -108,7 +130,7 @@ export class Client {
   }
 
   /** Resumes a failed or cancelled run. Name each step with an unknown outcome in `assume` or in `repeat`. */
-  retry(run: RunRef, options: { assume?: Record<string, unknown>; repeat?: string[] } = {}): Promise<Run> {
+  retry(run: RunRef, options: RetryOptions = {}): Promise<Run> {
     return this.#json('POST', runPath(run, 'retry'), { data: options })
   }
 
@@ -117,8 +139,8 @@ export class Client {
     return this.#json('POST', runPath(run, 'signals', name), { data, key: options.key ?? randomUUID() })
   }
 
-  /** Approves the step with this address. */
-  approve(run: RunRef, step: string, options: { comment?: string } = {}): Promise<RunSummary> {
+  /** Approves the step with this address. `input` replaces the arguments of an agent's call. */
+  approve(run: RunRef, step: string, options: { comment?: string; input?: object } = {}): Promise<RunSummary> {
     return this.#json('POST', runPath(run, 'steps', step, 'approve'), { data: options })
   }
 
@@ -145,6 +167,11 @@ export class Client {
     return waits
   }
 
+  /** Returns the conversation of an `agent` or `llm` step so far. */
+  messages(run: RunRef, step: string): Promise<Message[]> {
+    return this.#json('GET', runPath(run, 'steps', step, 'messages'))
+  }
+
   /** Returns the whole result of a completed run, however large. */
   result(run: RunRef): Promise<unknown> {
     return this.#json('GET', runPath(run, 'result'))
@@ -168,6 +195,14 @@ export class Client {
   async #json<T>(method: string, path: string, call?: Call): Promise<T> {
     return JSON.parse((await this.#transport.request(method, path, call)).body) as T
   }
+}
+
+/** The delta without what an earlier connection has sent of it. */
+function fresh(delta: Delta, seen: Map<string, number>): Delta {
+  const from = Math.max(delta.from, seen.get(delta.step) ?? 0)
+  const characters = [...delta.text].slice(from - delta.from)
+  seen.set(delta.step, from + characters.length)
+  return { ...delta, from, text: characters.join('') }
 }
 
 function runId(run: RunRef): string {

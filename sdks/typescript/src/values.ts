@@ -24,6 +24,24 @@ export interface Progress {
   data: unknown
 }
 
+/** A piece of the text of a running step. One with `from` 0 begins an attempt, and replaces the step's text. */
+export interface Delta {
+  step: string
+  attempt: number
+  /** How many Unicode characters (not UTF-16 units) come before this piece. */
+  from: number
+  text: string
+}
+
+/** A message of a conversation with a model. */
+export interface Message {
+  role: 'system' | 'user' | 'assistant' | 'tool'
+  text?: string
+  calls?: { id: string; name: string; arguments: unknown }[]
+  call_id?: string
+  error?: boolean
+}
+
 /** Milliseconds, or a string as in plans, such as '10m'. */
 export type Duration = number | string
 

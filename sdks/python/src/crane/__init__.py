@@ -4,6 +4,7 @@ from . import models, sync, testing
 from ._client import Client, Progress
 from ._context import Context
 from ._errors import ApiError, Error, Permanent, Transient, Unreachable
+from ._text import Delta, Message
 from ._tool import Step, Tool
 from ._worker import Worker
 from .models import Event, OpenWait, Run, RunSummary
@@ -12,8 +13,10 @@ __all__ = [
     "ApiError",
     "Client",
     "Context",
+    "Delta",
     "Error",
     "Event",
+    "Message",
     "OpenWait",
     "Permanent",
     "Progress",

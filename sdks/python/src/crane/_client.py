@@ -14,6 +14,7 @@ from pydantic import BaseModel
 
 from ._channel import AsyncChannel, Channel
 from ._http import Endpoint, path
+from ._text import Delta, Message, fresh
 from ._transport import Transport
 from ._values import Duration, duration, encode, present
 from .models import Event, OpenWait, Run, RunSummary
@@ -76,6 +77,16 @@ class Client:
         query = _query(None, wait=duration(wait) if wait else None)
         return Run.model_validate(await self._json("POST", "/runs" + query, body, key))
 
+    async def plan(
+        self,
+        prompt: str,
+        *,
+        input: Mapping[str, Any] | BaseModel | None = None,
+        labels: Mapping[str, str] | None = None,
+    ) -> dict[str, Any]:
+        """Returns the plan for a prompt without running it. `submit` accepts it."""
+        return await self._json("POST", "/runs?plan=only", encode(present(prompt=prompt, input=input, labels=labels)))
+
     async def get(self, run: RunRef) -> Run:
         """Returns the run as it is now. Values above 1 MiB appear as `{"$payload": {"bytes", "hash"}}`."""
         return Run.model_validate(await self._json("GET", _path(run)))
@@ -100,16 +111,28 @@ class Client:
         return run
 
     async def events(
-        self, run: RunRef, *, after: int = 0, on_progress: Callable[[Progress], object] | None = None
+        self,
+        run: RunRef,
+        *,
+        after: int = 0,
+        on_progress: Callable[[Progress], object] | None = None,
+        on_text: Callable[[Delta], object] | None = None,
     ) -> AsyncGenerator[Event, None]:
         """Yields the events with a `seq` above `after` until the run ends: each once, also across interruptions.
 
-        Progress has no `seq` and is not stored; it goes to `on_progress`.
+        Progress goes to `on_progress`, and the text of models to `on_text`, each piece once. Neither is stored.
         """
+        seen: dict[str, int] = {}
         async with aclosing(self._transport.follow(_path(run, "events"), after)) as frames:
             async for frame in frames:
                 if b"id" in frame:
-                    yield Event.model_validate_json(frame[b"data"])
+                    event = Event.model_validate_json(frame[b"data"])
+                    if event.type == "step_started":
+                        seen.pop(event.step or "", None)
+                    yield event
+                elif on_text and frame.get(b"event") == b"step_delta":
+                    if fresh(delta := Delta.model_validate_json(frame[b"data"]), seen):
+                        on_text(delta)
                 elif on_progress and frame.get(b"event") == b"step_progress":
                     on_progress(Progress.model_validate_json(frame[b"data"]))
 
@@ -130,22 +153,30 @@ class Client:
         return Run.model_validate(await self._json("DELETE", _path(run)))
 
     async def retry(
-        self, run: RunRef, *, assume: Mapping[str, Any] | None = None, repeat: Sequence[str] | None = None
+        self,
+        run: RunRef,
+        *,
+        assume: Mapping[str, Any] | None = None,
+        repeat: Sequence[str] | None = None,
+        budget: Mapping[str, float | str] | None = None,
     ) -> Run:
         """Resumes a failed or cancelled run, and keeps its completed steps.
 
-        Name each step with an unknown outcome: in `assume` with its output, or in `repeat`.
+        Name each step with an unknown outcome: in `assume` with its output, or in `repeat`. `budget`, such as
+        `{"usd": 0.5}`, is added to that of the run.
         """
-        body = encode(present(assume=assume, repeat=repeat))
+        body = encode(present(assume=assume, repeat=repeat, budget=budget))
         return Run.model_validate(await self._json("POST", _path(run, "retry"), body))
 
     async def signal(self, run: RunRef, name: str, data: object = None, *, key: str | None = None) -> RunSummary:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         return await self._post(_path(run, "signals", name), {} if data is None else data, key or uuid.uuid4().hex)
 
-    async def approve(self, run: RunRef, step: str, *, comment: str | None = None) -> RunSummary:
-        """Approves the step with this address."""
-        return await self._post(_path(run, "steps", step, "approve"), present(comment=comment))
+    async def approve(
+        self, run: RunRef, step: str, *, comment: str | None = None, input: Mapping[str, Any] | BaseModel | None = None
+    ) -> RunSummary:
+        """Approves the step with this address. `input` replaces the arguments of an agent's call."""
+        return await self._post(_path(run, "steps", step, "approve"), present(comment=comment, input=input))
 
     async def reject(self, run: RunRef, step: str, *, comment: str | None = None) -> RunSummary:
         """Rejects the step with this address, which fails it."""
@@ -172,6 +203,11 @@ class Client:
             if not (before := headers.get("x-next")):
                 break
         return waits
+
+    async def messages(self, run: RunRef, step: str) -> builtins.list[Message]:
+        """Returns the conversation of an `agent` or `llm` step so far."""
+        messages = await self._json("GET", _path(run, "steps", step, "messages"))
+        return [Message.model_validate(message) for message in messages]
 
     async def result(self, run: RunRef) -> Any:
         """Returns the whole result of a completed run, however large."""

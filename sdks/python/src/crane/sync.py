@@ -7,6 +7,7 @@ from typing import Concatenate, ParamSpec, TypeVar
 from ._channel import BlockingChannel
 from ._client import Client as _AsyncClient
 from ._client import Progress, RunRef
+from ._text import Delta
 from .models import Event
 
 __all__ = ["Client"]
@@ -51,6 +52,7 @@ class Client:
 
     close = _blocking(_AsyncClient.close)
     submit = _blocking(_AsyncClient.submit)
+    plan = _blocking(_AsyncClient.plan)
     get = _blocking(_AsyncClient.get)
     wait = _blocking(_AsyncClient.wait)
     list = _blocking(_AsyncClient.list)
@@ -61,15 +63,21 @@ class Client:
     reject = _blocking(_AsyncClient.reject)
     answer = _blocking(_AsyncClient.answer)
     waits = _blocking(_AsyncClient.waits)
+    messages = _blocking(_AsyncClient.messages)
     result = _blocking(_AsyncClient.result)
     output = _blocking(_AsyncClient.output)
     input = _blocking(_AsyncClient.input)
 
     def events(
-        self, run: RunRef, *, after: int = 0, on_progress: Callable[[Progress], object] | None = None
+        self,
+        run: RunRef,
+        *,
+        after: int = 0,
+        on_progress: Callable[[Progress], object] | None = None,
+        on_text: Callable[[Delta], object] | None = None,
     ) -> Generator[Event, None, None]:
         """Yields the events with a `seq` above `after` until the run ends: each once, also across interruptions."""
-        events = self._client.events(run, after=after, on_progress=on_progress)
+        events = self._client.events(run, after=after, on_progress=on_progress, on_text=on_text)
         try:
             while True:
                 yield _finish(anext(events))
