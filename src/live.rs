@@ -112,10 +112,19 @@ impl Live {
 
     /// An unfinished run resumes: shows its progress so far.
     pub fn resumes(&mut self, run: &Run) {
+        self.begins_with(run, "resumes");
+    }
+
+    /// The same for a run that another process executes.
+    pub fn joins(&mut self, run: &Run) {
+        self.begins_with(run, &format!("is {}", run.status().as_str()));
+    }
+
+    fn begins_with(&mut self, run: &Run, state: &str) {
         let (ended, total) = progress(run);
         let text = match total {
-            0 => format!("run {} resumes; it has no plan yet", run.id),
-            _ => format!("run {} resumes; {ended} of {total} steps are done", run.id),
+            0 => format!("run {} {state}; it has no plan yet", run.id),
+            _ => format!("run {} {state}; {ended} of {total} steps are done", run.id),
         };
         output::note(&self.paint.bold(text));
         self.progress = (ended, total);
@@ -200,7 +209,12 @@ impl Live {
 
     /// The sentence about an event, unless something else on the terminal shows it.
     fn sentence(&self, run: &Run, record: &Record) -> Option<String> {
-        let has_bar = self.bars.is_some() && matches!(record.event, Event::StepStarted { .. });
+        let is_agents_call = record
+            .step
+            .is_some_and(|(step, _)| run.graph().call(step).is_some());
+        let has_bar = self.bars.is_some()
+            && !is_agents_call
+            && matches!(record.event, Event::StepStarted { .. });
         let is_question = matches!(record.event, Event::StepWaiting { .. })
             && record
                 .step

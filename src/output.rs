@@ -5,6 +5,7 @@
 
 mod indent;
 mod paint;
+pub mod spending;
 mod table;
 
 use std::fmt;

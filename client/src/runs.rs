@@ -176,7 +176,7 @@ impl Client {
     }
 
     /// Continues a failed or cancelled run, whose last event is `seen`. The options name steps that may
-    /// have had their effect.
+    /// have had their effect, and what is added to the budget.
     ///
     /// # Errors
     /// As [`Client::run`]; `conflict` for a run that cannot be retried.

@@ -3,7 +3,7 @@
 use crane_api_types::DecisionComment;
 use crane_core::RunId;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::runs::new_key;
 use super::{Client, Error, RunSummary};
@@ -44,6 +44,26 @@ impl Client {
         comment: Option<&str>,
     ) -> Result<RunSummary, Error> {
         self.decide(run, step, "approve", comment).await
+    }
+
+    /// Approves an agent's call with other arguments, or adds `input` to a budget that is used up.
+    ///
+    /// # Errors
+    /// As [`Client::approve`]; `validation_error` when the step does not accept this input.
+    pub async fn approve_with(
+        &self,
+        run: RunId,
+        step: &str,
+        input: &Value,
+        comment: Option<&str>,
+    ) -> Result<RunSummary, Error> {
+        self.send_to(
+            run,
+            step,
+            "approve",
+            &json!({ "comment": comment, "input": input }),
+        )
+        .await
     }
 
     /// Rejects what the step with this address asks for, so that it fails.

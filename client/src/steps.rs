@@ -3,7 +3,7 @@
 use crane_api_types::{ExecutedStep, NEXT};
 use crane_core::{Json, RunId, StepStatus};
 
-use super::{Client, Error};
+use super::{Client, Error, Message};
 
 /// Which steps of a run to list.
 #[derive(Clone, Debug, Default)]
@@ -77,6 +77,15 @@ impl Client {
     /// As [`Client::step_output`].
     pub async fn step_input(&self, run: RunId, step: &str) -> Result<Json, Error> {
         self.payload(run, step, "input").await
+    }
+
+    /// The conversation of the `llm` or `agent` step with this address so far.
+    ///
+    /// # Errors
+    /// As [`Client::steps`]; `not_found` also for a step of another kind.
+    pub async fn messages(&self, run: RunId, step: &str) -> Result<Vec<Message>, Error> {
+        self.get(self.route(&["runs", &run.to_string(), "steps", step, "messages"]))
+            .await
     }
 
     async fn payload(&self, run: RunId, step: &str, which: &str) -> Result<Json, Error> {

@@ -4,24 +4,25 @@
 //! rows and JSON for lists, JSON for events, a run for the rest.
 
 mod local;
+mod messages;
 mod reference;
 mod remote;
+mod retry;
 mod send;
 mod show;
 
 use clap::{Args, Subcommand};
-use crane_core::run::RetryOptions;
-use crane_core::{Json, Run, RunId, RunStatus, Timestamp};
+use crane_core::{RunId, RunStatus, Timestamp};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::failure::{FAILED, Failure};
 use super::format::{Format, Shape};
 use super::remote::{Found, Place};
-use super::supervised::WorkOptions;
-use super::{request, watch};
+use super::request;
 use crate::output;
-use send::{Answer, Decide, SendSignal, Sending};
+use retry::Retry;
+use send::{Answer, Approve, Decide, SendSignal, Sending};
 use show::Row;
 
 pub(super) use local::find;
@@ -49,6 +50,10 @@ pub(super) enum Command {
     Show(Show),
     /// Show the events of a run
     Events(Events),
+    /// Follow a run with the live view of `crane run`, and print its result
+    Watch(Watch),
+    /// Show the conversation of an agent or an llm step
+    Messages(messages::Arguments),
     /// Cancel an unfinished run
     Cancel(One),
     /// Continue a failed or cancelled run; completed steps do not run again
@@ -59,7 +64,7 @@ pub(super) enum Command {
     /// Print the result of a completed run
     Result(Outcome),
     /// Approve what a step of a run asks for
-    Approve(Decide),
+    Approve(Approve),
     /// Reject what a step of a run asks for: the step fails
     Reject(Decide),
     /// Answer the question of a step
@@ -142,31 +147,6 @@ pub(super) struct Events {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Retry {
-    /// The run
-    #[arg(value_name = "ID")]
-    id: Reference,
-
-    /// Treat this step as done, with this output (JSON if it parses, else a string)
-    #[arg(long, value_name = "STEP=OUTPUT", value_parser = request::named_value)]
-    assume: Vec<(String, Value)>,
-
-    /// Run this step again, although it may have had its effect
-    #[arg(long, value_name = "STEP")]
-    repeat: Vec<String>,
-
-    #[command(flatten)]
-    work: WorkOptions,
-
-    /// `json` prints the whole run instead of its result
-    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
-    output: Shape,
-
-    #[command(flatten)]
-    place: Place,
-}
-
-#[derive(Debug, Args)]
 pub(super) struct Outcome {
     /// The run
     #[arg(value_name = "ID")]
@@ -180,25 +160,18 @@ pub(super) struct Outcome {
     place: Place,
 }
 
-impl Retry {
-    /// What the user knows about steps of `run`; those of unknown outcome must be named.
-    fn options(&self, run: &Run, place: &str) -> Result<Box<RetryOptions>, Failure> {
-        let assume = self.assume.iter();
-        let options = RetryOptions {
-            budget: None,
-            assume: assume
-                .map(|(step, output)| (step.clone(), Json::from_value(output)))
-                .collect(),
-            repeat: self.repeat.iter().cloned().collect(),
-        };
-        let is_named =
-            |step: &str| options.assume.contains_key(step) || options.repeat.contains(step);
-        let unnamed = run.unknown_outcomes().find(|step| !is_named(step.as_str()));
-        match unnamed.and_then(|_| watch::unknown_outcomes(run, place)) {
-            Some(advice) => Err(Failure::failed(advice)),
-            None => Ok(Box::new(options)),
-        }
-    }
+#[derive(Debug, Args)]
+pub(super) struct Watch {
+    /// The run
+    #[arg(value_name = "ID")]
+    id: Reference,
+
+    /// `json` prints the whole run instead of its result
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Shape,
+
+    #[command(flatten)]
+    place: Place,
 }
 
 fn time(text: &str) -> Result<Timestamp, String> {
@@ -244,6 +217,11 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
             Found::Data(data) => local::events(&arguments, &data).await,
             Found::Server(server) => remote::events(&arguments, &server.client).await,
         },
+        Command::Watch(Watch { id, output, place }) => match place.find()? {
+            Found::Data(data) => local::watch(&id, output, &data).await,
+            Found::Server(server) => remote::watch(&id, output, &server).await,
+        },
+        Command::Messages(arguments) => messages::print(arguments).await,
         Command::Cancel(One { id, output, place }) => match place.find()? {
             Found::Data(data) => local::cancel(&id, output, &data).await,
             Found::Server(server) => remote::cancel(&id, output, &server.client).await,
@@ -259,11 +237,11 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
             Found::Data(data) => local::result(&id, &data).await,
             Found::Server(server) => remote::result(&id, &server.client).await,
         },
-        Command::Approve(arguments) => {
-            send(&arguments.sending(true), arguments.place.find()?).await
+        Command::Approve(Approve { input, decide }) => {
+            send(&decide.sending(true, input), decide.place.find()?).await
         }
         Command::Reject(arguments) => {
-            send(&arguments.sending(false), arguments.place.find()?).await
+            send(&arguments.sending(false, None), arguments.place.find()?).await
         }
         Command::Answer(arguments) => send(&arguments.sending(), arguments.place.find()?).await,
         Command::Signal(arguments) => send(&arguments.sending(), arguments.place.find()?).await,

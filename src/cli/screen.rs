@@ -58,6 +58,12 @@ impl Screen {
         self.questions.resumes(run);
     }
 
+    /// The same for a run that another process executes.
+    pub(super) fn joins(&self, run: &Run) {
+        self.live().joins(run);
+        self.questions.resumes(run);
+    }
+
     /// Shows an event; `run` is the run right after it.
     pub(super) fn event(&self, run: &Run, record: &Record) {
         self.live().event(run, record);

@@ -5,6 +5,7 @@ use std::fmt::Display;
 
 use crane_api_types::ErrorType;
 use crane_client::{Client, Error};
+use crane_core::budget::BudgetKind;
 use crane_core::event::FailureReason;
 use crane_core::run::view::{ValueBudget, run_view};
 use crane_core::{Run, RunId, RunStatus, Seq};
@@ -124,11 +125,31 @@ fn advise(run: &Run, option: &str) {
         ));
     }
     output::note(&match run.fails_again() {
+        _ if run.failure == Some(FailureReason::Budget) => format!(
+            "Completed steps are saved. To add to the budget and continue: crane runs retry {id}{option} --budget {}",
+            same_budget(run)
+        ),
         true => "Correct the plan or its input, and start a new run.".to_owned(),
         false => format!(
             "Completed steps are saved. To run the others again: crane runs retry {id}{option}"
         ),
     });
+}
+
+/// The value of `--budget` that doubles the budget of the run.
+fn same_budget(run: &Run) -> String {
+    let limit = |kind: BudgetKind| {
+        Some(format!(
+            "{}={}",
+            kind.as_str(),
+            kind.write(run.budget(None)?.limit(kind)?)
+        ))
+    };
+    let limits: Vec<String> = BudgetKind::ALL.into_iter().filter_map(limit).collect();
+    match limits.is_empty() {
+        true => "NAME=AMOUNT".to_owned(),
+        false => limits.join(",").replace('"', ""),
+    }
 }
 
 /// How to continue after steps that must not be repeated and may have had their effect, if the run has any.

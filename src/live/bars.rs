@@ -3,7 +3,8 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use crane_core::plan::{Action, WaitFor};
+use crane_core::plan::WaitFor;
+use crane_core::run::Hold;
 use crane_core::{Attempt, Record, Run, RunId, StepIndex, StepStatus};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
@@ -226,10 +227,15 @@ impl Drop for Bars {
 
 /// What a step waits for, in a few words.
 fn waiting(run: &Run, step: StepIndex, attempt: Attempt) -> String {
-    let action = run.definition(step).map(|step| &step.action);
+    if run.hold(step) == Some(Hold::Room) {
+        return "waiting for room in its budget".to_owned();
+    }
     let state = run.step(step);
     let question = state.and_then(|state| state.question.as_deref());
-    if let Some(Action::Wait(wait)) = action {
+    if let Some(wait) = run
+        .wait(step)
+        .filter(|_| run.hold(step).is_some() || run.tool(step).is_none())
+    {
         return match (&wait.on, question) {
             (WaitFor::Signal(name), _) => format!("waiting for the signal {name}"),
             (WaitFor::Approval(_) | WaitFor::Answer(_), Some(question)) => {

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use crane_core::plan::{Action, Repeat, WaitFor};
+use crane_core::plan::{Repeat, WaitFor};
 use crane_core::run::view::LoopProgress;
 use crane_core::{Event, Record, Run, RunId, StepIndex};
 
@@ -108,11 +108,8 @@ pub(super) fn addition(run: &Run, record: &Record, index: StepIndex) -> Option<S
 
 /// Whether the step asks a person something.
 pub(super) fn asks_a_person(run: &Run, step: StepIndex) -> bool {
-    let action = run.definition(step).map(|step| &step.action);
-    let Some(Action::Wait(wait)) = action else {
-        return false;
-    };
-    matches!(wait.on, WaitFor::Approval(_) | WaitFor::Answer(_))
+    run.wait(step)
+        .is_some_and(|wait| matches!(wait.on, WaitFor::Approval(_) | WaitFor::Answer(_)))
 }
 
 /// What was shown of each loop.

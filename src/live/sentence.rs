@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use crane_core::event::{Event, WaitKind};
+use crane_core::run::view::without_credentials;
 use crane_core::tool::{ErrorKind, ToolError};
-use crane_core::{Address, Attempt, Record, Run, StepIndex, StepStatus};
+use crane_core::{Address, Attempt, Json, Record, Run, StepIndex, StepStatus};
 
-use crate::output::{Paint, counted, duration, micros, one_line};
+use crate::output::{Paint, counted, duration, micros, one_line, spending};
 
 /// Longest error in a line, in characters; `crane runs show` has the whole.
 const ERROR_CHARS: usize = 300;
+/// The same for an agent's call.
+const CALL_CHARS: usize = 160;
 
 /// The line for an event; `None` for events that a reader of lines does not need.
 pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
@@ -28,9 +31,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             format!("{}: {}", ended(run, paint), one_line(error, ERROR_CHARS))
         }
         Event::RunStarted => return None,
-        Event::StepStarted { .. } => {
-            format!("{}{}", paint.step(StepStatus::Running), again(attempt))
-        }
+        Event::StepStarted { input } => started(run, step, input, paint) + &again(attempt),
         Event::StepAttemptFailed {
             error,
             retry_at,
@@ -48,8 +49,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             paint.warn("lost")
         ),
         Event::StepCompleted { duration_us, .. } => {
-            let status = paint.step(StepStatus::Completed);
-            format!("{status} in {}{}", micros(*duration_us), again(attempt))
+            completed(run, step, attempt, *duration_us, paint)
         }
         Event::StepFailed { error, .. } => {
             let status = paint.step(StepStatus::Failed);
@@ -68,7 +68,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             format!("not done yet, {status} {}", duration(at.since(record.at)))
         }
         Event::SignalReceived { name, .. } => received(run, record, name),
-        Event::BudgetSet { budget } => format!("the budget is {}", serde_json::json!(budget)),
+        Event::BudgetSet { budget } => format!("the budget is {}", spending::limits(budget)),
         // The events before and after them have the news.
         Event::ModelCalled(_)
         | Event::ModelSettled(_)
@@ -82,6 +82,42 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Some(_) => format!("{}: {text}", paint.bold(address(run, step))),
         None => text,
     })
+}
+
+/// Of an agent's call, the plan shows neither the tool nor the input.
+fn started(run: &Run, step: StepIndex, input: &Json, paint: Paint) -> String {
+    match run.graph().call(step) {
+        Some(call) => one_line(
+            &format!(
+                "calls {} {}",
+                call.name,
+                without_credentials(input).as_str()
+            ),
+            CALL_CHARS,
+        ),
+        None => paint.step(StepStatus::Running),
+    }
+}
+
+fn completed(
+    run: &Run,
+    step: StepIndex,
+    attempt: Attempt,
+    duration_us: u64,
+    paint: Paint,
+) -> String {
+    let status = paint.step(StepStatus::Completed);
+    format!(
+        "{status} in {}{}{}",
+        micros(duration_us),
+        again(attempt),
+        aside(spending::of_step(run, step), paint)
+    )
+}
+
+fn aside(text: Option<String>, paint: Paint) -> String {
+    text.map(|text| paint.dim(format!(" ({text})")))
+        .unwrap_or_default()
 }
 
 fn attempt_failed(
@@ -152,7 +188,12 @@ fn ended(run: &Run, paint: Paint) -> String {
         .unwrap_or(run.created_at)
         .since(run.created_at);
     let status = paint.run(run.status());
-    format!("run {} {status} after {}", run.id, duration(took))
+    format!(
+        "run {} {status} after {}{}",
+        run.id,
+        duration(took),
+        aside(spending::spent(run, None), paint)
+    )
 }
 
 /// The name of a step for people.

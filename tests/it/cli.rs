@@ -5,6 +5,7 @@
     reason = "a helper of a test may panic like the test"
 )]
 
+mod agents;
 mod broken;
 mod doors;
 mod hints;

@@ -13,6 +13,7 @@ mod operate;
 #[path = "../../store/src/postgres/tests/server.rs"]
 mod postgres;
 mod shared;
+mod text;
 mod tls;
 mod workers;
 

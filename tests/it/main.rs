@@ -15,5 +15,6 @@ mod plans;
 mod program;
 mod server;
 mod service;
+mod streaming;
 mod upgrade;
 mod work;

@@ -12,7 +12,7 @@ use crane_store::{Filter, Page, codec};
 
 use super::super::door::user;
 use super::super::failure::Failure;
-use super::super::format::{Format, raw};
+use super::super::format::{Format, Shape, raw};
 use super::super::place::Data;
 use super::super::screen::Screen;
 use super::super::{request, session, watch};
@@ -292,6 +292,18 @@ pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure>
             }
             Err(failure)
         }
+    }
+}
+
+pub(super) async fn watch(run: &Reference, shape: Shape, data: &Data) -> Result<u8, Failure> {
+    let (run, option) = (load(data, run).await?, data.option());
+    Live::of_one().joins(&run);
+    match run.status().is_ended() {
+        true => watch::report(&run, LOCAL_NAME, shape, &option),
+        false => Err(Failure::failed(format!(
+            "no process executes the run; to resume it: crane run --resume {}{option}",
+            run.id
+        ))),
     }
 }
 

@@ -10,7 +10,7 @@ use crane_core::{RunId, RunStatus, StepStatus};
 use serde_json::Value;
 
 use super::super::failure::Failure;
-use super::super::format::{Format, raw};
+use super::super::format::{Format, Shape, raw};
 use super::super::remote::{Remote, attend};
 use super::super::screen::Screen;
 use super::super::watch;
@@ -62,7 +62,7 @@ pub(super) async fn list(arguments: &List, client: &Client) -> Result<Listing, F
 const LOOKED_UP: usize = 1_000;
 
 /// The id of the run that the user means.
-async fn find(client: &Client, reference: &Reference) -> Result<RunId, Failure> {
+pub(super) async fn find(client: &Client, reference: &Reference) -> Result<RunId, Failure> {
     let (prefix, most) = match reference {
         Reference::Id(id) => return Ok(*id),
         Reference::Last => ("", 1),
@@ -207,10 +207,21 @@ pub(super) async fn send(sending: &Sending, client: &Client) -> Result<u8, Failu
             Message::Decision {
                 is_approved: true,
                 comment,
+                input: Some(input),
+            } => {
+                client
+                    .approve_with(id, &to, input, comment.as_deref())
+                    .await
+            }
+            Message::Decision {
+                is_approved: true,
+                comment,
+                ..
             } => client.approve(id, &to, comment.as_deref()).await,
             Message::Decision {
                 is_approved: false,
                 comment,
+                ..
             } => client.reject(id, &to, comment.as_deref()).await,
             Message::Answer(data) => client.answer(id, &to, data).await,
             Message::Signal(data) => client.signal(id, &to, data, None).await,
@@ -253,6 +264,26 @@ pub(super) async fn retry(arguments: &Retry, remote: &Remote) -> Result<u8, Fail
             Err(failure)
         }
     }
+}
+
+pub(super) async fn watch(run: &Reference, shape: Shape, remote: &Remote) -> Result<u8, Failure> {
+    let client = &remote.client;
+    attend(async {
+        let id = find(client, run).await?;
+        let node = get(client, id).await?.node;
+        let mut run = client.folded(id).await.map_err(watch::about(id))?;
+        let screen = Screen::new(Live::of_one());
+        screen.joins(&run);
+        if !run.status().is_ended() {
+            let following = watch::remote_to_the_end(client, id, run.seq, Some(&screen));
+            run = screen
+                .attend_server(&remote.option, Box::pin(following))
+                .await?;
+        }
+        drop(screen);
+        watch::report(&run, &node, shape, &remote.option)
+    })
+    .await
 }
 
 pub(super) async fn events(arguments: &Events, client: &Client) -> Result<u8, Failure> {

@@ -38,6 +38,16 @@ pub(crate) struct Decide {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct Approve {
+    /// Other arguments for the call of an agent, or what to add to a budget that is used up
+    #[arg(long, value_name = "JSON", value_parser = json_object)]
+    pub(super) input: Option<Value>,
+
+    #[command(flatten)]
+    pub(super) decide: Decide,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Answer {
     /// The run
     #[arg(value_name = "ID")]
@@ -91,6 +101,13 @@ fn json_text(text: &str) -> Result<Value, String> {
     })
 }
 
+fn json_object(text: &str) -> Result<Value, &'static str> {
+    number::read_exact(text)
+        .ok()
+        .filter(Value::is_object)
+        .ok_or("write a JSON object, such as '{\"amount\": 5}'")
+}
+
 /// A message on its way to a run.
 #[derive(Debug)]
 pub(super) struct Sending {
@@ -109,6 +126,7 @@ pub(super) enum Message {
     Decision {
         is_approved: bool,
         comment: Option<String>,
+        input: Option<Value>,
     },
     /// An answer to the question of a step.
     Answer(Value),
@@ -117,7 +135,7 @@ pub(super) enum Message {
 }
 
 impl Decide {
-    pub(super) fn sending(&self, is_approved: bool) -> Sending {
+    pub(super) fn sending(&self, is_approved: bool, input: Option<Value>) -> Sending {
         let comment = self.comment.clone();
         Sending {
             run: self.id.clone(),
@@ -126,6 +144,7 @@ impl Decide {
             message: Message::Decision {
                 is_approved,
                 comment,
+                input,
             },
         }
     }
@@ -197,9 +216,13 @@ impl Message {
             Self::Decision {
                 is_approved,
                 comment,
+                input,
             } => {
-                let data = Signal::decision(*is_approved, comment.as_deref());
-                (step(), data, SignalKind::Decision)
+                let mut data = Signal::decision(*is_approved, comment.as_deref()).to_value();
+                if let Some(input) = input {
+                    data["input"] = input.clone();
+                }
+                (step(), Json::from_value(&data), SignalKind::Decision)
             }
             Self::Answer(data) => (step(), Json::from_value(data), SignalKind::Any),
             Self::Signal(data) => {

@@ -1,6 +1,7 @@
 //! Runs and events as text for people.
 
 mod events;
+mod models;
 mod step;
 
 use crane_api_types as api;
@@ -9,7 +10,7 @@ use crane_core::run::view::{self, LoopProgress};
 use crane_core::{Json, Run, RunId, RunStatus, StepIndex, StepStatus, Timestamp};
 use serde_json::Value;
 
-use crate::output::{COLORS, Table, duration, fitted, one_line, seconds};
+use crate::output::{COLORS, Table, duration, fitted, one_line, seconds, spending};
 
 pub(super) use events::{EventPrinter, events, seq};
 pub(super) use step::print_step;
@@ -147,6 +148,11 @@ pub(super) fn run(run: &Run) -> String {
     if run.round.0 > 1 {
         line("round", run.round.to_string());
     }
+    line(
+        "budget",
+        spending::limits(&run.budget(None).unwrap_or_default()),
+    );
+    line("spent", spending::spent(run, None).unwrap_or_default());
     line("events", run.seq.to_string());
     line(
         "error",
@@ -161,6 +167,7 @@ pub(super) fn run(run: &Run) -> String {
     if !run.steps.is_empty() {
         lines.push(String::new());
         lines.push(step_table(run));
+        lines.extend(models::tables(run).map(|table| format!("\n{table}")));
     }
     lines.join("\n")
 }
@@ -179,13 +186,20 @@ fn payload(json: &Json) -> String {
 }
 
 /// The plan's `own` steps, each followed by some of those inside of it that are in progress or have failed.
+/// Of an agent in the plan, the newest calls of tools are listed as well.
 fn listed_steps(run: &Run, own: usize) -> Vec<StepIndex> {
     let is_notable = |(position, state): (usize, &StepState)| {
         let is_notable = matches!(
             state.status,
             StepStatus::Running | StepStatus::Waiting | StepStatus::Failed
         );
-        is_notable.then(|| StepIndex::from_position(position))
+        let step = StepIndex::from_position(position);
+        let is_own_call = run
+            .graph()
+            .call(step)
+            .and(run.agent_of(step))
+            .is_some_and(|agent| agent.position() < own);
+        (is_notable || is_own_call).then_some(step)
     };
     let inner: Vec<StepIndex> = run
         .steps
@@ -197,12 +211,15 @@ fn listed_steps(run: &Run, own: usize) -> Vec<StepIndex> {
     let mut listed = Vec::new();
     for step in (0..own).map(StepIndex::from_position) {
         listed.push(step);
-        listed.extend(
-            inner
-                .iter()
-                .filter(|inner| run.graph().is_inside(**inner, step))
-                .take(INNER_STEPS),
-        );
+        let inside = inner
+            .iter()
+            .filter(|inner| run.graph().is_inside(**inner, step));
+        let older = if run.is_agent(step) {
+            inside.clone().count().saturating_sub(INNER_STEPS)
+        } else {
+            0
+        };
+        listed.extend(inside.skip(older).take(INNER_STEPS));
     }
     listed
 }
@@ -252,8 +269,8 @@ fn step_table(run: &Run) -> String {
         };
         table.row([
             address.to_string(),
-            plan.tool(step)
-                .map_or_else(String::new, ToString::to_string),
+            run.tool(index)
+                .map_or_else(String::new, |tool| one_line(tool.as_str(), CELL_CHARS)),
             COLORS.step(state.status),
             state.attempt.to_string(),
             took,

@@ -19,6 +19,22 @@ pub(super) fn verdict(line: &str) -> Result<Value, &'static str> {
     })
 }
 
+/// The same, where a JSON object behind a yes is the input that is approved.
+pub(super) fn verdict_with_input(line: &str) -> Result<Value, &'static str> {
+    let verdict = verdict(line)?;
+    // A mistyped change must not become a comment that approves the call as it was.
+    match verdict["comment"]
+        .as_str()
+        .filter(|rest| rest.contains('{'))
+    {
+        Some(rest) if verdict["approved"] == true => match number::read_exact(rest) {
+            Ok(input) => Ok(json!({ "approved": true, "input": input })),
+            Err(_) => Err("invalid JSON; type y and a whole object, such as: y {\"amount\": 5}"),
+        },
+        _ => Ok(verdict),
+    }
+}
+
 /// A person's answer: a string, or JSON where the schema asks for something else.
 pub(super) fn value(schema: Option<&Value>, line: &str) -> Result<Value, &'static str> {
     let text = line.trim();

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crane_core::event::WaitKind;
-use crane_core::plan::{Action, WaitFor};
+use crane_core::plan::WaitFor;
+use crane_core::run::Hold;
 use crane_core::{Address, Event, Record, Run, RunId, StepIndex, StepStatus};
 use serde_json::Value;
 use tokio::sync::watch;
 
 use super::answer;
+use crate::live::harmless;
 use crate::output::one_line;
 
 /// A step of a run.
@@ -25,6 +27,8 @@ pub(super) struct Question {
     text: String,
     /// What the data has to be.
     schema: Option<Value>,
+    /// What JSON behind a yes means, where there may be any.
+    editable: Option<&'static str>,
 }
 
 impl Question {
@@ -33,9 +37,14 @@ impl Question {
         let state = run
             .step(index)
             .filter(|state| state.status == StepStatus::Waiting)?;
-        let Action::Wait(wait) = &run.definition(index)?.action else {
-            return None;
+        let editable = match run.hold(index) {
+            Some(Hold::Approval) => Some("with other arguments"),
+            Some(Hold::Raise(..)) => Some("with what to add to the budget"),
+            None if run.tool(index).is_none() => None,
+            // A call that was approved may wait for its budget or its tool.
+            Some(Hold::Room) | None => return None,
         };
+        let wait = run.wait(index)?;
         let kind = match &wait.on {
             WaitFor::Signal(_) => WaitKind::Signal,
             WaitFor::Approval(_) => WaitKind::Approval,
@@ -47,8 +56,9 @@ impl Question {
             step: run.address(index)?,
             index,
             kind,
-            text: state.question.as_deref().unwrap_or_default().to_owned(),
+            text: harmless(state.question.as_deref().unwrap_or_default()),
             schema: wait.schema.clone(),
+            editable,
         })
     }
 
@@ -73,6 +83,9 @@ impl Question {
 
     /// What stands before the cursor.
     pub(super) fn prompt(&self) -> String {
+        if let Some(what) = self.editable {
+            return format!("y or n and a comment if you like, or y {{JSON}} {what}: ");
+        }
         match (self.kind, answer::expected(self.schema.as_ref())) {
             (WaitKind::Approval, _) => "y or n, and a comment if you like: ".to_owned(),
             (_, Some(expected)) => format!("answer ({expected}): "),
@@ -86,6 +99,7 @@ impl Question {
     /// What has to be typed instead.
     pub(super) fn read(&self, line: &str) -> Result<Value, &'static str> {
         match self.kind {
+            WaitKind::Approval if self.editable.is_some() => answer::verdict_with_input(line),
             WaitKind::Approval => answer::verdict(line),
             // Nobody is asked for the others.
             _ => answer::value(self.schema.as_ref(), line),
@@ -209,6 +223,7 @@ mod tests {
             kind,
             text: "Which one?\n(a or b)".to_owned(),
             schema: None,
+            editable: None,
         }
     }
 

@@ -36,7 +36,12 @@ fn rest(nodes: &[Node]) {
 
 /// Three nodes that each own something, where nothing moves; `None` where PostgreSQL is not installed.
 pub(super) fn three() -> Option<Vec<Node>> {
-    let store = store()?;
+    three_with("")
+}
+
+/// The same with further sections of the configuration.
+pub(super) fn three_with(sections: &str) -> Option<Vec<Node>> {
+    let store = store()? + sections;
     let ports: Vec<u16> = (0..3).map(|_| free_port()).collect();
     let names = ["a", "b", "c"];
     let nodes: Vec<Node> = names

@@ -1,0 +1,90 @@
+//! Agents on the command line: questions, changed arguments, budgets, conversations.
+
+use crane_models::Wire;
+use crane_models::testing::{FakeProvider, Scripted};
+use serde_json::json;
+
+use crate::program::Home;
+use crate::program::serving::Serving;
+use crate::program::terminal::Terminal;
+
+/// An agent that needs one approval and two answers, with a budget for one answer.
+fn agent(on_exhausted: &str) -> (Home, FakeProvider) {
+    let provider = FakeProvider::start(|asked| match asked.turn() {
+        0 => Scripted::call("echo", json!({ "cents": 900 })).tokens(100, 10),
+        _ => Scripted::text("Refunded.").tokens(100, 10),
+    });
+    let home = Home::new();
+    home.file(
+        "crane.toml",
+        provider.toml("m", Wire::OpenAi) + "price = { input = 1000, output = 1000 }",
+    );
+    let input = json!({ "model": "m", "prompt": "Refund.", "tools": [{ "name": "echo", "approve": "always" }] });
+    let budget = json!({ "model_calls": 1, "on_exhausted": on_exhausted });
+    home.file(
+        "plan.json",
+        json!({ "budget": budget, "steps": [{ "id": "a", "tool": "agent", "input": input }] })
+            .to_string(),
+    );
+    (home, provider)
+}
+
+#[test]
+fn commands_change_a_call_add_to_the_budget_and_show_both() {
+    let (home, _provider) = agent("fail");
+    let node = Serving::start(&home);
+    for place in [String::new(), format!("--server http://{}", node.address)] {
+        let crane = |line: &str| {
+            let ended = home.crane(&format!("{line} {place}"));
+            assert_eq!(ended.code, Some(0), "{line}: {ended:?}");
+            ended
+                .stdout
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        let mut running = home.start(&format!("run plan.json {place}"));
+        running.wait_for("to answer a.1.1: crane runs approve");
+        crane(r#"runs approve last --input {"cents":5}"#);
+        running.wait_for(r#"a.1.1: calls echo {"cents":5}"#);
+        running.wait_for("--budget model_calls=1");
+        assert_eq!(running.end().code, Some(1));
+        assert!(crane("runs retry last --budget model_calls=1").contains("Refunded."));
+        assert!(crane("runs watch last").contains("Refunded."));
+        let shown = crane("runs show last");
+        for part in [
+            "budget 2 model calls spent $0.22, 220 tokens",
+            "a.1.1 echo completed",
+            "a m 200 0 20 $0.22",
+        ] {
+            assert!(shown.contains(part), "{part}: {shown}");
+        }
+        let messages = crane("runs messages last a");
+        assert!(
+            messages.starts_with("user Refund. assistant call_1_1: echo"),
+            "{messages}"
+        );
+        assert!(
+            messages.ends_with(r#"{"cents":5} assistant Refunded."#),
+            "{messages}"
+        );
+    }
+}
+
+#[test]
+fn a_terminal_asks_for_a_call_and_for_more_budget() {
+    let (home, _provider) = agent("ask");
+    let (mut terminal, child) = Terminal::start(home.command(["run", "plan.json"]));
+    terminal.wait_for(r#"{"cents":900}"#);
+    for line in ["y {cents: 5}", r#"y {"cents": 5}"#] {
+        terminal.wait_for("with other arguments: ");
+        terminal.enter(line);
+    }
+    terminal.wait_for("to the budget: ");
+    terminal.enter("y");
+    assert!(child.wait_with_output().unwrap().status.success());
+    assert_eq!(
+        home.json("runs show last --step a.1.1"),
+        json!({ "cents": 5 })
+    );
+}
