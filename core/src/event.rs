@@ -312,7 +312,7 @@ pub enum Event {
         /// Its arguments, if the person has changed them.
         input: Option<Json>,
     },
-    /// The step has this delivery from its tool or its agent, whatever these declare later.
+    /// The step has this delivery from its tool or its agent, even if these declare another one later.
     DeliverySet {
         /// The delivery.
         delivery: Delivery,

@@ -5,6 +5,7 @@
     reason = "helpers of a test may panic like the test"
 )]
 
+mod agents;
 mod damaged;
 mod home;
 mod names;

@@ -1,5 +1,6 @@
 //! Tests of the whole program: one binary, a module for each topic.
 
+mod agents;
 mod architecture;
 mod cli;
 mod client;

@@ -187,7 +187,7 @@ impl Plan {
         findings
     }
 
-    /// The first step that needs a model, if there are none at all. [`Plan::check`] accepts that, so that plans can be
+    /// The first step that needs a model, if the node has none. [`Plan::check`] accepts that, so that plans can be
     /// checked and drawn on a machine without models.
     pub fn lacks_models(&self, models: &Models) -> Option<Finding> {
         let mut first = None;

@@ -152,7 +152,8 @@ impl Run {
             }
             Event::StepSkipped => self.phase == Phase::Running && step.released,
             Event::StepCancelled { .. } => {
-                let idle = step.current && (step.waiting || (step.released && step.tried));
+                let idle = step.current
+                    && (step.waiting || (step.released && (step.tried || !step.reopened)));
                 (open || self.phase == Phase::Cancelling) && (step.running || idle)
             }
             Event::StepsAdded { .. } => {

@@ -1,6 +1,6 @@
 //! The conversation of a step, put together from its input and the outputs of the steps that it has added.
 //!
-//! Architecture Invariant: in a request, every call has exactly one result, whatever has happened to its step.
+//! Architecture Invariant: in a request, every call has exactly one result, however its step has ended.
 
 use super::super::{Run, StepStatus};
 use crate::ids::StepIndex;
