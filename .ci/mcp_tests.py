@@ -73,7 +73,7 @@ class Mcp(unittest.TestCase):
             memory=f"command = 'mcp-server-memory'\nenv.MEMORY_FILE_PATH = '{Path.cwd()}/memory'",
             all="command = 'mcp-server-everything'",
         )
-        self.assertIn("datetime", str(self.call("time.get_current_time", timezone="UTC")))
+        self.assertIn("datetime", self.call("time.get_current_time", timezone="UTC")["json"])
         self.assertNotIn('"initialize"', Path("sent").read_text())
         self.call("files.write_file", path="note", content="hello")
         self.assertEqual(self.call("files.read_text_file", path="note")["text"], "hello")

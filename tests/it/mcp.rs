@@ -1,6 +1,7 @@
 //! MCP in both directions, against a shell script and against Crane itself. `.ci/mcp` has the tests with public
 //! servers and clients.
 
+mod agents;
 mod children;
 pub(crate) mod server;
 mod urls;

@@ -11,7 +11,7 @@ use crate::program::process::eventually;
 use crate::program::serving::Serving;
 use crate::work::{wait_until_gone, written_pid};
 
-const CONFIG: &str = r#"
+pub(super) const CONFIG: &str = r#"
     [secrets.KEY]
     file = "key"
     [mcp.fake]
@@ -21,7 +21,7 @@ const CONFIG: &str = r#"
 "#;
 
 /// A directory with the server, and these files that steer it.
-fn home(files: &[&str]) -> Home {
+pub(super) fn home(files: &[&str]) -> Home {
     let home = Home::new();
     home.file("fake.sh", include_str!("fake.sh"));
     home.file("crane.toml", CONFIG);
@@ -33,17 +33,17 @@ fn home(files: &[&str]) -> Home {
 }
 
 /// How many requests contain this string.
-fn count(home: &Home, name: &str) -> usize {
+pub(super) fn count(home: &Home, name: &str) -> usize {
     let requests = fs::read_to_string(home.path("requests")).unwrap_or_default();
     requests.matches(&format!("\"{name}\"")).count()
 }
 
-fn submit(node: &Serving, plan: &Value) -> String {
+pub(super) fn submit(node: &Serving, plan: &Value) -> String {
     node.submit(&json!({ "plan": plan }))
 }
 
 /// The events of a run, when it has ended.
-fn ended(node: &Serving, id: &str) -> String {
+pub(super) fn ended(node: &Serving, id: &str) -> String {
     node.follow(id, "").frames().concat()
 }
 
