@@ -169,7 +169,10 @@ fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: P
 fn received(run: &Run, record: &Record, name: &str) -> String {
     let by = record.by.as_deref().map(|by| format!(" from {by}"));
     let step = record.step.and_then(|(step, _)| run.definition(step));
-    let is_answer = step.is_some_and(|step| step.id.as_str() == name);
+    let is_held = record
+        .step
+        .is_some_and(|(step, _)| run.hold(step).is_some());
+    let is_answer = is_held || step.is_some_and(|step| step.id.as_str() == name);
     let what = if is_answer { "an answer" } else { name };
     format!("got {what}{}", by.unwrap_or_default())
 }

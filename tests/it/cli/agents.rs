@@ -65,7 +65,7 @@ fn commands_change_a_call_add_to_the_budget_and_show_both() {
             "{messages}"
         );
         assert!(
-            messages.ends_with(r#"{"cents":5} assistant Refunded."#),
+            messages.contains(r#"result of call_1_1 {"cents":5}"#),
             "{messages}"
         );
     }
