@@ -5,6 +5,33 @@ export interface components {
     schemas: {
         /** @description What a wait is for that somebody can end: a signal, a yes or no, an answer. */
         AnswerableKind: string;
+        /** @description What a run or a step may use; it has only the limits that are set. */
+        BudgetLimits: {
+            /**
+             * Format: int64
+             * @description Requests to models.
+             */
+            model_calls?: number | null;
+            /** @description `fail`, `finish` or `ask`. */
+            on_exhausted?: string | null;
+            /** @description A duration such as `15m`. */
+            time?: string | null;
+            /**
+             * Format: int64
+             * @description Input and output of models.
+             */
+            tokens?: number | null;
+            /**
+             * Format: int64
+             * @description Calls of all other tools.
+             */
+            tool_calls?: number | null;
+            /**
+             * Format: double
+             * @description Dollars for models.
+             */
+            usd?: number | null;
+        };
         /** @description A durable fact about a run. */
         Event: {
             /**
@@ -49,11 +76,17 @@ export interface components {
              * @description The number of its last attempt.
              */
             attempts: number;
+            budget?: components["schemas"]["BudgetLimits"] | null;
             /**
              * Format: date-time
              * @description When it ended.
              */
             completed_at?: string | null;
+            /**
+             * Format: double
+             * @description Their price; null if it is unknown.
+             */
+            cost_usd?: number | null;
             /**
              * Format: double
              * @description The duration of its last attempt.
@@ -68,9 +101,12 @@ export interface components {
             id: string;
             /** @description What kind of step it is. */
             kind: components["schemas"]["StepKind"];
+            /** @description The model of its last attempt. */
+            model?: string | null;
             /** @description Its output, once completed. */
             output: unknown;
             parts?: components["schemas"]["PartCounts"] | null;
+            spent?: components["schemas"]["Spent"] | null;
             /**
              * Format: date-time
              * @description When its first attempt started.
@@ -83,12 +119,15 @@ export interface components {
              * @description Its place in the run, from 1: the plan's own steps come first.
              */
             step_number: number;
+            /** @description Why the answer ends: `end`, `length` or `refusal`. */
+            stop?: string | null;
             /** @description Whether it completed. */
             success: boolean;
             /** @description The input with all expressions resolved. */
             tool_input: unknown;
             /** @description The tool that it calls; null if it calls none. */
             tool_name?: string | null;
+            usage?: components["schemas"]["StepUsage"] | null;
             waiting_for?: components["schemas"]["Waiting"] | null;
         };
         /** @description A step that waits for a signal, an approval or an answer. */
@@ -148,6 +187,24 @@ export interface components {
              */
             waiting: number;
         };
+        /** @description What a run or a step may use, with everything inside of it. */
+        PlanBudget: {
+            /** @description Dollars for models. */
+            usd?: number | null;
+            /** @description Input and output of models. */
+            tokens?: number | null;
+            /** @description Requests to models. */
+            model_calls?: number | null;
+            /** @description Calls of all other tools. */
+            tool_calls?: number | null;
+            /** @description It does not run while only people are awaited. */
+            time?: components["schemas"]["PlanDuration"];
+            /**
+             * @description Fail, let agents give a last answer, or ask a person for more.
+             * @enum {unknown}
+             */
+            on_exhausted?: "fail" | "finish" | "ask" | null;
+        } | null;
         /** @description Steps that call tools, wait, or have steps of their own. They run in parallel unless one depends on another; a reference to steps.X implies it. */
         PlanDocument: {
             /** @description Name of the plan. */
@@ -164,6 +221,7 @@ export interface components {
             } | null;
             /** @description The steps, in any order. */
             steps: components["schemas"]["PlanStep"][];
+            budget?: components["schemas"]["PlanBudget"];
             /** @description The result of the run, with ${...}; by default the output of the last step. */
             output?: unknown;
         };
@@ -179,6 +237,7 @@ export interface components {
                 [key: string]: unknown;
             } | null;
             steps: components["schemas"]["PlanSteps"];
+            budget?: components["schemas"]["PlanBudget"];
             /** @description Its result; by default the output of the last step. */
             output?: unknown;
         };
@@ -226,6 +285,7 @@ export interface components {
              * @enum {unknown}
              */
             on_error?: "fail" | "continue" | null;
+            budget?: components["schemas"]["PlanBudget"];
             /** @description Why the step is there. */
             reasoning?: string | null;
             /** @description Place of the step in the plan, from 1; may be left out. */
@@ -289,6 +349,7 @@ export interface components {
         } & (unknown | unknown | unknown | unknown));
         /** @description A step as the plan defines it; what the plan leaves out is left out. */
         PlannedStep: {
+            budget?: components["schemas"]["BudgetLimits"] | null;
             /** @description `at_least_once` or `at_most_once`. */
             delivery?: string;
             /** @description The steps that must end first. */
@@ -351,6 +412,7 @@ export interface components {
         };
         /** @description A run. */
         Run: {
+            budget?: components["schemas"]["BudgetLimits"] | null;
             /**
              * Format: date-time
              * @description When it ended.
@@ -378,6 +440,8 @@ export interface components {
             plan?: components["schemas"]["RunPlan"] | null;
             /** @description The goal in words; null for a plan. */
             prompt?: string | null;
+            /** @description The kind of its failure, such as `step_failed` or `budget_exhausted`. */
+            reason?: string | null;
             /** @description Any JSON, once the run has completed. */
             result: unknown;
             /** @description UUIDv7, or UUIDv5 where an Idempotency-Key was given. */
@@ -387,6 +451,8 @@ export interface components {
              * @description The number of its last event.
              */
             seq: number;
+            /** @description What it has used. */
+            spent: components["schemas"]["Spent"];
             /**
              * Format: date-time
              * @description When its first steps could start.
@@ -402,6 +468,7 @@ export interface components {
         };
         /** @description The plan of a run. */
         RunPlan: {
+            budget?: components["schemas"]["BudgetLimits"] | null;
             /** @description The goal in the plan. */
             final_goal?: string | null;
             /** @description Defaults of the run's input, where the plan has any. */
@@ -464,6 +531,31 @@ export interface components {
             steps: components["schemas"]["StepCounts"];
             waiting_for?: components["schemas"]["Waiting"] | null;
         };
+        /** @description What a run or a step has used, up to its last event. A model call that was lost counts with its reservation. */
+        Spent: {
+            /**
+             * Format: int64
+             * @description Requests to models, without those that a provider has refused.
+             */
+            model_calls: number;
+            /** @description A duration such as `1250ms`, without the time in which only people were awaited. */
+            time: string;
+            /**
+             * Format: int64
+             * @description Input and output of models.
+             */
+            tokens: number;
+            /**
+             * Format: int64
+             * @description Calls of all other tools; further attempts do not count.
+             */
+            tool_calls: number;
+            /**
+             * Format: double
+             * @description Dollars for models; null if one of them has no price.
+             */
+            usd?: number | null;
+        };
         /** @description Steps by status. */
         StepCounts: {
             /** @description Cancelled with their run. */
@@ -488,6 +580,29 @@ export interface components {
          * @enum {string}
          */
         StepStatus: "pending" | "running" | "waiting" | "completed" | "failed" | "skipped" | "cancelled";
+        /** @description The tokens of a step, as providers have reported them. */
+        StepUsage: {
+            /**
+             * Format: int64
+             * @description The part of the input that came from the provider's cache.
+             */
+            cached: number;
+            /**
+             * Format: int64
+             * @description All input, cached or not.
+             */
+            input: number;
+            /**
+             * Format: int64
+             * @description All output, reasoning included.
+             */
+            output: number;
+            /**
+             * Format: int64
+             * @description The part of the output that is reasoning.
+             */
+            reasoning: number;
+        };
         /** @description What is waited for. More kinds may come: ignore those that you do not know. */
         WaitKind: string;
         /** @description What a step or a run waits for. */

@@ -7,6 +7,23 @@ from pydantic import AwareDatetime, BaseModel, ConfigDict, Field
 from typing_extensions import TypeAliasType
 
 
+class BudgetLimits(BaseModel):
+    """
+    What a run or a step may use; it has only the limits that are set.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    model_calls: Annotated[int | None, Field(description="Requests to models.", ge=0)] = None
+    on_exhausted: Annotated[str | None, Field(description="`fail`, `finish` or `ask`.")] = None
+    time: Annotated[str | None, Field(description="A duration such as `15m`.")] = None
+    tokens: Annotated[int | None, Field(description="Input and output of models.", ge=0)] = None
+    tool_calls: Annotated[int | None, Field(description="Calls of all other tools.", ge=0)] = None
+    usd: Annotated[float | None, Field(description="Dollars for models.", ge=0.0)] = None
+
+
 class OpenWait(BaseModel):
     """
     A step that waits for a signal, an approval or an answer.
@@ -14,6 +31,7 @@ class OpenWait(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
     expires_at: Annotated[
         AwareDatetime | None, Field(description="When the time for it is over, if it is limited.")
@@ -37,6 +55,7 @@ class PartCounts(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
     completed: Annotated[int, Field(description="Completed.", ge=0)]
     failed: Annotated[int, Field(description="Failed.", ge=0)]
@@ -48,6 +67,26 @@ class PartCounts(BaseModel):
 UnusedSignalsAdditionalProperty = TypeAliasType("UnusedSignalsAdditionalProperty", Annotated[int, Field(ge=0)])
 
 
+class Spent(BaseModel):
+    """
+    What a run or a step has used, up to its last event. A model call that was lost counts with its reservation.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    model_calls: Annotated[
+        int, Field(description="Requests to models, without those that a provider has refused.", ge=0)
+    ]
+    time: Annotated[
+        str, Field(description="A duration such as `1250ms`, without the time in which only people were awaited.")
+    ]
+    tokens: Annotated[int, Field(description="Input and output of models.", ge=0)]
+    tool_calls: Annotated[int, Field(description="Calls of all other tools; further attempts do not count.", ge=0)]
+    usd: Annotated[float | None, Field(description="Dollars for models; null if one of them has no price.")] = None
+
+
 class StepCounts(BaseModel):
     """
     Steps by status.
@@ -55,6 +94,7 @@ class StepCounts(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
     cancelled: Annotated[int, Field(description="Cancelled with their run.", ge=0)]
     completed: Annotated[int, Field(description="Completed.", ge=0)]
@@ -65,6 +105,21 @@ class StepCounts(BaseModel):
     waiting: Annotated[int, Field(description="Waiting for a time, a signal, a person or the next attempt.", ge=0)]
 
 
+class StepUsage(BaseModel):
+    """
+    The tokens of a step, as providers have reported them.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    cached: Annotated[int, Field(description="The part of the input that came from the provider's cache.", ge=0)]
+    input: Annotated[int, Field(description="All input, cached or not.", ge=0)]
+    output: Annotated[int, Field(description="All output, reasoning included.", ge=0)]
+    reasoning: Annotated[int, Field(description="The part of the output that is reasoning.", ge=0)]
+
+
 class Waiting(BaseModel):
     """
     What a step or a run waits for.
@@ -72,6 +127,7 @@ class Waiting(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
     kind: Annotated[str, Field(description="The kind, such as `approval`. Later versions may add kinds.")]
     since: Annotated[AwareDatetime, Field(description="Since when.")]
@@ -87,6 +143,7 @@ class Event(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
     at: Annotated[AwareDatetime, Field(description="When it was decided.")]
     attempt: Annotated[int | None, Field(description="The attempt of the step.", ge=0)] = None
@@ -110,9 +167,12 @@ class ExecutedStep(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
     attempts: Annotated[int, Field(description="The number of its last attempt.", ge=0)]
+    budget: BudgetLimits | None = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
+    cost_usd: Annotated[float | None, Field(description="Their price; null if it is unknown.")] = None
     duration_ms: Annotated[float | None, Field(description="The duration of its last attempt.")] = None
     error: Annotated[str | None, Field(description="Why it failed.")] = None
     id: Annotated[
@@ -122,8 +182,10 @@ class ExecutedStep(BaseModel):
         ),
     ]
     kind: Annotated[str, Field(description="What kind of step it is.")]
+    model: Annotated[str | None, Field(description="The model of its last attempt.")] = None
     output: Annotated[Any, Field(description="Its output, once completed.")]
     parts: PartCounts | None = None
+    spent: Spent | None = None
     started_at: Annotated[AwareDatetime | None, Field(description="When its first attempt started.")] = None
     status: Annotated[
         Literal["pending", "running", "waiting", "completed", "failed", "skipped", "cancelled"],
@@ -132,9 +194,11 @@ class ExecutedStep(BaseModel):
     step_number: Annotated[
         int, Field(description="Its place in the run, from 1: the plan's own steps come first.", ge=1)
     ]
+    stop: Annotated[str | None, Field(description="Why the answer ends: `end`, `length` or `refusal`.")] = None
     success: Annotated[bool, Field(description="Whether it completed.")]
     tool_input: Annotated[Any, Field(description="The input with all expressions resolved.")]
     tool_name: Annotated[str | None, Field(description="The tool that it calls; null if it calls none.")] = None
+    usage: StepUsage | None = None
     waiting_for: Waiting | None = None
 
 
@@ -145,7 +209,9 @@ class PlannedStep(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
+    budget: BudgetLimits | None = None
     delivery: Annotated[str | None, Field(description="`at_least_once` or `at_most_once`.")] = None
     depends_on: Annotated[list[str], Field(description="The steps that must end first.")]
     every: Annotated[str | None, Field(description="The pause between two turns.")] = None
@@ -183,7 +249,9 @@ class RunPlan(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
+    budget: BudgetLimits | None = None
     final_goal: Annotated[str | None, Field(description="The goal in the plan.")] = None
     input: Annotated[
         dict[str, Any] | None, Field(description="Defaults of the run's input, where the plan has any.")
@@ -205,6 +273,7 @@ class RunSummary(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
@@ -231,7 +300,9 @@ class Run(BaseModel):
 
     model_config = ConfigDict(
         extra="allow",
+        protected_namespaces=(),
     )
+    budget: BudgetLimits | None = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
     error: Annotated[str | None, Field(description="Why it failed.")] = None
@@ -243,9 +314,13 @@ class Run(BaseModel):
     node: Annotated[str, Field(description="The node that owns it.")]
     plan: RunPlan | None = None
     prompt: Annotated[str | None, Field(description="The goal in words; null for a plan.")] = None
+    reason: Annotated[
+        str | None, Field(description="The kind of its failure, such as `step_failed` or `budget_exhausted`.")
+    ] = None
     result: Annotated[Any, Field(description="Any JSON, once the run has completed.")]
     run_id: Annotated[str, Field(description="UUIDv7, or UUIDv5 where an Idempotency-Key was given.")]
     seq: Annotated[int, Field(description="The number of its last event.", ge=1)]
+    spent: Annotated[Spent, Field(description="What it has used.")]
     started_at: Annotated[AwareDatetime | None, Field(description="When its first steps could start.")] = None
     status: Annotated[
         Literal["pending", "running", "waiting", "completed", "failed", "cancelled"], Field(description="Its status.")
