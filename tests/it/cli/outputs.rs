@@ -23,6 +23,9 @@ fn a_run_as_json_has_the_members_of_the_contract() {
         "execution_log",
         "result",
         "error",
+        "reason",
+        "budget",
+        "spent",
         "seq",
         "node",
         "created_at",
@@ -158,7 +161,16 @@ fn tools_are_listed_tried_and_forced() {
     let names: Vec<&str> = ids.lines().collect();
     assert_eq!(
         names,
-        ["calculator", "echo", "fail", "http", "sleep", "todo_store"]
+        [
+            "agent",
+            "calculator",
+            "echo",
+            "fail",
+            "http",
+            "llm",
+            "sleep",
+            "todo_store"
+        ]
     );
     let tried = home.json(r#"tools call calculator --input {"expression":"6*7"} -o json"#);
     assert_eq!(keys(&tried), ["duration_ms", "error", "output", "success"]);

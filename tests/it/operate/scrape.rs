@@ -124,8 +124,16 @@ fn is_known(label: &str, value: &str) -> bool {
             "signal",
             "approval",
             "ask",
+            // budgets
+            "usd",
+            "tokens",
+            "model_calls",
+            "tool_calls",
+            "time",
         ]),
         "tool" => among(&[
+            "agent",
+            "llm",
             "calculator",
             "echo",
             "fail",
