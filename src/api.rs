@@ -24,6 +24,7 @@ mod fallback;
 mod health;
 mod identity;
 mod key;
+mod language_models;
 mod links;
 mod mcp;
 mod measure;
@@ -67,6 +68,7 @@ pub fn router(api: Api) -> Router {
         .merge(events::routes())
         .merge(waits::routes())
         .merge(plans::routes())
+        .merge(language_models::routes())
         .merge(tools::routes())
         .merge(work::routes())
         .merge(openapi::routes())

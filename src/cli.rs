@@ -24,6 +24,7 @@ mod format;
 mod health;
 mod interrupt;
 mod mcp;
+mod models;
 mod place;
 mod plan;
 mod plans;
@@ -88,6 +89,8 @@ enum Command {
     Runs(runs::Command),
     /// List the steps that wait for an approval, an answer or a signal
     Waits(waits::Arguments),
+    /// List and try language models
+    Models(models::Arguments),
     /// List, show and try tools, and force their circuit breakers
     #[command(subcommand)]
     Tools(tools::Command),
@@ -161,7 +164,7 @@ fn start_logging(cli: &Cli) -> Result<(), telemetry::Error> {
         // `--log` is one of the settings that this command checks.
         Command::Config(_) => return telemetry::start(DEFAULT_FILTER, telemetry::Format::Auto),
         // A user who forces a breaker needs no warning that it changed.
-        Command::Tools(_) => "error",
+        Command::Tools(_) | Command::Models(_) => "error",
         _ => DEFAULT_FILTER,
     };
     let filter = cli.log.as_deref().unwrap_or(default);
@@ -174,6 +177,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Run(arguments) => block_on(run::run(arguments)),
         Command::Runs(command) => block_on(runs::run(command)),
         Command::Waits(arguments) => block_on(waits::run(arguments)),
+        Command::Models(arguments) => block_on(models::run(arguments)),
         Command::Tools(command) => block_on(tools::run(command)),
         Command::Work(arguments) => block_on(work::run(arguments)),
         Command::Workers(arguments) => block_on(workers::run(arguments)),

@@ -19,6 +19,7 @@ pub mod config;
 pub mod life;
 pub mod live;
 pub mod metrics;
+mod model_view;
 pub mod node;
 pub mod output;
 pub mod plan_file;

@@ -84,7 +84,9 @@ pub fn install() -> Result<(), Error> {
 pub fn render() -> Option<String> {
     let exporter = EXPORTER.get()?;
     exporter.process.collect();
-    Some(exporter.handle.render())
+    // The recorder's counters have no fractions, so money is summed in a gauge that only grows.
+    let text = exporter.handle.render();
+    Some(text.replace("_usd_total gauge\n", "_usd_total counter\n"))
 }
 
 /// Does the upkeep for as long as the process lives, also when one round of it panics.

@@ -58,7 +58,7 @@ fn last_error(view: &ToolView) -> Option<LastError> {
     Some(failure(error, name))
 }
 
-fn failure(error: &tools::LastError, origin: Option<&Arc<str>>) -> LastError {
+pub(crate) fn failure(error: &tools::LastError, origin: Option<&Arc<str>>) -> LastError {
     LastError {
         at: error.at,
         message: error.message.to_string(),

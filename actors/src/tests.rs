@@ -20,6 +20,7 @@ mod handover;
 mod leasing;
 mod links;
 mod member;
+mod models;
 mod operating;
 mod owning;
 mod plans;

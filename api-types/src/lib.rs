@@ -20,6 +20,7 @@ mod error;
 mod event;
 mod health;
 mod metrics;
+mod model;
 mod names;
 mod operate;
 mod plan;
@@ -41,6 +42,7 @@ pub use error::{ApiError, ErrorType};
 pub use event::{Event, EventMessage};
 pub use health::{Check, Condition, Health, Live, Ready, System};
 pub use metrics::{ExecutionSummary, MetricsSummary, PlannerSummary, RunsSummary, ToolsSummary};
+pub use model::{LanguageModel, ModelPrice, ModelPrompt, ModelTokens, ModelTrial};
 pub use operate::{Draining, LogLevel};
 pub use plan::{StoredPlan, StoredPlanSummary};
 pub use run::{

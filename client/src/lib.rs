@@ -34,6 +34,7 @@ mod bench;
 mod error;
 mod events;
 mod follow;
+mod models;
 mod operate;
 mod outage;
 mod plans;

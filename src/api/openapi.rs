@@ -67,6 +67,7 @@ pub(super) fn under_base<S>(
     tags(
         (name = "runs", description = "Submit, read and change runs"),
         (name = "plans", description = "Plans that are stored under a name, to start runs with them"),
+        (name = "models", description = "The language models that steps can use"),
         (name = "tools", description = "The tools that steps can call, and their circuit breakers"),
         (name = "workers", description = "Declare your own tools, and carry out their tasks"),
         (name = "health", description = "Health checks"),
@@ -148,9 +149,11 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         possible.push("401");
         operation.insert("security".to_owned(), json!([{ "token": roles }]));
     }
-    if ["/runs", "/waits", "/plans", "/tools", "/work", "/answer"]
-        .iter()
-        .any(|part| path.contains(part))
+    if [
+        "/runs", "/waits", "/plans", "/tools", "/models", "/work", "/answer",
+    ]
+    .iter()
+    .any(|part| path.contains(part))
     {
         possible.push("503");
     }

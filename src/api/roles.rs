@@ -60,6 +60,9 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/plans/{name}/pause", OPERATE),
     ("POST", "/plans/{name}/resume", OPERATE),
     ("POST", "/tools/{name}/breaker", OPERATE),
+    // It spends money outside of all budgets.
+    ("POST", "/models/{name}/try", OPERATE),
+    ("POST", "/models/{name}/reset", OPERATE),
     ("POST", "/work", WORK),
     ("PUT", "/work/{task}/output", WORK),
     ("PUT", "/tools/{name}", WORK),

@@ -2,7 +2,7 @@
 //!
 //! A data directory and a server return the same description of a tool; `show` turns it into text.
 
-mod local;
+pub(super) mod local;
 mod remote;
 mod show;
 

@@ -8,6 +8,7 @@
 mod agents;
 mod damaged;
 mod home;
+mod label_budgets;
 mod names;
 mod operate;
 #[allow(dead_code, reason = "another test binary uses the rest of it")]

@@ -10,6 +10,7 @@ mod documents;
 mod examples;
 mod http;
 mod mcp;
+mod models;
 pub(crate) mod operate;
 mod planner;
 mod plans;

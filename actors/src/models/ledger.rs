@@ -297,7 +297,7 @@ impl Account {
 
 fn unusable(error: impl std::fmt::Display) -> ToolError {
     ToolError::new(
-        ErrorKind::Unavailable,
+        ErrorKind::Transient,
         format!("cannot update the budget of a label: {error}"),
     )
 }

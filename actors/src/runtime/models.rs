@@ -42,6 +42,11 @@ pub struct ModelTried {
 }
 
 impl Runtime {
+    #[cfg(test)]
+    pub(crate) fn services(&self) -> &crate::services::Services {
+        &self.services
+    }
+
     /// The models, by name.
     pub fn models(&self) -> Vec<ModelView> {
         let tools = self.services.tools.current();

@@ -18,6 +18,8 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("delete", "/plans/{name}", Role::Admin),
     ("post", "/tools/{name}/test", Role::Submit),
     ("post", "/tools/{name}/breaker", Role::Operate),
+    ("post", "/models/{name}/try", Role::Operate),
+    ("post", "/models/{name}/reset", Role::Operate),
     ("put", "/tools/{name}", Role::Work),
     ("delete", "/tools/{name}", Role::Admin),
     ("post", "/work", Role::Work),

@@ -23,7 +23,8 @@ pub(super) async fn view(name: &str, data: &Data) -> Result<Tool, Failure> {
     look_at(data, async |node: &Node| view_of(name, node)).await
 }
 
-async fn look_at<T>(
+/// Works with the node of the data directory, or with a new one in memory if nothing is stored.
+pub(in crate::cli) async fn look_at<T>(
     data: &Data,
     look: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
 ) -> Result<T, Failure> {

@@ -107,6 +107,11 @@ impl Reader {
         if let Some((_, advice)) = TABLES.iter().find(|(table, _)| *table == name) {
             return (*advice).to_owned();
         }
+        if is_below(name, "models") {
+            return format!(
+                "unknown section [{name}]; write [models.NAME] with a name without dots"
+            );
+        }
         match nearest(name, sections.iter().copied()) {
             Some(meant) => format!("unknown section [{name}]; did you mean [{meant}]?"),
             None => format!(

@@ -20,7 +20,7 @@ pub(super) fn store_in(server: &Server, database: &str) -> String {
 
 /// Waits until no shard moves any more and all nodes know it: a run names the node that has it.
 #[allow(clippy::disallowed_methods, reason = "time is real here")]
-fn rest(nodes: &[Node]) {
+pub(super) fn rest(nodes: &[Node]) {
     let mut before = (Value::Null, Instant::now());
     eventually("shards rest", || {
         let mut views = nodes.iter().map(|node| node.cluster()["shards"].take());

@@ -89,6 +89,10 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/plans", "/plans?limit=1", "", 200),
     ("GET", "/plans/{name}", "/plans/one", "", 200),
     ("DELETE", "/plans/{name}", "/plans/one", "", 200),
+    ("GET", "/models", "/models", "", 200),
+    // models.rs has a node with models.
+    ("POST", "/models/{name}/try", "/models/m/try", "", 404),
+    ("POST", "/models/{name}/reset", "/models/m/reset", "", 404),
     ("GET", "/tools", "/tools", "", 200),
     ("GET", "/tools/{name}", "/tools/echo", "", 200),
     (

@@ -1,0 +1,178 @@
+//! Requests and responses that the fake provider does not cover.
+
+use crane_core::{Timestamp, limits};
+use serde_json::Value;
+
+use super::*;
+use crate::decoder::Decoder;
+use crate::{failure, schema};
+
+fn provider(wire: Wire) -> Provider {
+    Provider {
+        wire,
+        url: "https://api.openai.com/v1".parse().unwrap(),
+        model: "m".into(),
+    }
+}
+
+fn decode(wire: Wire, response: &str, piece: usize) -> Result<Completion, ModelFailure> {
+    let (provider, mut on_text) = (provider(wire), |_: &str| {});
+    let mut decoder = Decoder::new(&provider, &mut on_text);
+    response
+        .as_bytes()
+        .chunks(piece)
+        .try_for_each(|bytes| decoder.feed(bytes))?;
+    decoder.finish()
+}
+
+fn body_after(wire: Wire, reply: Reply) -> Value {
+    let mut request = question();
+    extend(&mut request, reply);
+    (wire.format().body)(&provider(wire), &request)
+}
+
+fn of_deltas(deltas: &[Value]) -> Reply {
+    let events: Vec<_> = deltas
+        .iter()
+        .map(|delta| format!("data: {}\n\n", json!({"choices": [{"delta": delta}]})))
+        .collect();
+    decode(Wire::OpenAi, &(events.concat() + "data: [DONE]"), 7)
+        .unwrap()
+        .reply
+}
+
+#[test]
+fn reads_events_that_are_split_anywhere() {
+    let stream = "\u{feff}data:{\"choices\":\r\ndata: [{\"delta\":{\"content\":\"grüß\"}}]}\r\n\r\n\
+                  : comment\r\n\r\nevent: ping\r\ndata: {}\r\n\r\ndata: [DONE]";
+    for piece in 1..stream.len() {
+        assert_eq!(
+            decode(Wire::OpenAi, stream, piece).unwrap().reply.text,
+            "grüß"
+        );
+    }
+}
+
+#[test]
+fn refuses_what_is_not_an_answer_or_too_large() {
+    for wire in Wire::ALL {
+        for response in ["", "<html>", "{}", "[1]", "data: 1\n\n", "data: [DONE]\n\n"] {
+            assert_eq!(
+                decode(wire, response, 9).unwrap_err().error.kind,
+                ErrorKind::Disconnected
+            );
+        }
+    }
+    let endless = "x".repeat(limits::MODEL_EVENT_BYTES + 1);
+    assert_eq!(
+        decode(Wire::OpenAi, &endless, 1 << 16)
+            .unwrap_err()
+            .error
+            .kind,
+        ErrorKind::Permanent
+    );
+}
+
+#[test]
+fn keeps_calls_apart_when_their_pieces_alternate_or_ids_repeat() {
+    let pieces = [
+        (0, "c", "a", "{\"x\""),
+        (1, "c", "b", "{\"y\""),
+        (0, "new", "", ":1}"),
+        (1, "c", "b", ":2}"),
+        (1, "c", "b", "{}"),
+        (2, "", "c", ""),
+    ];
+    let reply = of_deltas(&pieces.map(|(index, id, name, arguments)| {
+        let function = json!({"name": name, "arguments": arguments});
+        json!({"tool_calls": [{"index": index, "id": id, "function": function}]})
+    }));
+    let calls: Vec<_> = reply
+        .calls
+        .iter()
+        .map(|call| format!("{}{}", call.name, call.arguments))
+        .collect();
+    assert_eq!(calls, ["a{\"x\":1}", "b{\"y\":2}", "b{}", "c{}"]);
+}
+
+#[test]
+fn returns_reasoning_under_the_names_that_it_came_with() {
+    let detail = |text: &str| json!([{"type": "reasoning.text", "index": 0, "text": text}]);
+    let reply =
+        of_deltas(&["a", "b"].map(
+            |text| json!({"content": "x", "reasoning": text, "reasoning_details": detail(text)}),
+        ));
+    let body = body_after(Wire::OpenAi, reply);
+    assert_eq!(body["messages"][2]["reasoning"], "ab");
+    assert_eq!(body["messages"][2]["reasoning_details"], detail("ab"));
+    assert_eq!(body["max_completion_tokens"], 100);
+}
+
+#[test]
+fn returns_parts_whole_and_in_their_order() {
+    let blocks = json!([
+        {"type": "thinking", "thinking": "a", "signature": "1"},
+        {"type": "text", "text": "one"},
+        {"type": "tool_use", "id": "call_1_0", "name": "add", "input": {"z": 1, "a": 2}},
+        {"type": "redacted_thinking", "data": "2"},
+        {"type": "text", "text": "two"},
+    ]);
+    let mut reply = decode(Wire::Anthropic, &json!({"content": blocks}).to_string(), 9)
+        .unwrap()
+        .reply;
+    let sent =
+        |reply: &Reply| body_after(Wire::Anthropic, reply.clone())["messages"][1]["content"].take();
+    assert_eq!(sent(&reply).to_string(), blocks.to_string());
+    // As after a secret was hidden.
+    reply.text = "üü***".into();
+    assert_eq!(sent(&reply)[4]["text"], "ü***");
+}
+
+#[test]
+fn is_strict_only_where_the_schema_qualifies() {
+    let open =
+        json!({"type": "object", "properties": {"team": {"enum": ["a"]}}, "required": ["team"]});
+    let closed = schema::closed(&open, true).unwrap();
+    assert_eq!(closed["additionalProperties"], false);
+    assert_eq!(schema::openai_format(&closed)["strict"], true);
+    assert_eq!(
+        schema::openai_format(&open),
+        json!({"name": "answer", "strict": false, "schema": open})
+    );
+    for other in [
+        json!({"type": "object"}),
+        json!({"type": "object", "properties": {}, "required": ["a"]}),
+        json!({"type": "number", "minimum": 1}),
+        json!(true),
+    ] {
+        assert_eq!(schema::closed(&other, true), None, "{other}");
+    }
+}
+
+#[test]
+fn reads_a_pause_in_all_its_forms() {
+    let gemini = r#"[{"error": {"details": [{}, {"retryDelay": "3s"}]}}]"#;
+    for (name, value, body, millis) in [
+        ("retry-after", "1.5", "", Some(1_500)),
+        ("retry-after-ms", "250", "", Some(250)),
+        (
+            "retry-after",
+            "Thu, 01 Jan 1970 00:00:09 GMT",
+            "",
+            Some(9_000),
+        ),
+        ("retry-after", "inf", "", Some(600_000)),
+        ("retry-after", "NaN", "", None),
+        ("retry-after", "-1", gemini, Some(3_000)),
+    ] {
+        let headers = [(name.parse().unwrap(), value.parse().unwrap())]
+            .into_iter()
+            .collect();
+        let error = failure::of_response(429, &headers, body, Timestamp(0)).error;
+        assert_eq!(
+            error.retry_after,
+            millis.map(Duration::from_millis),
+            "{value}"
+        );
+    }
+}

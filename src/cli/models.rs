@@ -1,0 +1,206 @@
+//! `crane models`: lists the language models, asks one outside of any run, and resets its breaker.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use crane_api_types::{LanguageModel, ModelPrompt, ModelTrial};
+use crane_core::money::Usd;
+
+use super::failure::{FAILED, Failure};
+use super::format::{Format, Shape};
+use super::remote::{Found, Place, attend};
+use super::session;
+use super::tools::local::look_at;
+use crate::model_view;
+use crate::node::Node;
+use crate::output::{self, Table};
+
+/// List and try language models
+#[derive(Debug, Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:\n  crane models\n  crane models try fast\n  \
+    crane models try fast --prompt 'What is a crane?' --server http://127.0.0.1:8080"
+)]
+pub(super) struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
+
+    #[command(flatten)]
+    list: List,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List the models with the states of their breakers (the default)
+    List(List),
+    /// Ask a model once, to check its URL, name and key
+    Try {
+        #[command(flatten)]
+        model: Target,
+
+        /// What to ask; by default a short greeting
+        #[arg(long, value_name = "TEXT")]
+        prompt: Option<String>,
+    },
+    /// Close a model's breaker, so that calls go through again
+    Reset(Target),
+}
+
+#[derive(Debug, Args)]
+struct List {
+    /// How to print it
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Format,
+
+    #[command(flatten)]
+    place: Place,
+}
+
+#[derive(Debug, Args)]
+struct Target {
+    /// The model, as in the configuration
+    #[arg(value_name = "NAME")]
+    name: String,
+
+    /// How to print the outcome
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Shape,
+
+    #[command(flatten)]
+    place: Place,
+}
+
+/// Executes one of the commands.
+pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
+    match arguments.command.unwrap_or(Command::List(arguments.list)) {
+        Command::List(arguments) => list(arguments).await,
+        Command::Try { model, prompt } => try_model(model, ModelPrompt { prompt }).await,
+        Command::Reset(model) => reset(model).await,
+    }
+}
+
+async fn list(arguments: List) -> Result<u8, Failure> {
+    let models = match arguments.place.find()? {
+        Found::Data(data) => {
+            look_at(&data, async |node: &Node| {
+                Ok(model_view::list(node.runtime()))
+            })
+            .await?
+        }
+        Found::Server(server) => attend(async { Ok(server.client.models().await?) }).await?,
+    };
+    match arguments.output {
+        Format::Json => output::print_json(&models)?,
+        Format::Table if models.is_empty() => output::note(model_view::NO_MODELS),
+        Format::Table => output::print(&table(&models))?,
+        Format::Ids => models
+            .iter()
+            .try_for_each(|model| output::print(&model.name))?,
+    }
+    Ok(0)
+}
+
+fn table(models: &[LanguageModel]) -> String {
+    let mut table = Table::new(["NAME", "BREAKER", "WIRE", "MODEL", "PRICE IN/OUT", "URL"]);
+    for model in models {
+        let price = model
+            .price
+            .as_ref()
+            .map(|price| format!("{}/{}", dollars(price.input), dollars(price.output)));
+        table.row([
+            model.name.clone() + if model.default { " (default)" } else { "" },
+            model.breaker.state.as_str().to_owned(),
+            model.wire.clone(),
+            model.model.clone(),
+            price.unwrap_or_else(|| "-".to_owned()),
+            model.url.clone(),
+        ]);
+    }
+    let failing = models
+        .iter()
+        .filter(|model| model.breaker.failures_in_a_row > 0);
+    let errors = failing.filter_map(|model| model.last_error.as_ref());
+    errors.fold(table.render(), |text, error| {
+        format!("{text}\n{} {}", error.at, error.message)
+    })
+}
+
+async fn try_model(target: Target, prompt: ModelPrompt) -> Result<u8, Failure> {
+    let name = &target.name;
+    let trial = match target.place.find()? {
+        // A stored breaker must not hide that a changed configuration works.
+        Found::Data(data) => {
+            let ask = async |node: &Node| {
+                model_view::trial(node.runtime(), name, prompt)
+                    .await
+                    .map_err(Failure::failed)
+            };
+            session::without_data(&data, ask).await?
+        }
+        Found::Server(server) => {
+            attend(async { Ok(server.client.try_model(name, &prompt).await?) }).await?
+        }
+    };
+    match (target.output, &trial.error) {
+        (Shape::Json, _) => output::print_json(&trial)?,
+        (Shape::Text, Some(error)) => output::note(&format!("error: {error}")),
+        (Shape::Text, None) => {
+            let is_unsafe = |letter: char| letter.is_control() && !matches!(letter, '\n' | '\t');
+            output::print(
+                &trial
+                    .text
+                    .as_deref()
+                    .unwrap_or_default()
+                    .replace(is_unsafe, ""),
+            )?;
+            output::note(&summary(name, &trial));
+        }
+    }
+    Ok(if trial.success { 0 } else { FAILED })
+}
+
+fn summary(name: &str, trial: &ModelTrial) -> String {
+    let took = Duration::try_from_secs_f64(trial.duration_ms / 1e3).unwrap_or_default();
+    let mut facts = vec![format!("{name} answered in {}", output::duration(took))];
+    facts.push(match &trial.usage {
+        Some(usage) => format!("{} tokens in, {} out", usage.input, usage.output),
+        None => "usage not reported".to_owned(),
+    });
+    facts.extend(trial.cost_usd.map(dollars));
+    facts.extend(
+        trial
+            .stop
+            .iter()
+            .filter(|stop| *stop != "end")
+            .map(|stop| format!("stopped by {stop}")),
+    );
+    facts.join(", ")
+}
+
+fn dollars(amount: f64) -> String {
+    Usd::from_dollars(amount).unwrap_or_default().to_string()
+}
+
+async fn reset(target: Target) -> Result<u8, Failure> {
+    let name = &target.name;
+    let model = match target.place.find()? {
+        Found::Data(data) => {
+            look_at(&data, async |node: &Node| {
+                model_view::reset(node.runtime(), name).map_err(Failure::failed)
+            })
+            .await?
+        }
+        Found::Server(server) => {
+            attend(async { Ok(server.client.reset_model(name).await?) }).await?
+        }
+    };
+    match target.output {
+        Shape::Json => output::print_json(&model)?,
+        Shape::Text => output::print(&format!(
+            "the breaker of {name} is {}",
+            model.breaker.state.as_str()
+        ))?,
+    }
+    Ok(0)
+}

@@ -1,0 +1,115 @@
+//! `[models]` and `crane models`, on a data directory and at a server.
+
+use crane_models::Wire;
+use crane_models::testing::{FakeProvider, ProviderFault, Scripted};
+use serde_json::json;
+
+use crate::program::Home;
+use crate::program::serving::Serving;
+
+fn configured() -> (Home, FakeProvider) {
+    let provider = FakeProvider::start(|asked| match asked.prompt() {
+        "fail" => Scripted::fault(ProviderFault::Status(
+            503,
+            format!("not for {}", asked.key().unwrap()),
+        )),
+        _ => Scripted::text("Hello!").tokens(1_000, 100),
+    });
+    let home = Home::new();
+    home.file("key", "sk-the-key\n");
+    let rest = "key = 'secret://KEY'\nprice = { input = 0.5, output = 2 }\n\
+                [secrets.KEY]\nfile = 'key'\n[budgets.labels.customer]\nrequired = true\n";
+    home.file("crane.toml", provider.toml("fast", Wire::Anthropic) + rest);
+    (home, provider)
+}
+
+#[test]
+fn lists_tries_and_resets_models_here_and_at_a_server() {
+    let (home, _provider) = configured();
+    let serving = Serving::start(&home);
+    for place in [
+        format!("--server http://{}", serving.address),
+        "--data here".to_owned(),
+    ] {
+        let model = &home.json(&format!("models -o json {place}"))[0];
+        assert_eq!(
+            model["price"],
+            json!({"input": 0.5, "cached": 0.5, "output": 2.0})
+        );
+        assert!(
+            home.crane(&format!("models {place}"))
+                .stdout
+                .contains("fast (default)")
+        );
+        let tried = home.crane(&format!("models try fast {place}"));
+        assert_eq!((tried.code, tried.stdout.as_str()), (Some(0), "Hello!\n"));
+        assert!(
+            tried.stderr.contains("1000 tokens in, 100 out, $0.0007"),
+            "{tried:?}"
+        );
+        for (words, message) in [
+            ("fast --prompt fail", "not for ***"),
+            ("slow", "the models are fast"),
+        ] {
+            let failed = home.crane(&format!("models try {words} {place}"));
+            assert!(
+                failed.code == Some(1) && failed.stderr.contains(message),
+                "{failed:?}"
+            );
+        }
+        assert_eq!(
+            home.json(&format!("models reset fast -o json {place}"))["breaker"]["state"],
+            "closed"
+        );
+    }
+    assert!(!home.path("here").exists());
+    let metrics = serving.ask("GET", "/metrics", "", b"").text();
+    for line in [
+        r#"crane_model_calls_total{model="fast",outcome="success"} 1"#,
+        r#"crane_model_calls_total{model="fast",outcome="overloaded"} 1"#,
+        r#"crane_model_tokens_total{model="fast",kind="input"} 1000"#,
+        r#"crane_model_cost_usd_total{model="fast"} 0.0007"#,
+        r#"crane_model_first_token_seconds_count{model="fast"} 1"#,
+        "# TYPE crane_model_cost_usd_total counter",
+    ] {
+        assert!(metrics.lines().any(|shown| shown == line), "{line}");
+    }
+}
+
+#[test]
+fn refuses_a_run_without_a_required_label() {
+    let (home, _provider) = configured();
+    let serving = Serving::start(&home);
+    let mut run = json!({"plan": {"steps": [{"id": "a", "tool": "echo"}]}});
+    let refused = serving.post("/runs", &run);
+    assert_eq!(refused.status, 422);
+    assert!(refused.text().contains("labels.customer"));
+    run["labels"] = json!({"customer": "acme"});
+    serving.submit(&run);
+}
+
+#[test]
+fn explains_mistakes_in_models_without_repeating_a_key() {
+    let home = Home::new();
+    for (text, message) in [
+        ("[models.a]", "missing wire"),
+        ("[models.a]\nwire = 'gpt'", "use openai, openai-responses"),
+        ("[models.a]\nkey = 'sk-123'", "must refer to a secret"),
+        ("[models.a]\nkey = 'secret://K'", "add [secrets.K]"),
+        ("[models.a]\nurl = 'http://a/v1?key=sk-123'", "credentials"),
+        ("[models.a]\nprice = { input = 1 }", "missing output"),
+        ("[models.a]\nprice = { input = -0.5 }", "got -0.5"),
+        ("[models.a]\ncontex = 1", "did you mean"),
+        ("[models.\"gpt-4.1\"]\nwire = 'openai'", "without dots"),
+        ("[models.default]\nwire = 'openai'", "cannot be named"),
+        ("[models]\ndefault = ['b']", "unknown model \"b\""),
+    ] {
+        home.file("crane.toml", text);
+        let ended = home.crane("models");
+        assert_eq!(ended.code, Some(2), "{ended:?}");
+        assert!(
+            ended.stderr.contains(message) && !ended.stderr.contains("sk-123"),
+            "{ended:?}"
+        );
+    }
+}
