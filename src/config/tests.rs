@@ -100,7 +100,6 @@ fn every_field_is_read_from_the_file() {
         format = "json"
     "#;
     let Config {
-        models: _,
         node,
         api,
         limits,

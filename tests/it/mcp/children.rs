@@ -57,7 +57,11 @@ fn wait_until_put_off(node: &Serving, id: &str) {
 
 fn kill_server(home: &Home) {
     let pid = written_pid(home);
-    kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap(), Signal::KILL).unwrap();
+    kill_process(
+        Pid::from_raw(pid.parse().expect("a number")).expect("a process id"),
+        Signal::KILL,
+    )
+    .expect("the server runs");
     wait_until_gone(&pid);
 }
 

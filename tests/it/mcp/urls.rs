@@ -15,7 +15,7 @@ fn next_call(server: &Server, session: &str) -> Request {
             continue;
         }
         let message = request.json();
-        let (status, result) = match message["method"].as_str().unwrap() {
+        let (status, result) = match message["method"].as_str().unwrap_or_default() {
             "tools/call" => return request,
             "server/discover" => ("400 Bad Request", json!(null)),
             "initialize" => {
