@@ -63,7 +63,7 @@ fn support_refunds_after_an_approval() {
     });
     let home = home_with(&provider);
     let mut running = home.start(&run("support.yaml"));
-    running.wait_for("Call refund with");
+    running.wait_for("crane runs approve");
     let id = home.crane("runs list -o ids").stdout;
     assert_eq!(home.crane(&format!("runs approve {id}")).code, Some(0));
     let ended = running.end();
