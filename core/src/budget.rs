@@ -265,6 +265,16 @@ impl Budget {
         }
     }
 
+    /// With what was spent in place of the limits that it has passed.
+    pub(crate) fn at_least(self, mut spent: Amounts) -> Self {
+        // Users see a limit in whole milliseconds.
+        spent[BudgetKind::Time] = spent[BudgetKind::Time] / 1_000 * 1_000;
+        Self {
+            limits: BudgetKind::ALL.map(|kind| Some(self.limit(kind)?.max(spent[kind]))),
+            ..self
+        }
+    }
+
     /// The first limit that is higher than a run may ask for.
     pub fn above(&self, most: &Self) -> Option<Finding> {
         BudgetKind::ALL.into_iter().find_map(|kind| {

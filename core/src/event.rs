@@ -297,6 +297,8 @@ pub enum Event {
     BudgetSet {
         /// All of it.
         budget: Box<Budget>,
+        /// The node's limit on the time of a run, which holds with any `on_exhausted`.
+        max_time_us: Option<u64>,
     },
     /// The step has met the limit of a budget.
     BudgetExhausted {

@@ -68,7 +68,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             format!("not done yet, {status} {}", duration(at.since(record.at)))
         }
         Event::SignalReceived { name, .. } => received(run, record, name),
-        Event::BudgetSet { budget } => format!("the budget is {}", spending::limits(budget)),
+        Event::BudgetSet { budget, .. } => format!("the budget is {}", spending::limits(budget)),
         // The events before and after them have the news.
         Event::ModelCalled(_)
         | Event::ModelSettled(_)

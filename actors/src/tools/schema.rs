@@ -4,11 +4,16 @@
 //! read `todo_id is required`. Every finding becomes such a sentence here and nowhere else, whether
 //! a plan is checked, a step starts or a tool is tried.
 
+mod effort;
+
 use std::fmt;
 
+use crane_core::limits;
 use jsonschema::ValidationError;
 use jsonschema::error::{TypeKind, ValidationErrorKind as Kind};
 use serde_json::Value;
+
+use effort::Effort;
 
 /// Longest value that a sentence quotes, in characters.
 const QUOTED_CHARS: usize = 80;
@@ -16,6 +21,7 @@ const QUOTED_CHARS: usize = 80;
 /// A compiled JSON Schema.
 pub(crate) struct Schema {
     validator: jsonschema::Validator,
+    effort: Effort,
     /// The schema as declared, for the names of its fields.
     source: Value,
 }
@@ -29,17 +35,30 @@ impl Schema {
         let validator = jsonschema::draft202012::new(source).map_err(|error| error.to_string())?;
         Ok(Self {
             validator,
+            effort: Effort::of(source),
             source: source.clone(),
         })
     }
 
     /// Whether the input is valid.
     pub(crate) fn accepts(&self, input: &Value) -> bool {
-        self.validator.is_valid(input)
+        self.effort
+            .allows(input, limits::SCHEMA_FUEL, |copy| _ = copy.is_valid(input))
+            && self.validator.is_valid(input)
     }
 
     /// Everything that is wrong with the input: a JSON pointer and a whole sentence.
     pub(crate) fn findings(&self, input: &Value) -> Vec<(String, String)> {
+        if self.accepts(input) {
+            return Vec::new();
+        }
+        if !self.effort.allows(input, limits::FINDINGS, |copy| {
+            copy.iter_errors(input).for_each(drop)
+        }) {
+            let problem =
+                "the value does not fit its schema, or nests too deeply to be checked against it";
+            return vec![(String::new(), problem.to_owned())];
+        }
         self.validator
             .iter_errors(input)
             .map(|error| (error.instance_path().to_string(), self.sentence(&error)))
@@ -234,6 +253,25 @@ mod tests {
         let findings = Schema::compile(schema).unwrap().findings(input);
         let sentences: Vec<&str> = findings.iter().map(|(_, sentence)| &**sentence).collect();
         assert_eq!(sentences, [wanted], "{schema}");
+    }
+
+    #[test]
+    fn gives_up_when_each_level_doubles_the_work() {
+        let node =
+            |op| json!({"type": "object", "properties": {"a": {"$ref": "#"}, "op": {"const": op}}});
+        let schema = Schema::compile(&json!({"anyOf": [node("and"), node("or")]})).unwrap();
+        let nested = |leaf| (0..40).fold(leaf, |inner, _| json!({ "a": inner }));
+        assert!(schema.accepts(&nested(json!({}))));
+        assert!(
+            schema.findings(&nested(json!(1)))[0]
+                .1
+                .contains("too deeply")
+        );
+        assert!(
+            !schema.findings(&json!({"a": 1}))[0]
+                .1
+                .contains("too deeply")
+        );
     }
 
     /// Each case is the schema of the field `x`, its value, and the sentence.

@@ -52,6 +52,10 @@ pub struct Reservation {
     pub reserved_tokens: u64,
     /// Their price, if the model has one.
     pub reserved_usd: Option<Usd>,
+    /// What `on_exhausted: finish` keeps for the last answer of its agent from now on.
+    pub kept_tokens: Option<u64>,
+    /// Their price.
+    pub kept_usd: Option<Usd>,
 }
 
 /// How a request to a model has ended. A request without this event costs its reservation.

@@ -13,7 +13,13 @@ pub const ANSWER_REPAIRS: usize = 2;
 /// Most tokens of an answer, if neither the step nor the model has `max_output`.
 pub const ANSWER_TOKENS: u64 = 4_096;
 /// A budget that has room for fewer tokens of output is used up.
-pub const SHORTEST_ANSWER_TOKENS: u64 = 256;
+pub const SHORTEST_ANSWER_TOKENS: u64 = 32;
+/// Tokens of output that `on_exhausted: finish` keeps for the last answer of each agent.
+pub const LAST_ANSWER_TOKENS: u64 = 256;
+/// References that the check of an answer or an input against its schema may follow.
+pub const SCHEMA_FUEL: usize = 100_000;
+/// Further ones for each value in it.
+pub const SCHEMA_FUEL_PER_VALUE: usize = 32;
 /// Bytes of a tool's output that a model gets.
 pub const RESULT_BYTES: usize = 64 << 10;
 /// Of a larger output a model gets only the size, since the whole is read for each request.

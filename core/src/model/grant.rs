@@ -29,7 +29,8 @@ pub(crate) struct Grant {
     pub(crate) plan: Option<String>,
     description: String,
     pub(crate) schema: Value,
-    approve: Approve,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    approve: Option<Approve>,
     destructive: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) delivery: Option<Delivery>,
@@ -45,7 +46,7 @@ impl Grant {
                 .iter()
                 .any(|read| read.eq_ignore_ascii_case(method))
         };
-        match self.approve {
+        match self.approve.unwrap_or_default() {
             Approve::Always => true,
             Approve::Never => false,
             Approve::Destructive if self.name == "http" => {
@@ -66,7 +67,7 @@ impl Grant {
 
     /// An entry of `tools`.
     fn read(written: &Value, catalog: &dyn ToolCatalog) -> Result<Self, String> {
-        let entry = match written {
+        let mut entry = match written {
             Value::String(name) => Self {
                 name: name.clone(),
                 ..Self::default()
@@ -78,6 +79,16 @@ impl Grant {
             catalog
                 .check_schema(&entry.schema)
                 .map_err(|problem| format!("the schema {problem}"))?;
+        }
+        if let Some(schema) = entry
+            .schema
+            .as_object_mut()
+            .filter(|schema| schema.contains_key("properties"))
+        {
+            // A schema that leaves a field out is meant to keep the model from setting it.
+            schema
+                .entry("additionalProperties")
+                .or_insert(Value::Bool(false));
         }
         match (&entry.plan, entry.name.is_empty()) {
             (None, true) => Err("missing tool: add \"name\" or \"plan\"".to_owned()),
@@ -117,15 +128,14 @@ pub(crate) struct Grantable<'a> {
 
 impl Grantable<'_> {
     /// The tools of all entries, sorted. Where several entries match a tool, an object comes before a string, and a
-    /// name before a pattern.
+    /// name before a pattern, and a longer pattern before a shorter one. Later ones fill in the rules that it lacks.
     pub(crate) fn all(&self, written: &[Value]) -> Result<Vec<Grant>, String> {
         let mut entries: Vec<&Value> = written.iter().collect();
         entries.sort_by_key(|entry| {
+            let pattern = entry["name"].as_str().filter(|name| name.contains('*'));
             (
                 entry.is_string(),
-                entry["name"]
-                    .as_str()
-                    .is_some_and(|name| name.contains('*')),
+                pattern.map(|pattern| std::cmp::Reverse(pattern.len())),
             )
         });
         let mut grants = BTreeMap::new();
@@ -140,6 +150,9 @@ impl Grantable<'_> {
                         "\"{first}\" and \"{second}\" have the same name for a model; leave one out"
                     ));
                 }
+                first.approve = first.approve.or(grant.approve);
+                first.delivery = first.delivery.or(grant.delivery);
+                first.timeout = first.timeout.take().or(grant.timeout);
             }
         }
         let (count, most) = (grants.len(), limits::AGENT_TOOLS);

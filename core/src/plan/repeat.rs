@@ -117,7 +117,7 @@ impl Reader<'_> {
                 );
                 return None;
             }
-            StepKind::Tool if !is_agent => {
+            StepKind::Tool if !is_agent && given(fields, "budget").is_none() => {
                 let step = self.work(kind, fields, reading)?;
                 let condition = self.condition(reading.here, until, reading)?;
                 (step, condition)

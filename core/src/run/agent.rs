@@ -143,7 +143,12 @@ impl Run {
         };
         let round = self.parts_of_round(agent);
         let Some(answer) = last.filter(is_answer) else {
-            self.check_progress(&round)?;
+            let is_finishing = self
+                .budget_owners(agent)
+                .any(|owner| self.ledger.account(owner).exhausted.is_some());
+            if !is_finishing {
+                self.check_progress(&round)?;
+            }
             return add(turn + 1, Vec::new());
         };
         let reply = self.reply(answer.first).unwrap_or_default();
@@ -177,11 +182,11 @@ impl Run {
             let state = self
                 .step(part.first)
                 .filter(|state| state.status == StepStatus::Failed)?;
-            // These are decisions of people, and no mistakes of the model.
+            // That is the decision of a person, and not a mistake of the model.
             state
                 .error
                 .as_ref()
-                .filter(|error| !matches!(error.kind, ErrorKind::Rejected | ErrorKind::Budget))
+                .filter(|error| error.kind != ErrorKind::Rejected)
         };
         let calls: Vec<Part> = parts.iter().copied().filter(|part| part.call > 0).collect();
         let turns = calls.chunk_by(|a, b| a.number == b.number).rev();

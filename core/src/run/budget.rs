@@ -43,7 +43,13 @@ impl Run {
     ) -> Option<Shortfall> {
         self.budget_owners(step).find_map(|owner| {
             let (budget, account) = (self.budget(owner)?, self.ledger.account(owner));
-            let total = account.spent_at(now).plus(account.reserved).plus(need);
+            let mut total = account.spent_at(now).plus(account.reserved).plus(need);
+            if budget.on_exhausted() == OnExhausted::Finish {
+                let own = self
+                    .agent_of(step)
+                    .and_then(|agent| self.ledger.kept.get(&agent));
+                total = total.plus(account.kept.minus(own.copied().unwrap_or_default()));
+            }
             let is_short = |kind: &BudgetKind| {
                 need[*kind] > 0
                     && budget
@@ -193,7 +199,10 @@ impl Run {
         more: Option<Budget>,
         limits: &Limits,
     ) -> Budget {
-        let budget = self.budget(owner).unwrap_or_default();
+        let budget = self
+            .budget(owner)
+            .unwrap_or_default()
+            .at_least(self.ledger.account(owner).spent);
         match (owner, &self.plan) {
             (None, Some(plan)) => budget
                 .plus(&more.unwrap_or_else(|| plan.run_budget(limits)))
@@ -209,15 +218,17 @@ impl Run {
     /// The record of what the node adds to the budget in the plan, if the run has not started before.
     pub(super) fn first_budget(&self, plan: &Plan, limits: &Limits) -> Option<Fact> {
         let budget = plan.run_budget(limits);
-        let is_new =
-            self.started_at.is_none() && !budget.is_unlimited() && Some(budget) != plan.budget;
-        is_new.then(|| self.budget_set(None, budget))
+        let is_new = self.started_at.is_none()
+            && !budget.is_unlimited()
+            && (Some(budget) != plan.budget || !limits.max_budget.is_unlimited());
+        is_new.then(|| self.budget_set(None, budget, limits))
     }
 
     /// The record of a new budget.
-    pub(super) fn budget_set(&self, owner: BudgetOwner, budget: Budget) -> Fact {
+    pub(super) fn budget_set(&self, owner: BudgetOwner, budget: Budget, limits: &Limits) -> Fact {
         let event = Event::BudgetSet {
             budget: Box::new(budget),
+            max_time_us: limits.max_budget.limit(BudgetKind::Time),
         };
         match owner {
             Some(step) => self.about(step, event),
@@ -237,7 +248,7 @@ impl Run {
             if let Some(finding) = raised.above(&limits.max_budget).filter(|_| owner.is_none()) {
                 return Err(Rejected::RetryOptions(finding.to_string()));
             }
-            facts.extend((raised != budget).then(|| self.budget_set(owner, raised)));
+            facts.extend((raised != budget).then(|| self.budget_set(owner, raised, limits)));
         }
         if facts.is_empty() {
             let problem = "budget: the run has none of these limits; name one that it has, or leave \"budget\" out";

@@ -95,7 +95,7 @@ impl Run {
         match &record.event {
             Event::ModelCalled(request) => self.reserve(step, request, at),
             Event::ModelSettled(end) => self.settle_call(step, end, at),
-            Event::BudgetSet { budget } => self.set_budget(Some(step), **budget),
+            Event::BudgetSet { budget, .. } => self.set_budget(Some(step), **budget),
             Event::BudgetExhausted {
                 kind,
                 action,
@@ -205,7 +205,13 @@ impl Run {
             Event::SignalReceived { name, data, key } => {
                 self.receive(name, None, data, *key, record);
             }
-            Event::BudgetSet { budget } => self.set_budget(None, **budget),
+            Event::BudgetSet {
+                budget,
+                max_time_us,
+            } => {
+                self.ledger.max_time = *max_time_us;
+                self.set_budget(None, **budget);
+            }
             // That its time is over changes nothing yet, and the others are about steps.
             _ => {}
         }
@@ -246,6 +252,7 @@ impl Run {
             self.take_signal(step);
         }
         self.agents.recalled.remove(&step);
+        self.keep_room(step, None, at);
         self.stop_inside(step);
         self.release_dependents(step, at);
         if status == Some(StepStatus::Failed) {

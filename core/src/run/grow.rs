@@ -132,7 +132,7 @@ impl Run {
             }
             false => {
                 self.agents.start_over(step);
-                self.ledger.renew(step);
+
                 self.timers.insert((next, step));
                 self.change(step, |state| state.retry_at = Some(next));
             }

@@ -65,6 +65,13 @@ pub(super) fn event(event: &Event) -> Cow<'_, Event> {
         Event::StepReleased { input: Some(input) } => {
             hidden(input).map(|input| Event::StepReleased { input: Some(input) })
         }
+        Event::SignalReceived { name, data, key } => {
+            hidden(data).map(|data| Event::SignalReceived {
+                name: name.clone(),
+                data,
+                key: *key,
+            })
+        }
         _ => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)

@@ -133,7 +133,7 @@ impl Run {
             (Hold::Raise(owner, _), true) => {
                 let more = input.and_then(|input| Budget::read(input).ok());
                 vec![
-                    self.budget_set(owner, self.raised(owner, more, limits)),
+                    self.budget_set(owner, self.raised(owner, more, limits), limits),
                     release(None),
                 ]
             }

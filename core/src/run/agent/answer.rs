@@ -21,6 +21,7 @@ use super::sentences;
 use super::state::{FailedCall, ModelState};
 use crate::budget::{BudgetKind, OnExhausted};
 use crate::event::{Event, Purpose, Settlement};
+use crate::expr::depth;
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits;
@@ -74,6 +75,7 @@ impl Run {
                 end.is_billed = failure.is_billed;
                 Err(failure.error)
             }
+            Outcome::Refused(error) if call.has_others() => Err(error),
             refused @ Outcome::Refused(_) => Ok(refused),
             other => return Some(other),
         };
@@ -158,6 +160,10 @@ impl EndedCall<'_> {
         if (purpose != Purpose::Answer || !is_of_agent) && !reply.calls.is_empty() {
             (reply.calls, reply.opaque) = (Vec::new(), None);
         }
+        // The output could not be read again.
+        reply
+            .opaque
+            .take_if(|opaque| depth(&opaque.parts.to_string()) > limits::JSON_DEPTH);
         for call in &mut reply.calls {
             let grant = self
                 .task
@@ -170,8 +176,10 @@ impl EndedCall<'_> {
         }
         let most = limits::ANSWER_CALLS;
         match reply.calls.len() {
-            0 if is_of_agent && purpose != Purpose::LastAnswer && reply.text.trim().is_empty() => {
-                return Err("the answer is empty".to_owned());
+            0 if (is_of_agent || !completion.reply.calls.is_empty())
+                && reply.text.trim().is_empty() =>
+            {
+                return Err("the answer has no text".to_owned());
             }
             0 if purpose != Purpose::Summary => {
                 let output = self.task.output(&reply.text)?;
@@ -224,6 +232,13 @@ impl EndedCall<'_> {
         Some(candidates.ok()?.first()?.ready_at)
     }
 
+    /// Whether the step may call another model.
+    fn has_others(&self) -> bool {
+        self.run
+            .candidates(self.step, self.task, None, self.now)
+            .is_ok_and(|models| models.len() > 1)
+    }
+
     /// How long until the step may call the same model again; `None` for never.
     fn pause(&self, error: &ToolError) -> Option<Duration> {
         let own = self
@@ -254,16 +269,8 @@ impl EndedCall<'_> {
             ErrorKind::RateLimited => (alike <= limits::MODEL_PAUSES)
                 .then(|| asked.unwrap_or_else(|| retry.delay(alike, seed))),
             // With a fallback the call has not waited; without one it has, for as long as it may.
-            ErrorKind::Unavailable => {
-                let others = self
-                    .run
-                    .candidates(self.step, self.task, None, self.now)
-                    .ok()?
-                    .len()
-                    > 1;
-                (others && alike <= limits::MODEL_PAUSES)
-                    .then(|| asked.unwrap_or(limits::REFUSED_PAUSE))
-            }
+            ErrorKind::Unavailable => (self.has_others() && alike <= limits::MODEL_PAUSES)
+                .then(|| asked.unwrap_or(limits::REFUSED_PAUSE)),
             kind => {
                 let failed = count(&|kind| kind.is_retryable() && kind != ErrorKind::RateLimited);
                 (kind.is_retryable() && failed < retry.max_attempts)

@@ -15,6 +15,7 @@ use crate::json::Json;
 use crate::limits::{self, Limits};
 use crate::model::task::ModelTask;
 use crate::model::{LLM, ModelCall, ModelRequest, TokenUsage};
+use crate::money::Usd;
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -158,23 +159,13 @@ impl Run {
                 .map(|short| self.exhaustion(step, short.owner, short.kind, OnExhausted::Finish)),
         );
         let estimate = estimate(prompter.input_tokens(&draft), max_output);
-        let reservation = Reservation {
-            model: model.clone(),
-            purpose: draft.purpose,
-            request_bytes: draft.bytes,
-            stubs_before: draft.stubs_before,
-            is_shortened: max_output < prompter.output_tokens(&draft),
-            reserved_tokens: estimate.total(),
-            reserved_usd: spec.price.map(|price| price.of(&estimate)),
-        };
+        let reservation = prompter.reservation(&draft, &estimate);
         let request = ModelRequest {
             max_output,
             ..draft.request
         };
-        let has_fallback = candidates
-            .iter()
-            .skip(1)
-            .any(|other| !other.was_unavailable);
+        // A step that comes back to a model has found no better one, and waits for this one.
+        let has_fallback = matches!(&*candidates, [first, _, ..] if !first.was_unavailable);
         let call = Box::new(ModelCall {
             model: model.clone(),
             request,
@@ -201,16 +192,50 @@ fn estimate(input: u64, output: u64) -> TokenUsage {
 }
 
 impl Prompter<'_> {
+    fn reservation(&self, draft: &Draft, estimate: &TokenUsage) -> Reservation {
+        let last = self.cost(
+            estimate.input.saturating_add(limits::LAST_ANSWER_TOKENS),
+            limits::LAST_ANSWER_TOKENS,
+        );
+        let keeps = self.keeps_room() && draft.purpose != Purpose::LastAnswer;
+        Reservation {
+            model: self.model.into(),
+            purpose: draft.purpose,
+            request_bytes: draft.bytes,
+            stubs_before: draft.stubs_before,
+            is_shortened: estimate.output < self.output_tokens(draft),
+            reserved_tokens: estimate.total(),
+            reserved_usd: self.spec.price.map(|price| price.of(estimate)),
+            kept_tokens: keeps.then_some(last[BudgetKind::Tokens]),
+            kept_usd: self
+                .spec
+                .price
+                .filter(|_| keeps)
+                .map(|_| Usd(last[BudgetKind::Usd])),
+        }
+    }
+
+    fn finishes(&self, owner: Option<StepIndex>) -> bool {
+        self.run.on_exhausted(owner) == OnExhausted::Finish
+    }
+
+    /// Whether a budget keeps room for the last answer of this agent.
+    fn keeps_room(&self) -> bool {
+        !self.task.tools.is_empty()
+            && self
+                .run
+                .budget_owners(self.step)
+                .any(|owner| self.finishes(owner))
+    }
+
     /// The request that the budgets allow.
     fn allowance(&self, now: Timestamp) -> Result<Allowance, Shortfall> {
         let draft = self.fitting();
         let (input, time) = (self.input_tokens(&draft), Amounts::of(BudgetKind::Time, 1));
         let call = |output| self.cost(input, output).plus(time);
-        let finishes = |owner| self.run.on_exhausted(owner) == OnExhausted::Finish;
-        if !self.task.tools.is_empty() && self.run.budget_owners(self.step).any(finishes) {
+        if self.keeps_room() {
             // A tool call and the last answer, which reads this one, must fit as well.
-            let last =
-                |output| self.cost(input.saturating_add(output), limits::SHORTEST_ANSWER_TOKENS);
+            let last = |output| self.cost(input.saturating_add(output), limits::LAST_ANSWER_TOKENS);
             let with_last = |output| {
                 call(output)
                     .plus(last(output))
@@ -225,7 +250,10 @@ impl Prompter<'_> {
                     });
                 }
                 Err(short) if short.may_pass => return Err(short),
-                Err(short) if finishes(short.owner) => {
+                // After the end of the time, only agents that have begun get an answer.
+                Err(short)
+                    if short.kind == BudgetKind::Time && self.run.turn_of(self.step) == 1 => {}
+                Err(short) if self.finishes(short.owner) => {
                     let all_stubs = |_| self.last_answer(self.run.turn_of(self.step), short, now);
                     return self
                         .last_answer(draft.stubs_before, short, now)

@@ -96,6 +96,15 @@ impl Run {
 
     /// The fold of a request.
     pub(crate) fn reserve(&mut self, step: StepIndex, request: &Reservation, at: Timestamp) {
+        if let Some(agent) = self.agent_of(step) {
+            self.keep_room(
+                agent,
+                request
+                    .kept_tokens
+                    .map(|tokens| Amounts::of_call(tokens, request.kept_usd)),
+                at,
+            );
+        }
         let state = self.agents.calls.entry(step).or_default();
         state.request = request.clone();
         state.is_open = true;

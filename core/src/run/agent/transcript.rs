@@ -2,7 +2,7 @@
 //!
 //! Architecture Invariant: in a request, every call has exactly one result, however its step has ended.
 
-use super::super::{Run, StepStatus};
+use super::super::{Run, StepStatus, hide};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits;
@@ -188,7 +188,10 @@ impl Run {
         };
         let edited = self.agents.approved.get(&step).and_then(Option::as_ref);
         let edited = edited.map_or_else(String::new, |input| {
-            format!("\n(A person has changed the arguments to {}.)", read(input))
+            format!(
+                "\n(A person has changed the arguments to {}.)",
+                read(&hide::json(self.payloads.value(input).unwrap_or(input)))
+            )
         });
         if let Some(output) = self.output(step) {
             return Some(Ok(read(output) + &edited));

@@ -24,6 +24,8 @@ pub(crate) struct Account {
     pub(crate) spent: Amounts,
     /// For calls in progress.
     pub(crate) reserved: Amounts,
+    /// For the last answers of agents.
+    pub(crate) kept: Amounts,
     /// Whether a model without a price was called.
     pub(crate) is_unpriced: bool,
     /// What happened when it was used up last.
@@ -78,6 +80,10 @@ pub(crate) struct Ledger {
     changed: BTreeMap<BudgetOwner, Budget>,
     /// When budgets run out of time.
     deadlines: BTreeSet<(Timestamp, BudgetOwner)>,
+    /// What each agent keeps for its last answer.
+    pub(crate) kept: BTreeMap<StepIndex, Amounts>,
+    /// The time after which the run fails with any `on_exhausted`, in microseconds.
+    pub(crate) max_time: Option<u64>,
     /// What the next event asks a person.
     pub(crate) question: Option<Hold>,
     /// Steps that fail for a budget further out: neither `on_error` nor `tolerate` allows for that.
@@ -110,13 +116,6 @@ impl Ledger {
         self.fatal.clear();
         for account in self.steps.values_mut().chain([&mut self.run]) {
             account.exhausted = None;
-        }
-    }
-
-    /// The next call of a poll has the whole budget of its step again.
-    pub(crate) fn renew(&mut self, step: StepIndex) {
-        if let Some(account) = self.steps.get_mut(&step) {
-            account.spent = Amounts::of(BudgetKind::Time, account.spent[BudgetKind::Time]);
         }
     }
 }
@@ -166,6 +165,18 @@ impl Run {
         }
     }
 
+    /// Changes what an agent keeps for its last answer.
+    pub(crate) fn keep_room(&mut self, agent: StepIndex, room: Option<Amounts>, at: Timestamp) {
+        let before = self.ledger.kept.remove(&agent);
+        self.ledger.kept.extend(room.map(|room| (agent, room)));
+        if before != room {
+            let (before, room) = (before.unwrap_or_default(), room.unwrap_or_default());
+            self.charge(agent, at, |account| {
+                account.kept = account.kept.minus(before).plus(room)
+            });
+        }
+    }
+
     /// Counts the first attempt of a tool's call.
     pub(crate) fn count_call(&mut self, step: StepIndex, at: Timestamp) {
         let is_new = self.step(step).is_some_and(|state| !state.is_counted);
@@ -208,9 +219,11 @@ impl Run {
         let budget = self
             .budget(owner)
             .filter(|budget| budget.on_exhausted() == OnExhausted::Fail);
+        let max_time = self.ledger.max_time.filter(|_| owner.is_none());
         let account = self.ledger.account_mut(owner);
         let limit = budget
             .and_then(|budget| budget.limit(BudgetKind::Time))
+            .or(max_time)
             .filter(|_| account.busy > 0);
         let left = limit.map(|limit| limit.saturating_sub(account.spent[BudgetKind::Time]));
         let deadline = left.map(|left| account.since.after(Duration::from_micros(left)));

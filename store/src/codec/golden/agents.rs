@@ -19,6 +19,8 @@ pub(super) fn events() -> [Event; 6] {
             is_shortened: true,
             reserved_tokens: 400,
             reserved_usd: Some(Usd(5)),
+            kept_tokens: Some(7),
+            kept_usd: Some(Usd(8)),
         })),
         Event::ModelSettled(Box::new(Settlement {
             is_billed: true,
@@ -36,6 +38,7 @@ pub(super) fn events() -> [Event; 6] {
         })),
         Event::BudgetSet {
             budget: Box::new(Budget::read(&budget).unwrap()),
+            max_time_us: Some(9),
         },
         Event::BudgetExhausted {
             kind: BudgetKind::Time,

@@ -152,3 +152,52 @@ fn keeps_to_the_default_and_the_maximum_of_the_node() {
         .is_err()
     );
 }
+
+#[test]
+fn keeps_a_last_answer_for_each_agent_of_a_budget() {
+    for mut budget in [json!({"model_calls": 8}), json!({"tokens": 9_000})] {
+        budget["on_exhausted"] = json!("finish");
+        let mut plan = with(
+            agent(json!({"tools": ["*", {"plan": "inner"}]})),
+            &[("a", json!({"for_each": [1, 2, 3]}))],
+        );
+        plan["plans"] = json!({"inner": agent(json!({}))});
+        let mut bench = Bench::empty();
+        let turn = bench.start(&under(budget, plan));
+        bench.finish_with(&turn, |start| {
+            let Some(call) = &start.model else {
+                return ok(&json!(1));
+            };
+            let usage = Some(TokenUsage {
+                output: 20,
+                ..call.estimate
+            });
+            Outcome::Answered(
+                Completion {
+                    usage,
+                    ..completion("so far", &[FIND, ("inner", "{}")])
+                }
+                .into(),
+            )
+        });
+        assert_eq!(
+            (bench.run.status(), bench.error()),
+            (RunStatus::Completed, "")
+        );
+    }
+}
+
+#[test]
+fn ends_at_the_maximum_time_with_any_choice() {
+    let max_budget = Budget::read(&json!({"time": "1s"})).unwrap();
+    let mut bench = Bench::limited(Limits {
+        max_budget,
+        ..Limits::default()
+    });
+    bench.start(&under(
+        json!({"time": "1s", "on_exhausted": "finish"}),
+        questions(1),
+    ));
+    bench.ring();
+    assert_eq!(bench.run.failure, Some(FailureReason::Budget));
+}

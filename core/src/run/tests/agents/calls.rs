@@ -189,3 +189,19 @@ fn refuses_wrong_models_tools_and_budgets_in_a_plan() {
             .contains("steps[0].budget.token")
     );
 }
+
+#[test]
+fn keeps_an_approval_when_entries_overlap() {
+    let tools = json!([{"name": "*", "approve": "never"}, {"name": "orders.*", "approve": "always"}, {"name": "orders.find", "timeout": "5s"}]);
+    let mut bench = Bench::started(&agent(json!({ "tools": tools })));
+    assert_eq!(addresses(&bench.reply("a.1", "", &[FIND])), [""; 0]);
+    bench.turn([decision(
+        "a.1.1",
+        json!({"approved": true, "input": {"headers": {"Authorization": "sesame"}}}),
+    )]);
+    assert!(!results(&bench.complete("a.1.1"))[0].contains("sesame"));
+    assert!(
+        event_views(&bench.run, &bench.records)
+            .all(|event| !json!(event).to_string().contains("sesame"))
+    );
+}

@@ -103,3 +103,12 @@ fn puts_an_earlier_conversation_first() {
     let turn = bench.turn([Input::Recalled(StepIndex(0), Ok(messages[..1].into()))]);
     assert_eq!(asked(&turn).request.messages, messages);
 }
+
+#[test]
+fn wakes_for_the_shortest_pause_that_others_caused() {
+    let mut bench = Bench::started(&agent(json!({"model": ["smart", "backup"]})));
+    assert!(asked(&bench.end_call("a.1", refusal(ErrorKind::Unavailable, Some(3)))).has_fallback);
+    let turn = bench.end_call("a.1", refusal(ErrorKind::Unavailable, Some(300)));
+    assert_eq!(timer(&turn), Some(bench.now.after(Duration::from_secs(3))));
+    assert!(!asked(&bench.ring()).has_fallback);
+}
