@@ -8,7 +8,7 @@ use super::reader::{Reader, Section};
 use super::value::Value;
 
 /// The limits with these two budgets.
-pub(super) fn read(reader: &mut Reader, limits: Limits) -> Limits {
+pub(super) fn read(reader: &mut Reader, limits: &Limits) -> Limits {
     let kinds = BudgetKind::ALL.map(BudgetKind::as_str);
     let default_budget = budget(
         reader.section("budgets.default"),
@@ -24,7 +24,7 @@ pub(super) fn read(reader: &mut Reader, limits: Limits) -> Limits {
     Limits {
         default_budget,
         max_budget,
-        ..limits
+        ..*limits
     }
 }
 

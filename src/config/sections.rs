@@ -42,7 +42,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
     let node = node(reader.section("node"));
     let api = api(reader, &mut warnings);
     let limits = limits(reader.section("limits"));
-    let limits = super::budgets::read(reader, limits);
+    let limits = super::budgets::read(reader, &limits);
     let (store, wrong_store) = store(reader.section("store"));
     let (cluster, wrong_cluster) = cluster::cluster(reader.section("cluster"));
     for (name, problem) in wrong_store.into_iter().chain(wrong_cluster) {

@@ -1,5 +1,10 @@
 //! `llm` and `agent` in the whole program, against a fake provider that refuses broken histories.
 
+#![allow(
+    clippy::unwrap_used,
+    reason = "helpers of a test may panic like the test"
+)]
+
 mod budgets;
 mod conversations;
 mod crashes;

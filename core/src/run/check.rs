@@ -38,26 +38,26 @@ pub enum FoldError {
 }
 
 /// How a step stands to an event about one of its attempts.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Standing {
+#[derive(Clone, Copy)]
+struct Standing {
     /// It waits for nothing but a place.
-    pub(super) released: bool,
+    released: bool,
     /// It is between two attempts.
-    pub(super) waiting: bool,
+    waiting: bool,
     /// It runs, and the event is about that attempt.
-    pub(super) running: bool,
+    running: bool,
     /// The event is about its last attempt.
-    pub(super) current: bool,
+    current: bool,
     /// The event is about the attempt after that.
-    pub(super) next: bool,
+    next: bool,
     /// The event is about no attempt.
-    pub(super) unstarted: bool,
+    unstarted: bool,
     /// It has had an attempt.
-    pub(super) tried: bool,
+    tried: bool,
     /// It starts over in another round, and may be assumed to be done.
-    pub(super) reopened: bool,
+    reopened: bool,
     /// It calls a tool.
-    pub(super) is_call: bool,
+    is_call: bool,
 }
 
 impl Standing {
@@ -92,7 +92,7 @@ impl Run {
             detail,
         };
         let Some((step, attempt)) = record.step else {
-            return match self.may_follow(&record.event, None) {
+            return match self.may_follow(&record.event) {
                 true => Ok(()),
                 false => Err(illegal(self.standing())),
             };
@@ -101,37 +101,43 @@ impl Run {
             return Err(illegal(format!("there is no step {step}")));
         };
         let is_call = self.definition(step).is_some_and(Step::is_call);
-        match self.may_follow(&record.event, Some(Standing::of(state, attempt, is_call))) {
+        match self.may_follow_step(&record.event, Standing::of(state, attempt, is_call)) {
             true => Ok(()),
             false => Err(illegal(self.standing_of(step, state, attempt))),
         }
     }
 
-    /// Whether this event may happen to the run as it is; `step` is given when it is about a step.
-    fn may_follow(&self, event: &Event, step: Option<Standing>) -> bool {
-        let of_run = step.is_none();
-        let step = step.unwrap_or_default();
+    /// Whether this event may happen to the run as it is.
+    fn may_follow(&self, event: &Event) -> bool {
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
-        let quiet = of_run && self.part(PartIndex(0)).active == 0;
+        let quiet = self.part(PartIndex(0)).active == 0;
         match event {
-            Event::RunAccepted(_) => of_run && self.phase == Phase::Empty,
-            Event::RunPlanned { .. } => {
-                of_run && self.phase == Phase::Pending && self.plan.is_none()
-            }
-            Event::RunStarted => of_run && self.phase == Phase::Pending && self.plan.is_some(),
-            Event::RunCancelRequested => of_run && (open || self.phase == Phase::Pending),
+            Event::RunAccepted(_) => self.phase == Phase::Empty,
+            Event::RunPlanned { .. } => self.phase == Phase::Pending && self.plan.is_none(),
+            Event::RunStarted => self.phase == Phase::Pending && self.plan.is_some(),
+            Event::RunCancelRequested => (open || self.phase == Phase::Pending),
             Event::RunReopened { round } => {
-                of_run
-                    && matches!(self.phase, Phase::Failed | Phase::Cancelled)
+                matches!(self.phase, Phase::Failed | Phase::Cancelled)
                     && *round == self.round.next()
             }
             Event::RunCompleted { .. } => {
-                of_run && self.phase == Phase::Running && self.part(PartIndex(0)).open == 0
+                self.phase == Phase::Running && self.part(PartIndex(0)).open == 0
             }
             Event::RunFailed { .. } => {
                 quiet && (open || matches!(self.phase, Phase::Pending | Phase::Cancelling))
             }
             Event::RunCancelled => quiet && self.phase == Phase::Cancelling,
+            Event::BudgetSet { .. }
+            | Event::BudgetExhausted { .. }
+            | Event::SignalReceived { .. } => open || self.phase == Phase::Pending,
+            _ => false,
+        }
+    }
+
+    /// The same for an event of a step.
+    fn may_follow_step(&self, event: &Event, step: Standing) -> bool {
+        let open = matches!(self.phase, Phase::Running | Phase::Failing);
+        match event {
             Event::StepStarted { .. } => {
                 self.phase == Phase::Running && (step.released || step.waiting) && step.next
             }
@@ -168,17 +174,14 @@ impl Run {
             Event::ModelCalled(_) | Event::ModelSettled(_) | Event::DeliverySet { .. } => {
                 step.running && step.is_call
             }
-            Event::BudgetSet { .. } | Event::BudgetExhausted { .. } => {
-                open || self.phase == Phase::Pending
-            }
+            Event::BudgetSet { .. } | Event::BudgetExhausted { .. } => open,
             Event::StepWaiting { .. } if step.is_call => open && step.running,
             Event::StepWaiting { .. } => {
                 self.phase == Phase::Running && !step.is_call && step.released && step.next
             }
             Event::StepRepeats { .. } => open && step.running,
-            Event::SignalReceived { .. } => {
-                (open || self.phase == Phase::Pending) && (of_run || step.waiting)
-            }
+            Event::SignalReceived { .. } => open && step.waiting,
+            _ => false,
         }
     }
 
