@@ -258,13 +258,17 @@ fn variable(name: &str) -> Result<Option<String>, Failure> {
 }
 
 /// Works with a server until the work is done, or until Ctrl-C or a termination signal.
-pub(super) async fn attend<T>(
+pub(super) fn attend<T>(
     work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    let mut interrupt = Interrupt::listen()?;
-    tokio::select! {
-        outcome = work => outcome,
-        () = interrupt.next() => Err(Failure::Interrupted),
+) -> impl Future<Output = Result<T, Failure>> {
+    // Boxed, since it holds whole runs.
+    let work = Box::pin(work);
+    async {
+        let mut interrupt = Interrupt::listen()?;
+        tokio::select! {
+            outcome = work => outcome,
+            () = interrupt.next() => Err(Failure::Interrupted),
+        }
     }
 }
 

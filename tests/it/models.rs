@@ -11,7 +11,7 @@ fn configured() -> (Home, FakeProvider) {
     let provider = FakeProvider::start(|asked| match asked.prompt() {
         "fail" => Scripted::fault(ProviderFault::Status(
             503,
-            format!("not for {}", asked.key().unwrap()),
+            format!("not for {}", asked.key().expect("a key")),
         )),
         _ => Scripted::text("Hello!").tokens(1_000, 100),
     });

@@ -123,6 +123,15 @@ impl Run {
             .collect()
     }
 
+    /// Whether an agent has begun all the turns that it may have in this round; summaries do not count.
+    fn is_in_last_turn(&self, agent: StepIndex, task: &ModelTask) -> bool {
+        let parts = self.parts_of_round(agent).into_iter();
+        parts
+            .filter(|part| part.call == 0 && !self.is_summary(part.first))
+            .count()
+            >= task.max_turns as usize
+    }
+
     /// What follows of an agent whose steps have all ended: the calls of its model, its next turn, or its end.
     pub(super) fn continue_agent(
         &self,
@@ -141,13 +150,12 @@ impl Run {
                 calls,
             })
         };
-        let round = self.parts_of_round(agent);
         let Some(answer) = last.filter(is_answer) else {
             let is_finishing = self
                 .budget_owners(agent)
                 .any(|owner| self.ledger.account(owner).exhausted.is_some());
             if !is_finishing {
-                self.check_progress(&round)?;
+                self.check_progress(&self.parts_of_round(agent))?;
             }
             return add(turn + 1, Vec::new());
         };
@@ -160,7 +168,7 @@ impl Run {
             self.check_value("output", &output, limits)?;
             return Ok(self.group_done(agent, output, now));
         }
-        if round.into_iter().filter(is_answer).count() >= task.max_turns as usize {
+        if self.is_in_last_turn(agent, &task) {
             return Err(ToolError::permanent(format!(
                 "{} (max_turns)",
                 not_done(task.max_turns)

@@ -115,7 +115,7 @@ impl Run {
             Event::RunAccepted(_) => self.phase == Phase::Empty,
             Event::RunPlanned { .. } => self.phase == Phase::Pending && self.plan.is_none(),
             Event::RunStarted => self.phase == Phase::Pending && self.plan.is_some(),
-            Event::RunCancelRequested => (open || self.phase == Phase::Pending),
+            Event::RunCancelRequested => open || self.phase == Phase::Pending,
             Event::RunReopened { round } => {
                 matches!(self.phase, Phase::Failed | Phase::Cancelled)
                     && *round == self.round.next()

@@ -115,8 +115,11 @@ impl Prompter<'_> {
     /// The request for an answer.
     pub(super) fn draft(&self, purpose: Purpose, stubs_before: u32) -> Draft {
         let mut messages = for_wire(self.messages(stubs_before));
-        let forbids_calls = purpose == Purpose::LastAnswer;
-        if forbids_calls {
+        let is_last_turn = self
+            .run
+            .agent_of(self.step)
+            .is_some_and(|agent| self.run.is_in_last_turn(agent, self.task));
+        if purpose == Purpose::LastAnswer {
             messages.push(Message::User(
                 "The budget is used up. Give your final answer now, without tools.".to_owned(),
             ));
@@ -125,7 +128,7 @@ impl Prompter<'_> {
             instructions: self.task.instructions.clone(),
             messages,
             tools: self.task.tools.iter().map(Grant::offer).collect(),
-            forbids_calls,
+            forbids_calls: is_last_turn || purpose == Purpose::LastAnswer,
             schema: self.task.schema.clone(),
             max_output: 0,
         };

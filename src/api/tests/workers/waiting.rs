@@ -22,7 +22,7 @@ async fn keeps_no_slot_and_no_attempt_while_it_waits() {
         "10"
     );
     for _ in 0..4 {
-        shop = later(shop.crash()).await;
+        shop = later(Box::pin(shop.crash())).await;
     }
     for _ in &ids {
         let task = shop.take("s").await;

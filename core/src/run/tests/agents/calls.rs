@@ -112,7 +112,12 @@ fn repeats_only_what_may_be_repeated_after_a_crash() {
 
 #[test]
 fn runs_no_calls_of_the_last_turn_until_a_retry() {
-    let mut bench = Bench::started(&agent(json!({"max_turns": 1})));
+    let mut bench = Bench::empty();
+    assert!(
+        asked(&bench.start(&agent(json!({"max_turns": 1}))))
+            .request
+            .forbids_calls
+    );
     bench.reply("a.1", "", &[FIND]);
     assert_eq!(bench.error(), "a: not done after 1 turn (max_turns)");
     let messages = bench
