@@ -12,9 +12,11 @@
 //! What never lives here: sockets, TLS, signals.
 
 mod answer;
+mod audit;
 mod auth;
 mod body;
 mod cluster;
+mod compression;
 mod cors;
 mod docs;
 mod doors;
@@ -31,6 +33,7 @@ mod measure;
 mod metrics;
 mod middleware;
 mod models;
+mod nodes;
 mod openapi;
 mod operate;
 mod plans;
@@ -39,6 +42,7 @@ mod request_id;
 mod roles;
 mod runs;
 mod state;
+mod stats;
 mod supervision;
 #[cfg(test)]
 mod tests;
@@ -61,6 +65,8 @@ pub fn router(api: Api) -> Router {
         .merge(health::routes())
         .merge(metrics::routes())
         .merge(supervision::routes())
+        .merge(stats::routes())
+        .merge(audit::routes())
         .merge(cluster::routes())
         .merge(operate::routes())
         .merge(identity::routes())
@@ -87,7 +93,7 @@ pub fn router(api: Api) -> Router {
         router
             .fallback(fallback::not_found)
             .method_not_allowed_fallback(fallback::method_not_allowed)
-            .layer(middleware.clone())
+            .layer((compression::layer(), middleware.clone()))
             .with_state(api)
     };
     let mcp = mcp::handler(api.clone(), finish(router.clone(), api.clone()));

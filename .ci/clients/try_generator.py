@@ -21,6 +21,6 @@ assert plan and plan.to_dict()["output"] is None, plan
 run = submit(PlanRun(plan=plan))
 assert (run.status, run.result) == ("completed", 2.0), run
 
-read = runs.get_run(run.run_id)
+read = runs.get_run(run.run_id).actual_instance
 assert read.result == 2.0 and read.plan.steps[0].timeout == "5s", read
 print(f"submitted and read {run.run_id}")

@@ -23,6 +23,7 @@
 //! Architecture Invariant: no message of this crate is remotable; the cluster's gateway is the
 //! only actor other nodes can reach.
 
+pub mod activity;
 pub mod clock;
 pub mod follow;
 pub mod links;

@@ -33,7 +33,7 @@ pub(crate) use kinds::KindMetrics;
 pub(crate) use tools::{CallEnd, Refusal, StepCounts, ToolMetrics};
 
 /// The kinds of actors, as they appear in labels and in the supervision tree.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum ActorKind {
     /// The root.
     Node,

@@ -240,16 +240,22 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn load(&self, id: RunId) -> Result<Option<Run>, ReadError> {
-        let mut run = self.services.load(id).await?;
-        if let Some(run) = &mut run {
-            let now = self.services.clock.now();
-            self.services.waiting.show(run, now);
-            if self.services.board.is_used() {
-                self.services.board.lock().show(run, now);
-            }
-            run.show_queued();
+        Ok(self
+            .services
+            .load(id)
+            .await?
+            .map(|run| self.with_waiting_calls(run)))
+    }
+
+    /// Adds what only this node knows: the calls that wait for their tools.
+    fn with_waiting_calls(&self, mut run: Run) -> Run {
+        let now = self.services.clock.now();
+        self.services.waiting.show(&mut run, now);
+        if self.services.board.is_used() {
+            self.services.board.lock().show(&mut run, now);
         }
-        Ok(run)
+        run.show_queued();
+        run
     }
 
     /// Reads the inputs and outputs of runs that are stored apart; a loaded run has references in their places.
@@ -354,6 +360,8 @@ impl Runtime {
         self.node.send(NodeMsg::Stop(sender));
         // A tree that is gone already needs no stopping.
         let _ = stopped.await;
+        // The audit log is not worth a failed or slow stop.
+        let _ = tokio::time::timeout(limits::AUDIT_FLUSH, self.activity().audit.write_all()).await;
         self.keep_breakers().await?;
         self.services.store.close().await
     }

@@ -6,17 +6,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use crane_core::plan::Finding;
-use crane_core::{Json, Limits, Plan, Run, RunId, ShardId, limits};
+use crane_core::{Json, Limits, Plan, Record, Run, RunId, ShardId, limits};
 use crane_store::{Append, Error, Fence, RunImage, RunStore, Write, codec};
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
 
+use crate::activity::{Activity, AuditKind, AuditNote};
 use crate::clock::Clock;
 use crate::error::{LoadError, ReadError, StartError};
 use crate::hub::{Hub, StepProgress};
 use crate::lease::Lease;
 use crate::links::Links;
-use crate::metrics::{ActorKind, RuntimeMetrics};
+use crate::metrics::{ActorKind, Failure, RuntimeMetrics};
 use crate::models::ledger::Ledger;
 use crate::options::{Options, Owning};
 use crate::payloads::PayloadReader;
@@ -52,6 +53,7 @@ pub(crate) struct Services {
     /// The text that attempts have produced so far.
     pub(crate) texts: Arc<Texts>,
     pub(crate) metrics: RuntimeMetrics,
+    pub(crate) activity: Activity,
     /// Attempts that wait for their tools.
     pub(crate) waiting: WaitingCalls,
     /// Tasks for workers, and their sessions.
@@ -91,6 +93,7 @@ impl Services {
                 options.store.clone(),
                 options.clock.clone(),
             ),
+            activity: Activity::new(options.store.clone(), options.clock.clone()),
             store: options.store,
             clock: options.clock,
             limits: options.limits,
@@ -172,6 +175,16 @@ impl Services {
         self.store.submit(Write::Append(append), ack);
     }
 
+    /// Counts the failure of an actor, and records it in the audit log.
+    pub(crate) fn actor_failed(&self, kind: ActorKind, failure: Failure) {
+        let note = AuditNote::new(AuditKind::Restart, "fail", &failure.actor, &failure.reason);
+        self.activity.audit.record(AuditNote {
+            run: failure.run,
+            ..note
+        });
+        self.metrics.kind(kind).failed(failure);
+    }
+
     /// Whether the node is going down.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Acquire)
@@ -202,9 +215,12 @@ impl Services {
 
     /// The fold of a stored run.
     pub(crate) fn fold(&self, image: &RunImage) -> Result<Run, LoadError> {
-        let records = codec::decode(&image.events)?;
-        let run = image.run;
-        Run::fold(run, &records, |source| self.load_plan(source))
+        self.fold_records(image.run, &codec::decode(&image.events)?)
+    }
+
+    /// The fold of all events of a run.
+    pub(crate) fn fold_records(&self, run: RunId, records: &[Record]) -> Result<Run, LoadError> {
+        Run::fold(run, records, |source| self.load_plan(source))
             .map_err(|source| LoadError::Fold { run, source })
     }
 

@@ -12,7 +12,7 @@ use crate::metrics::count::Depth;
 use crate::metrics::{ActorKind, Failure, FailureKind, KindMetrics};
 
 /// All actors of one kind.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct KindView {
     /// The kind.
     pub kind: ActorKind,
@@ -38,7 +38,7 @@ pub struct KindView {
 }
 
 /// One shard.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ShardView {
     /// Its number.
     pub shard: usize,
@@ -57,7 +57,7 @@ pub struct ShardView {
 }
 
 /// The tree.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Tree {
     /// By kind, parents first.
     pub kinds: Vec<KindView>,

@@ -238,7 +238,7 @@ impl NodeState {
             self.shards.put(index, None);
             self.shards.counts(index).failed(failure.clone());
         }
-        metrics.failed(failure);
+        self.services.actor_failed(child.kind(), failure);
         if child == Child::Journal {
             self.give_up(error);
             return;

@@ -12,12 +12,14 @@
 //! Architecture Invariant: this crate has data and no behavior. It knows neither HTTP nor the runtime.
 
 mod access;
+mod activity;
 mod agent;
 mod answer;
 mod cluster;
 mod declaration;
 mod error;
 mod event;
+mod graph;
 mod health;
 mod metrics;
 mod model;
@@ -25,6 +27,7 @@ mod names;
 mod operate;
 mod plan;
 mod run;
+mod steps;
 mod supervision;
 #[cfg(test)]
 mod tests;
@@ -34,12 +37,14 @@ mod waiting;
 mod work;
 
 pub use access::{Identity, Role};
+pub use activity::{AuditEntry, Stats, StatsPoint, ToolStats};
 pub use agent::{BudgetLimits, Message, MessageCall, Spent, StepUsage};
 pub use answer::ReceivedAnswer;
 pub use cluster::{Cluster, Member, MemberLoad, RemovedMember, ShardOwner};
 pub use declaration::{BreakerSettings, ToolDeclaration};
 pub use error::{ApiError, ErrorType};
 pub use event::{Event, EventMessage};
+pub use graph::{GraphEdge, GraphGroup, GraphNode, RunGraph};
 pub use health::{Check, Condition, Health, Live, Ready, System};
 pub use metrics::{ExecutionSummary, MetricsSummary, PlannerSummary, RunsSummary, ToolsSummary};
 pub use model::{LanguageModel, ModelPrice, ModelPrompt, ModelTokens, ModelTrial};
@@ -47,6 +52,9 @@ pub use operate::{Draining, LogLevel};
 pub use plan::{StoredPlan, StoredPlanSummary};
 pub use run::{
     ExecutedStep, NewRun, PartCounts, PlannedStep, Run, RunPlan, RunSummary, StepCounts,
+};
+pub use steps::{
+    PlanOutline, PlannedStepOutline, RunSteps, StepAttempt, StepDetail, StepHistory, StepOutline,
 };
 pub use supervision::{ActorKind, LastFailure, RestartBudget, ShardActor, Supervision};
 pub use tool::{

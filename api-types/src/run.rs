@@ -114,7 +114,7 @@ pub struct Run {
 }
 
 /// A run without plans, inputs and outputs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RunSummary {
     /// UUIDv7, or UUIDv5 where an Idempotency-Key was given.
     #[schema(value_type = String, format = "uuid")]
@@ -128,11 +128,21 @@ pub struct RunSummary {
     pub labels: BTreeMap<String, String>,
     /// Steps by status.
     pub steps: StepCounts,
+    /// Steps that have had a failed attempt and have not ended.
+    #[serde(default)]
+    pub retrying: usize,
     /// What it waits for, while it waits; of several things the one that matters first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,
     /// Why it failed.
     pub error: Option<String>,
+    /// The kind of its failure, such as `step_failed` or `budget_exhausted`.
+    pub reason: Option<String>,
+    /// What it may use; null without limits.
+    pub budget: Option<BudgetLimits>,
+    /// What it has used.
+    #[serde(default)]
+    pub spent: Spent,
     /// The number of its last event.
     #[schema(value_type = u64, minimum = 1)]
     pub seq: Seq,

@@ -18,6 +18,9 @@ pub trait RunHost: Send + Sync + 'static {
     /// Restores the runs of `shard` and resumes them, writing in `epoch`; `hot` first.
     fn open_shard(&self, shard: ShardId, epoch: Epoch, hot: Vec<RunId>);
 
+    /// Reports that this node has taken so many shards of a node that is gone.
+    fn took_over(&self, _from: &NodeName, _shards: usize) {}
+
     /// Stops everything in `shard` at once, without writing. The shard may be opened again, in a later
     /// epoch, as soon as this returns.
     fn stop_shard(&self, shard: ShardId, epoch: Epoch);

@@ -20,6 +20,7 @@ pub mod event;
 pub mod expr;
 pub mod ids;
 pub mod json;
+mod layout;
 pub mod limits;
 pub mod model;
 pub mod money;

@@ -1,11 +1,13 @@
 //! Every bound of the system, in one place: past a bound the caller gets a clear error.
 
 mod agents;
+mod observing;
 
 use std::time::Duration;
 
 use crate::budget::Budget;
 pub use agents::*;
+pub use observing::*;
 
 /// Longest `${...}` expression or `when` condition, in bytes. Under this cap the expression
 /// parser cannot overflow a 2 MiB stack, so it is not settable.

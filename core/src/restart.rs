@@ -10,7 +10,7 @@ use crate::retry;
 use crate::time::Timestamp;
 
 /// How often a child may fail, and how long its supervisor waits before it starts it again.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct RestartPolicy {
     /// Restarts within the period that are still acceptable.
     pub intensity: u32,
@@ -33,7 +33,7 @@ impl Default for RestartPolicy {
 
 /// A wait that grows with the failures in the window; always jittered, because children tend to
 /// fail together.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Backoff {
     /// Wait before the first restart.
     pub initial: Duration,

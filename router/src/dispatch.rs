@@ -10,33 +10,37 @@ use crate::door::{Door, calls};
 use crate::error::RouteError;
 use crate::home_node::HomeNode;
 use crate::protocol::{FindRequest, ListRequest, Request, Unanswered};
+use crate::reports::Reports;
 use crate::routing::Routing;
 use crate::wire::{self, PeerRequest};
 
 /// Answers the requests of other nodes. Clones share it.
 #[derive(Clone, Debug)]
-pub struct Dispatcher(Routing, Option<Door>);
+pub struct Dispatcher(Routing, Option<(Door, Reports)>);
 
 impl Dispatcher {
     pub(crate) fn new(routing: Routing) -> Self {
         Self(routing, None)
     }
 
-    /// The same, which also responds to the calls for workers.
-    pub(crate) fn with(self, door: Door) -> Self {
-        Self(self.0, Some(door))
+    /// The same, which also responds to the calls for workers and to requests for reports.
+    pub(crate) fn with(self, door: Door, reports: Reports) -> Self {
+        Self(self.0, Some((door, reports)))
     }
 }
 
 impl Dispatch for Dispatcher {
     fn dispatch(&self, message: envelope::Request) -> BoxFuture<'static, Reply> {
-        if let Some(door) = self
-            .1
-            .as_ref()
-            .filter(|_| calls::is_work(&message))
-            .cloned()
-        {
-            return Box::pin(async move { door.respond(&message.body).await });
+        match &self.1 {
+            Some((door, _)) if calls::is_work(&message) => {
+                let door = door.clone();
+                return Box::pin(async move { door.respond(&message.body).await });
+            }
+            Some((_, reports)) if message.kind == wire::REPORT => {
+                let reports = reports.clone();
+                return Box::pin(async move { reports.respond(&message.body).await });
+            }
+            _ => {}
         }
         let routing = self.0.clone();
         Box::pin(async move {

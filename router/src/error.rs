@@ -141,6 +141,7 @@ impl RouteError {
             }
             Request::Load(_)
             | Request::Summarize
+            | Request::Inspect(_)
             | Request::Waits(_)
             | Request::Steps(_)
             | Request::Payload(_)

@@ -1,5 +1,6 @@
 //! This node's own answers: from its runtime, rendered for users at once.
 
+mod inspect;
 mod link;
 mod values;
 
@@ -234,6 +235,9 @@ impl Responder for Local {
                     let waits = |run| ready(Ok(response(&run, false, render::waits(&run, query))));
                     self.read(run, waits).await
                 }
+                Request::Inspect(view) => Box::pin(self.inspect(run, view, node))
+                    .await
+                    .or_else(|error| self.of_read(error)),
                 Request::End { wait } => self.end(run, *wait, node).await,
                 Request::Events(after) => self.events(run, after).await,
                 Request::Link(link) => self.link(link).await,

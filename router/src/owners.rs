@@ -144,6 +144,7 @@ impl Owners {
         let budget = match request {
             Request::Load(_)
             | Request::Summarize
+            | Request::Inspect(_)
             | Request::Waits(_)
             | Request::Steps(_)
             | Request::Payload(_) => {
@@ -204,6 +205,7 @@ impl Owners {
             Request::Submit(_)
             | Request::Load(_)
             | Request::Summarize
+            | Request::Inspect(_)
             | Request::Waits(_)
             | Request::Cancel(_)
             | Request::Steps(_)

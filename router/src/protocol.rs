@@ -17,6 +17,7 @@ use futures_util::future::{BoxFuture, Shared};
 use serde::{Deserialize, Serialize};
 
 use crate::error::RouteError;
+use crate::inspection::Inspection;
 
 /// The name of the person or client that asks, if it has one.
 pub(crate) type By = Option<Arc<str>>;
@@ -38,6 +39,8 @@ pub(crate) enum Request {
     Signal(Box<Signal>),
     /// Return steps of it.
     Steps(Box<StepQuery>),
+    /// Return one of its views.
+    Inspect(Box<Inspection>),
     /// Return a piece of an input, an output or the result.
     Payload(PayloadQuery),
     /// Return its open waits that somebody can end.
@@ -336,6 +339,7 @@ impl Request {
             | Self::Events(_)
             | Self::Steps(_)
             | Self::Payload(_)
+            | Self::Inspect(_)
             | Self::Waits(_) => true,
             Self::Retry(..) => false,
             Self::Link(link) => {
@@ -363,6 +367,7 @@ impl Request {
             | Self::Signal(_)
             | Self::Steps(_)
             | Self::Payload(_)
+            | Self::Inspect(_)
             | Self::Waits(_)
             | Self::Link(_) => Duration::ZERO,
         }
@@ -381,6 +386,7 @@ impl Request {
             | Self::Signal(_)
             | Self::Steps(_)
             | Self::Payload(_)
+            | Self::Inspect(_)
             | Self::Waits(_)
             | Self::Link(_) => false,
         }

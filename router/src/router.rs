@@ -2,6 +2,7 @@
 
 mod download;
 mod links;
+mod observe;
 mod waits;
 
 use std::io;
@@ -98,6 +99,10 @@ impl Router {
     fn new(runtime: Runtime, routing: Routing, is_alone: bool) -> Self {
         let port: Arc<dyn Runs> = Arc::new(routing.clone());
         runtime.connect(&port);
+        runtime
+            .activity()
+            .audit
+            .open(routing.cluster().me().clone());
         Self {
             door: Door::new(runtime.desk(), routing.clone()),
             runtime,
@@ -114,7 +119,8 @@ impl Router {
 
     /// Answers the requests of other nodes; `None` for a node alone.
     pub fn dispatcher(&self) -> Option<Dispatcher> {
-        (!self.is_alone).then(|| Dispatcher::new(self.routing.clone()).with(self.door.clone()))
+        (!self.is_alone)
+            .then(|| Dispatcher::new(self.routing.clone()).with(self.door.clone(), self.reports()))
     }
 
     /// Whether another node accepts new runs, so that this one can pass them on while it drains.

@@ -21,6 +21,8 @@ pub(crate) use response::{encode_found, encode_listing, encode_response};
 
 /// The kind of the calls that a door makes for workers; they have a form of their own.
 pub(crate) const WORK: u16 = 48;
+/// The kind of the requests for what a node knows of itself; they are plain JSON.
+pub(crate) const REPORT: u16 = 49;
 
 /// The only version so far.
 const VERSION: u8 = 1;

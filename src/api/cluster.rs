@@ -12,6 +12,7 @@ use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::audit::Auditor;
 use super::error::{ApiError, shorten};
 use super::openapi::under_base;
 use super::state::Api;
@@ -65,6 +66,7 @@ async fn get_cluster(State(api): State<Api>) -> Json<Cluster> {
     ),
 )]
 async fn delete_member(
+    auditor: Auditor,
     State(api): State<Api>,
     Path(name): Path<String>,
 ) -> Result<Json<RemovedMember>, ApiError> {
@@ -82,6 +84,11 @@ async fn delete_member(
         return Err(error.with(json!({ "node": shown })));
     }
     tracing::warn!(node = name, "a member was removed for good");
+    auditor.record(
+        "remove_member",
+        &format!("node {name}"),
+        "the member was removed",
+    );
     Ok(Json(RemovedMember { node: name }))
 }
 

@@ -12,12 +12,14 @@
 
 mod stream;
 
-use axum::extract::State;
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use crane_api_types::{Event, EventMessage};
-use crane_core::Seq;
-use crane_router::Tail;
+use crane_core::run::view::EventWindow;
+use crane_core::{Seq, limits};
+use crane_router::{Inspection, Tail};
 use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -25,7 +27,9 @@ use utoipa_axum::routes;
 use super::answer::{self, Named};
 use super::error::ApiError;
 use super::openapi::under_base;
+use super::query;
 use super::state::Api;
+pub(super) use stream::Subscriber;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(under_base(routes!(get_events)))
@@ -34,7 +38,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// The media type of a stream of events.
 const STREAM: &str = "text/event-stream";
 /// The header that names the last event a reader has.
-const LAST_EVENT_ID: &str = "Last-Event-ID";
+pub(super) const LAST_EVENT_ID: &str = "Last-Event-ID";
 
 /// Follows a run: returns its events until it ends.
 ///
@@ -42,7 +46,8 @@ const LAST_EVENT_ID: &str = "Last-Event-ID";
 /// the event. The stream ends when the run ends. `event: lagged`, without an id, means that the client
 /// was too slow; it can continue with a new request that has its last id in `Last-Event-ID`. There is a
 /// comment every 15 seconds, and `event: step_progress`, without an id, when a running step reports its
-/// progress. With `Accept: application/json` the response is the list of events so far.
+/// progress. With `Accept: application/json` the response is the list of events so far. With any query
+/// parameter it is a list of some of them, oldest first.
 ///
 /// `event: step_delta`, without an id, has the text of a model as it comes: `{step, attempt, from, text}`, where `from`
 /// counts the Unicode characters before this piece. Each connection gets the text of a running attempt from 0, and a new
@@ -51,6 +56,11 @@ const LAST_EVENT_ID: &str = "Last-Event-ID";
     get, path = "/runs/{id}/events", tag = "runs", operation_id = "follow_run",
     params(
         ("id" = String, Path, format = "uuid", description = "The run"),
+        ("after" = Option<i64>, Query, minimum = 0, description = "List events with a higher `seq`"),
+        ("before" = Option<i64>, Query, minimum = 0, description = "List events with a lower `seq`"),
+        ("step" = Option<String>, Query, description = "List the events of this step and of the steps inside of it"),
+        ("limit" = Option<u16>, Query, minimum = 1, maximum = 1000, description = "List the first so many; 1000 by default"),
+        ("last" = Option<u16>, Query, minimum = 1, maximum = 1000, description = "List the last so many, instead of `limit`"),
         ("Last-Event-ID" = Option<i64>, Header, minimum = 0, description = "Only events after this one; a number that the run has not reached yet is refused"),
     ),
     responses(
@@ -64,9 +74,18 @@ const LAST_EVENT_ID: &str = "Last-Event-ID";
 async fn get_events(
     State(api): State<Api>,
     Named(id): Named,
+    RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let after = last_event_id(&headers)?;
+    if let Some(window) = window(query.as_deref(), after)? {
+        let events = api
+            .node
+            .router()
+            .inspect(id, Inspection::Events(window))
+            .await?;
+        return Ok(answer::respond(StatusCode::OK, events));
+    }
     let as_list = wants_list(&headers);
     let tail = api.node.router().tail(id, after, as_list).await?;
     let tail = tail.ok_or_else(|| ApiError::run_not_found(id))?;
@@ -84,13 +103,51 @@ async fn get_events(
         )
         .with(json!({ "header": LAST_EVENT_ID, "last": last })));
     }
-    let mut response = Response::new(stream::body(&api, id, tail));
+    Ok(respond(stream::body(&api, id, tail)))
+}
+
+/// The response with a stream of events.
+pub(super) fn respond(body: Body) -> Response {
+    let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(STREAM));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     // Proxies that buffer answers would hold events back.
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
-    Ok(response)
+    response
+}
+
+/// The window that a query asks for, if it does.
+fn window(query: Option<&str>, seen: Seq) -> Result<Option<EventWindow>, ApiError> {
+    let values = query::values(query, ["after", "before", "step", "limit", "last"])?;
+    if values.iter().all(Option::is_none) {
+        return Ok(None);
+    }
+    let [after, before, step, limit, last] = values;
+    if limit.is_some() && last.is_some() {
+        return Err(ApiError::parameter(
+            "last",
+            "cannot be given together with limit",
+        ));
+    }
+    let seq = |name, given| match query::number(given, 0) {
+        Some(number) => Ok(Seq(number as u64)),
+        None => Err(ApiError::parameter(name, "must be a number from 0")),
+    };
+    let (most, is_from_end) = (limits::WINDOW_EVENTS, last.is_some());
+    let name = if is_from_end { "last" } else { "limit" };
+    let limit = query::number(limit.or(last), most).filter(|limit| (1..=most).contains(limit));
+    Ok(Some(EventWindow {
+        after: seq("after", after)?.max(seen),
+        before: before
+            .map(|before| seq("before", Some(before)))
+            .transpose()?,
+        step,
+        limit: limit.ok_or_else(|| {
+            ApiError::parameter(name, format!("must be a number from 1 to {most}"))
+        })?,
+        is_from_end,
+    }))
 }
 
 /// The events so far.

@@ -105,7 +105,7 @@ impl Rules {
         let is_work = path.is_some_and(|path| path == "/work" || path.starts_with("/work/"));
         match is_work
             || request.uri().path() == super::mcp::ROUTE
-            || query.is_some_and(|query| query.contains("wait=") || query.contains("plan=only"))
+            || query.is_some_and(|query| query.contains("wait=") || query.contains("plan="))
         {
             true => self.allowed + limits::LONGEST_WAIT,
             false => self.allowed,

@@ -16,6 +16,18 @@ pub(super) struct ListedRun(BTreeMap<String, Value>);
 #[derive(ToSchema)]
 pub(super) struct RunOrPlan(BTreeMap<String, Value>);
 
+/// A run in one of its views. Its shape is in [`super::openapi`].
+#[derive(ToSchema)]
+pub(super) struct ViewedRun(BTreeMap<String, Value>);
+
+/// How much is shown of one run.
+#[derive(ToSchema)]
+#[schema(rename_all = "snake_case")]
+pub(super) enum RunView {
+    Steps,
+    Summary,
+}
+
 /// How much a list shows of each run.
 #[derive(ToSchema)]
 #[schema(rename_all = "snake_case")]

@@ -57,7 +57,9 @@ pub(super) fn under_base<S>(
     components(schemas(
         crane_api_types::ApiError,
         crane_api_types::Run,
+        crane_api_types::RunSteps,
         crane_api_types::RunSummary,
+        models::RunView,
         models::LabelFilter,
         models::StatusFilter,
         models::StepStatusFilter,

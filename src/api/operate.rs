@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::audit::Auditor;
 use super::error::{ApiError, shorten};
 use super::openapi::under_base;
 use super::state::Api;
@@ -37,7 +38,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         (status = OK, description = "The new log filter", body = LogLevel),
     ),
 )]
-async fn put_log_level(headers: HeaderMap, body: Body) -> Result<Json<LogLevel>, ApiError> {
+async fn put_log_level(
+    auditor: Auditor,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<LogLevel>, ApiError> {
     let (_, document) = body::read(&headers, body, &[Grammar::Json], BODY_BYTES).await?;
     let filter = filter_of(&document).map_err(|(path, message)| invalid(path, message))?;
     telemetry::set_filter(filter).map_err(|error| match &error {
@@ -45,6 +50,11 @@ async fn put_log_level(headers: HeaderMap, body: Body) -> Result<Json<LogLevel>,
         telemetry::Error::NotStarted | telemetry::Error::Start(_) => ApiError::internal(error),
     })?;
     tracing::warn!(filter, "what is logged was changed");
+    auditor.record(
+        "log_level",
+        "log filter",
+        &format!("the log filter was set to {filter}"),
+    );
     Ok(Json(LogLevel {
         filter: filter.to_owned(),
     }))
@@ -89,6 +99,7 @@ fn invalid(path: &str, message: impl Into<String>) -> ApiError {
     ),
 )]
 async fn post_drain(
+    auditor: Auditor,
     State(api): State<Api>,
     RawQuery(query): RawQuery,
     body: Body,
@@ -98,12 +109,16 @@ async fn post_drain(
     for (name, value) in query::pairs(query.as_deref().unwrap_or_default())? {
         query::once(&mut node, &name, value)?;
     }
+    let subject = format!("node {}", node.as_ref().unwrap_or(&api.name));
+    let record = || auditor.record("drain", &subject, "the node was ordered to drain");
     let phase = match node.filter(|node| *node != api.name) {
         Some(node) => {
             pass_on(&api, node).await?;
+            record();
             "draining"
         }
         None => {
+            record();
             api.life.advance(match api.node.cluster() {
                 Some(_) => Phase::Leaving,
                 None => Phase::Draining,

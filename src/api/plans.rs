@@ -15,6 +15,7 @@ use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::audit::Auditor;
 use super::error::{ApiError, shorten};
 use super::openapi::under_base;
 use super::state::Api;
@@ -62,6 +63,7 @@ impl FromRequestParts<Api> for Named {
     ),
 )]
 async fn put_plan(
+    auditor: Auditor,
     State(api): State<Api>,
     Named(name): Named,
     request: Request,
@@ -76,6 +78,7 @@ async fn put_plan(
         PutPlanError::Invalid(findings) => ApiError::invalid(&findings),
         PutPlanError::Store(error) => failed(error),
     })?;
+    auditor.record("put_plan", &format!("plan {name}"), "the plan was stored");
     let status = match is_new {
         true => StatusCode::CREATED,
         false => StatusCode::OK,
@@ -103,11 +106,22 @@ async fn get_plan(State(api): State<Api>, Named(name): Named) -> Result<Response
     params(("name" = String, Path, description = "The stored plan")),
     responses((status = OK, body = StoredPlanSummary, description = "The plan is deleted")),
 )]
-async fn delete_plan(State(api): State<Api>, Named(name): Named) -> Result<Response, ApiError> {
+async fn delete_plan(
+    auditor: Auditor,
+    State(api): State<Api>,
+    Named(name): Named,
+) -> Result<Response, ApiError> {
     refuse_late(&api)?;
     let removed = api.node.runtime().remove_plan(&name).await;
     match removed.map_err(failed)? {
-        Some(head) => answer::json(StatusCode::OK, &plan_view::summary(head)),
+        Some(head) => {
+            auditor.record(
+                "delete_plan",
+                &format!("plan {name}"),
+                "the plan was deleted",
+            );
+            answer::json(StatusCode::OK, &plan_view::summary(head))
+        }
         None => Err(not_found(&api, &name).await),
     }
 }

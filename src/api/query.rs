@@ -106,6 +106,26 @@ pub(super) fn once(slot: &mut Option<String>, name: &str, value: String) -> Resu
     }
 }
 
+/// The values of these parameters, each of which may be given once.
+pub(super) fn values<const N: usize>(
+    query: Option<&str>,
+    names: [&str; N],
+) -> Result<[Option<String>; N], ApiError> {
+    let mut values = [const { None }; N];
+    for (name, value) in pairs(query.unwrap_or_default())? {
+        if let Some(position) = names.iter().position(|known| *known == name) {
+            once(&mut values[position], &name, value)?;
+        }
+    }
+    Ok(values)
+}
+
+/// The value of a parameter that is true or false.
+pub(super) fn flag(name: &str, given: Option<String>) -> Result<Option<bool>, ApiError> {
+    let flag = given.map(|text| text.parse()).transpose();
+    flag.map_err(|_| ApiError::parameter(name, "must be true or false"))
+}
+
 /// Adds a label to look for, written NAME=VALUE.
 pub(super) fn label(labels: &mut Vec<(String, String)>, text: &str) -> Result<(), ApiError> {
     if labels.len() == limits::LABELS {

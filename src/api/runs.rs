@@ -1,6 +1,7 @@
 //! Runs: submitting, reading, changing, and sending them what they wait for.
 
 mod change;
+mod feed;
 mod list;
 mod message;
 mod read;
@@ -20,6 +21,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(under_base(routes!(submit::post_run, list::get_runs)))
         .routes(under_base(routes!(read::get_run, change::delete_run)))
         .routes(under_base(routes!(change::post_retry)))
+        .routes(under_base(routes!(feed::get_feed)))
+        .routes(under_base(routes!(read::get_graph)))
+        .routes(under_base(routes!(read::get_step)))
         .routes(under_base(routes!(steps::get_steps)))
         .routes(under_base(routes!(values::get_output)))
         .routes(under_base(routes!(values::get_input)))

@@ -1,7 +1,7 @@
 //! The live supervision tree.
 
 use axum::Json;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use crane_actors::metrics::Failure;
 use crane_actors::supervision::{KindView, ShardView};
 use crane_api_types::{ActorKind, LastFailure, RestartBudget, ShardActor, Supervision};
@@ -9,8 +9,10 @@ use crane_core::restart::RestartPolicy;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::error::ApiError;
 use super::openapi::under_base;
 use super::state::Api;
+use super::{nodes, query};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(under_base(routes!(get_supervision)))
@@ -19,17 +21,27 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// Shows the supervision tree: actors by kind, with their failures, restarts and waiting messages.
 #[utoipa::path(
     get, path = "/supervision", tag = "operating", operation_id = "supervision",
-    responses((status = OK, description = "The tree", body = Supervision)),
+    params(("node" = Option<String>, Query, description = "Another node of the cluster")),
+    responses(
+        (status = OK, description = "The tree", body = Supervision),
+        (status = NOT_FOUND, description = "Unknown node", body = crane_api_types::ApiError),
+        (status = SERVICE_UNAVAILABLE, description = "The node cannot be reached", body = crane_api_types::ApiError),
+    ),
 )]
-async fn get_supervision(State(api): State<Api>) -> Json<Supervision> {
-    let runtime = api.node.runtime();
-    let tree = runtime.supervision();
-    Json(Supervision {
-        node: api.name.clone(),
-        uptime_seconds: runtime.uptime().as_secs_f64(),
+async fn get_supervision(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+) -> Result<Json<Supervision>, ApiError> {
+    let [name] = query::values(query.as_deref(), ["node"])?;
+    let node = nodes::find(&api, name.as_ref().unwrap_or(&api.name))?;
+    let report = api.node.router().reports().supervision(&node).await;
+    let (uptime, tree) = report.ok_or_else(|| nodes::unreachable(&node))?;
+    Ok(Json(Supervision {
+        node: node.to_string(),
+        uptime_seconds: uptime.as_secs_f64(),
         kinds: tree.kinds.into_iter().map(actor_kind).collect(),
         shards: tree.shards.into_iter().map(shard_actor).collect(),
-    })
+    }))
 }
 
 fn actor_kind(view: KindView) -> ActorKind {

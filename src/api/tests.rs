@@ -2,6 +2,7 @@
 //! socket or a second process for is in tests/it/http.
 
 mod access;
+mod activity;
 mod changing;
 mod cluster;
 mod documents;
@@ -15,6 +16,7 @@ mod reading;
 mod signals;
 mod submitting;
 mod tools;
+mod views;
 mod waits;
 mod workers;
 
@@ -195,6 +197,12 @@ fn post(path: &str, body: &Value) -> Request<Body> {
 /// A run message with a plan of one step.
 fn one(tool: &str, input: &Value) -> Value {
     json!({ "plan": { "steps": [{ "id": "a", "tool": tool, "input": input }] } })
+}
+
+/// One member of each element of an array.
+fn each(array: &Value, member: &str) -> Value {
+    let elements = array.as_array().unwrap_or_else(|| panic!("{array}")).iter();
+    elements.map(|element| element[member].clone()).collect()
 }
 
 /// A run that does not end while a test looks at it.

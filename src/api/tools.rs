@@ -12,6 +12,7 @@ use serde_json::Value;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::audit::Auditor;
 use super::error::ApiError;
 use super::openapi::under_base;
 use super::state::Api;
@@ -99,6 +100,7 @@ async fn post_test(
     responses((status = OK, body = Breaker, description = "The new state of the breaker")),
 )]
 async fn post_breaker(
+    auditor: Auditor,
     State(api): State<Api>,
     Named(name): Named,
     request: Request,
@@ -106,6 +108,8 @@ async fn post_breaker(
     find(&api, &name)?;
     let document = document(&api, request).await?;
     let mode = mode(&document)?;
+    let detail = format!("the breaker was set to {}", mode.as_str());
+    auditor.record("force_breaker", &format!("tool {name}"), &detail);
     api.node.runtime().force_breaker(&name, mode);
     let tool = find(&api, &name)?;
     answer::json(StatusCode::OK, &tool_view::breaker(&tool.breaker))

@@ -17,6 +17,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::Args;
+use crane_actors::activity::{AuditKind, AuditNote};
 use crane_store::postgres;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
@@ -97,6 +98,7 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
     let (url, version) = (config.api.url(address), env!("CARGO_PKG_VERSION"));
     let unfinished = node.runtime().unfinished_at_start();
     tracing::info!(%url, version, unfinished, "serving");
+    record_start(&node, &config.node.name);
     let api = Api::new(Parts {
         node: node.clone(),
         name: config.node.name.clone(),
@@ -117,6 +119,13 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
     let code = stopped.as_ref().map_or_else(Failure::code, |code| *code);
     tracing::info!(code, "stopped");
     stopped
+}
+
+/// Adds the start of the node to the audit log.
+fn record_start(node: &Node, name: &str) {
+    let detail = concat!("the node started with version ", env!("CARGO_PKG_VERSION"));
+    let note = AuditNote::new(AuditKind::Restart, "start", &format!("node {name}"), detail);
+    node.runtime().activity().audit.record(note);
 }
 
 /// The failure of a node that does not open. One cannot serve a directory of another process.

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_actors::activity::{AuditKind, AuditNote};
 use crane_actors::{Leased, Runtime};
 use crane_cluster::ownership::protocol::Elapsed;
 use crane_cluster::ports::RunHost;
-use crane_core::{Epoch, RunId, ShardId};
+use crane_core::{Epoch, NodeName, RunId, ShardId};
 use crane_store::Fence;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -43,6 +44,19 @@ impl RunHost for Host {
 
     fn open_shard(&self, shard: ShardId, epoch: Epoch, hot: Vec<RunId>) {
         self.runtime.open_shard(Fence { shard, epoch }, hot);
+    }
+
+    fn took_over(&self, from: &NodeName, shards: usize) {
+        let (subject, detail) = (
+            format!("node {from}"),
+            format!("took over {shards} of the shards of {from}"),
+        );
+        self.runtime.activity().audit.record(AuditNote::new(
+            AuditKind::Takeover,
+            "take",
+            &subject,
+            &detail,
+        ));
     }
 
     fn stop_shard(&self, shard: ShardId, epoch: Epoch) {

@@ -48,4 +48,5 @@ mod seeds;
 mod soak;
 mod strangers;
 mod system;
+mod watching;
 mod wire;

@@ -15,7 +15,7 @@ use super::{ActorKind, FailureKind};
 const SAMPLED: u64 = 16;
 
 /// How an actor failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Failure {
     /// When.
     pub at: Timestamp,

@@ -283,7 +283,7 @@ impl RunState {
         let name = step.map_or_else(|| Address::new("?"), |step| self.step_name(step));
         let (now, run) = (self.services.clock.now(), Some(self.run.id));
         let failure = Failure::new(now, format!("step {name}"), run, error);
-        self.services.metrics.kind(ActorKind::Step).failed(failure);
+        self.services.actor_failed(ActorKind::Step, failure);
     }
 
     /// Answers those who want to know how the run stands, or lets them wait until that is durable.

@@ -28,6 +28,7 @@ impl Drop for PendingAck {
     fn drop(&mut self) {
         if let Some((services, shards, run)) = self.0.take() {
             services.hub.look_again(run);
+            services.activity.changes.note(run, services.clock.now());
             shards.send(run.shard(), ShardMsg::Resume(run));
         }
     }

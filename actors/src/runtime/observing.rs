@@ -4,7 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crane_core::{Record, Run, RunId, Timestamp};
+use crane_store::codec;
+
 use super::{ReadError, Runtime};
+use crate::activity::Activity;
 use crate::metrics::ActorKind;
 use crate::metrics::planner::PlannerFigures;
 use crate::probe::Probed;
@@ -28,6 +32,32 @@ pub struct Figures {
 }
 
 impl Runtime {
+    /// The changed runs, statistics and audit log of this node.
+    pub fn activity(&self) -> &Activity {
+        &self.services.activity
+    }
+
+    /// The time of day by the node's clock.
+    pub fn now(&self) -> Timestamp {
+        self.services.clock.now()
+    }
+
+    /// The run as [`Runtime::load`] returns it, and all its events.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn load_with_events(
+        &self,
+        id: RunId,
+    ) -> Result<Option<(Run, Vec<Record>)>, ReadError> {
+        let Some(image) = self.services.store.load(id).await? else {
+            return Ok(None);
+        };
+        let records = codec::decode(&image.events)?;
+        let run = self.services.fold_records(id, &records)?;
+        Ok(Some((self.with_waiting_calls(run), records)))
+    }
+
     /// How long the node has been up.
     pub fn uptime(&self) -> Duration {
         self.started.elapsed()

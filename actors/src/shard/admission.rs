@@ -88,6 +88,7 @@ impl ShardState {
         self.services.append(term, append, move |result| {
             let id = run.id;
             if result.is_ok() {
+                services.activity.note(&run, &turn.records);
                 services.metrics.count(&turn.records, run.created_at);
             }
             let answer = match result {

@@ -78,7 +78,10 @@ impl ShardState {
         };
         let error = &error.to_string();
         let now = self.services.clock.now();
-        metrics.failed(Failure::new(now, format!("run {run}"), Some(run), &shown));
+        services.actor_failed(
+            ActorKind::Run,
+            Failure::new(now, format!("run {run}"), Some(run), &shown),
+        );
         let Some(Slot::Active(_, hold) | Slot::Passivating(_, hold)) = self.slot_of(actor, run)
         else {
             return;
@@ -210,6 +213,7 @@ async fn fail(
     let written = commit(services.store.as_ref(), Write::Append(append)).await;
     term.note(&written);
     written?;
+    services.activity.note(&run, &turn.records);
     services.metrics.count(&turn.records, run.created_at);
     for record in &turn.records {
         if let Some((step, attempt)) = record.step {

@@ -4,6 +4,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use crane_core::breaker::Transition;
 use crane_core::{Timestamp, limits};
 use crane_store::Write;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -12,6 +13,7 @@ use super::entry::{ToolEntry, ToolMsg, Waiter};
 use super::gate::Wait;
 use super::gates::{Change, Endpoint, is_cut_off};
 use super::rows;
+use crate::activity::{AuditKind, AuditNote};
 use crate::lease::is_loss;
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
@@ -121,6 +123,10 @@ impl ToolState {
             for transition in &change.breaker.transitions {
                 if transition.number >= change.known {
                     self.entry.metrics.transition(transition.to);
+                    self.services
+                        .activity
+                        .audit
+                        .record(audit_note(tool, &change, transition));
                 }
             }
             log(tool, &change);
@@ -171,6 +177,13 @@ fn refuse_impatient(queue: &mut Queue, entry: &ToolEntry, wait: Wait, services: 
             drop(waiter.answer.send(Err(error)));
         }
     }
+}
+
+fn audit_note(tool: &str, change: &Change, transition: &Transition) -> AuditNote {
+    let to = transition.to.as_str();
+    let subject = format!("tool {}", rows::key(tool, &change.endpoint));
+    let detail = format!("the breaker is {to}: {}", transition.reason);
+    AuditNote::new(AuditKind::Breaker, to, &subject, &detail)
 }
 
 fn log(tool: &str, change: &Change) {

@@ -161,7 +161,10 @@ impl ToolSupervisorState {
         let metrics = self.services.metrics.kind(ActorKind::Tool);
         let tool = entry.spec().name.to_string();
         let now = self.services.clock.now();
-        metrics.failed(Failure::new(now, format!("tool {tool}"), None, error));
+        self.services.actor_failed(
+            ActorKind::Tool,
+            Failure::new(now, format!("tool {tool}"), None, error),
+        );
         let seed = tool.len() as u64;
         let budget = self
             .budgets

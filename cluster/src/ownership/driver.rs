@@ -217,12 +217,19 @@ impl Driver {
     /// Of the shards that came to this node, those whose owner was found down: how long ago.
     fn note_takeover(&self, rows: &[(ShardId, Epoch)]) {
         let now = (self.parts.clock)();
+        let mut taken = std::collections::BTreeMap::new();
         for (shard, _) in rows {
             let row = self.machine.rows().get(usize::from(shard.0));
             let owner = row.and_then(|row| row.owner.as_ref());
             if let Some(since) = owner.and_then(|owner| self.down.get(&owner.node)) {
                 self.metrics.taken_over(now.since(*since));
             }
+            if let Some(owner) = owner {
+                *taken.entry(&owner.node).or_default() += 1;
+            }
+        }
+        for (from, shards) in taken {
+            self.parts.host.took_over(from, shards);
         }
     }
 

@@ -40,7 +40,7 @@ pub struct Body {
 
 impl Body {
     /// The steps in layers: each step in the first layer after all that it waits for.
-    pub(super) fn layers(&self) -> Vec<Vec<StepIndex>> {
+    pub(crate) fn layers(&self) -> Vec<Vec<StepIndex>> {
         let depends_on: Vec<_> = self.steps.iter().map(|step| &*step.depends_on).collect();
         let dependents: Vec<_> = self.steps.iter().map(|step| &*step.dependents).collect();
         links::layers(&depends_on, &dependents)

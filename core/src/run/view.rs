@@ -3,7 +3,11 @@
 //! Everything here borrows and serializes in one pass. Payloads are JSON text already and go out as
 //! they are; times become RFC 3339 and durations milliseconds on the way.
 
+mod detail;
+mod drawing;
 mod link;
+mod outline;
+mod search;
 mod step;
 mod summary;
 mod values;
@@ -25,7 +29,11 @@ use crate::json::Json;
 use crate::plan::{Body, Plan, Step, StepKind};
 use crate::time::{Timestamp, as_milliseconds};
 
+pub use detail::{EventWindow, step_detail_view};
+pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
 pub use link::{LinkView, OpenWait, PastWait, link_view};
+pub use outline::outline_view;
+pub use search::Search;
 pub use step::{
     LoopProgress, StepView, Waiting, any_step_view, step_view, waiting_for, without_credentials,
 };

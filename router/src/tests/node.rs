@@ -174,6 +174,7 @@ impl Responder for FakeNode {
             let needs_owner = match request {
                 Request::Load(_)
                 | Request::Summarize
+                | Request::Inspect(_)
                 | Request::Waits(_)
                 | Request::Steps(_)
                 | Request::Payload(_) => false,
@@ -199,6 +200,7 @@ impl Responder for FakeNode {
                 }
                 Request::Load(_)
                 | Request::Summarize
+                | Request::Inspect(_)
                 | Request::Waits(_)
                 | Request::Steps(_)
                 | Request::Payload(_) => Ok(self.rendered(run, node, false)),

@@ -18,7 +18,7 @@ use super::bodies::{
 use super::{NotUnderstood, VERSION, versioned};
 use crate::protocol::{After, By, FindRequest, Form, ListRequest, NewRun, Request, Wait};
 
-/// The kinds of request; 1 is ownership's, and [`super::WORK`] is taken.
+/// The kinds of request; 1 is ownership's, and [`super::WORK`] and [`super::REPORT`] are taken.
 mod kind {
     use crane_cluster::gateway::envelope::WAITS;
 
@@ -37,6 +37,7 @@ mod kind {
     pub(super) const OPEN_WAITS: u16 = 32;
     /// A list of runs that wait for somebody. Nodes that do not know it must not answer with other runs.
     pub(super) const LIST_WAITING: u16 = 33;
+    pub(super) const INSPECT: u16 = 34;
     pub(super) const LINK: u16 = 29;
     pub(super) const END: u16 = WAITS | 24;
     pub(super) const NEWS: u16 = WAITS | EVENTS;
@@ -76,6 +77,7 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
         Request::Steps(query) => (kind::STEPS, json(query)),
         Request::Payload(query) => (kind::PAYLOAD, json(query)),
         Request::Waits(query) => (kind::OPEN_WAITS, json(query)),
+        Request::Inspect(view) => (kind::INSPECT, json(view)),
         Request::Link(link) => (kind::LINK, json(link)),
         Request::End { wait } => {
             let wait_ms = millis(*wait);
@@ -109,6 +111,7 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
         | Request::Signal(_)
         | Request::Steps(_)
         | Request::Payload(_)
+        | Request::Inspect(_)
         | Request::Waits(_)
         | Request::Link(_)
         | Request::End { .. }
@@ -216,6 +219,7 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<PeerRequest, NotUnde
         kind::STEPS => about_run(message, parse(&message.body).map(Request::Steps)),
         kind::PAYLOAD => about_run(message, parse(&message.body).map(Request::Payload)),
         kind::OPEN_WAITS => about_run(message, parse(&message.body).map(Request::Waits)),
+        kind::INSPECT => about_run(message, parse(&message.body).map(Request::Inspect)),
         kind::LINK => about_run(message, parse(&message.body).map(Request::Link)),
         kind::END => about_run(
             message,

@@ -493,6 +493,7 @@ export interface components {
         RunStatus: "pending" | "running" | "waiting" | "completed" | "failed" | "cancelled";
         /** @description A run without plans, inputs and outputs. */
         RunSummary: {
+            budget?: components["schemas"]["BudgetLimits"] | null;
             /**
              * Format: date-time
              * @description When it ended.
@@ -513,6 +514,10 @@ export interface components {
             };
             /** @description The node that owns it. */
             node: string;
+            /** @description The kind of its failure, such as `step_failed` or `budget_exhausted`. */
+            reason?: string | null;
+            /** @description Steps that have had a failed attempt and have not ended. */
+            retrying?: number;
             /** @description UUIDv7, or UUIDv5 where an Idempotency-Key was given. */
             run_id: string;
             /**
@@ -520,6 +525,8 @@ export interface components {
              * @description The number of its last event.
              */
             seq: number;
+            /** @description What it has used. */
+            spent?: components["schemas"]["Spent"];
             /**
              * Format: date-time
              * @description When its first steps could start.

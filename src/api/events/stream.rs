@@ -23,10 +23,10 @@ const LAGGED: &[u8] =
 
 /// Counts a reader for as long as it is there.
 #[derive(Debug)]
-struct Subscriber(Gauge);
+pub(in crate::api) struct Subscriber(Gauge);
 
 impl Subscriber {
-    fn new() -> Self {
+    pub(in crate::api) fn new() -> Self {
         let gauge = gauge!(SUBSCRIBERS);
         gauge.increment(1);
         Self(gauge)

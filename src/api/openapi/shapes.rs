@@ -18,6 +18,14 @@ pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize)
             { "$ref": "#/components/schemas/RunSummary" },
         ],
     });
+    schemas["ViewedRun"] = json!({
+        "description": "A Run; with `view=steps` a RunSteps, with `view=summary` a RunSummary.",
+        "oneOf": [
+            { "$ref": "#/components/schemas/Run" },
+            { "$ref": "#/components/schemas/RunSteps" },
+            { "$ref": "#/components/schemas/RunSummary" },
+        ],
+    });
     for name in ["BreakerOrder", "RetryOptions"] {
         schemas[name]["additionalProperties"] = json!(false);
     }
@@ -109,10 +117,11 @@ fn add_new_run(schemas: &mut Value, prompt_chars: usize) {
         "examples": ["refund"],
     });
     schemas["RunOrPlan"] = json!({
-        "description": "A run; with `plan=only` the plan that it would have.",
+        "description": "A run; with `plan=only` the plan that it would have, with `plan=graph` its graph.",
         "oneOf": [
             { "$ref": "#/components/schemas/Run" },
             { "$ref": "#/components/schemas/RunPlan" },
+            { "$ref": "#/components/schemas/RunGraph" },
         ],
     });
     schemas["PromptRun"] = message("A run of a goal in words.", "prompt", prompt);

@@ -6,7 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::HeaderValue;
 use axum::response::Response;
 use bytes::Bytes;
-use crane_core::run::view::ValueBudget;
+use crane_core::run::view::{Search, ValueBudget};
 use crane_core::{NodeName, RunId, RunStatus, Timestamp};
 use crane_router::render::{self, Unread};
 use crane_router::{ErrorKind, ListedRun};
@@ -21,6 +21,9 @@ use crate::api::{answer, models, query};
 const AHEAD: usize = 1 << 20;
 
 /// Lists runs, newest first.
+///
+/// With `text`, `tool` or `retrying` a request reads a bounded number of runs. If it has not read all, the response has
+/// `x-next`, the page may be short or empty, and the total is a lower bound.
 #[utoipa::path(
     get, path = "/runs", tag = "runs", operation_id = "list_runs",
     params(
@@ -39,11 +42,18 @@ const AHEAD: usize = 1 << 20;
             description = "Only runs with this status; if repeated, with any of them. An empty value means any status"),
         ("label" = Option<Vec<models::LabelFilter>>, Query,
             description = "Only runs with this label, written NAME=VALUE; if repeated, with all of them"),
+        ("text" = Option<String>, Query,
+            description = "Only runs with this string in their prompt, goal, plan name, error or labels, in any case; or whose id begins with these 6 or more characters"),
+        ("tool" = Option<String>, Query,
+            description = "Only runs whose plan names this tool, or whose agent has called it"),
+        ("retrying" = Option<bool>, Query,
+            description = "Only runs with (or without) a step that has had a failed attempt and has not ended"),
     ),
     responses(
         (status = NOT_FOUND, body = crane_api_types::ApiError, description = "The run that `before` names was removed"),
         (status = OK, body = Vec<models::ListedRun>, description = "The runs of the page", headers(
             ("x-total-count" = u64, description = "Runs on all pages"),
+            ("x-next" = Option<String>, description = "The value for `before` that continues a search which has not read all runs"),
             ("x-crane-unreachable" = Option<String>, description = "Nodes that did not respond, in a cluster without a shared database: their runs are missing, or shown as last reported"),
         )),
     ),
@@ -57,7 +67,9 @@ pub(super) async fn get_runs(
     if let Some(run) = asked.before {
         asked.page.before = Some(router.position(run).await?);
     }
-    let listing = router.list(asked.filter, asked.page).await?;
+    let (listing, next) = router
+        .search(asked.filter, &asked.search, asked.page)
+        .await?;
     let mut page = Shown {
         api,
         summary: asked.summary,
@@ -78,6 +90,10 @@ pub(super) async fn get_runs(
     let mut response = answer::array(runs).await?;
     let total = HeaderValue::from(listing.total);
     response.headers_mut().insert("x-total-count", total);
+    if let Some(next) = next {
+        let next = HeaderValue::try_from(next.to_string()).map_err(ApiError::internal)?;
+        response.headers_mut().insert(crane_api_types::NEXT, next);
+    }
     answer::name_missing(&mut response, &missing);
     Ok(response)
 }
@@ -163,6 +179,7 @@ impl Shown {
 #[derive(Debug)]
 struct Asked {
     filter: Filter,
+    search: Search,
     page: Page,
     /// The run behind which the page begins.
     before: Option<RunId>,
@@ -209,11 +226,33 @@ fn read(query: &str) -> Result<Asked, ApiError> {
         Some("summary") => true,
         Some(_) => return Err(ApiError::parameter("view", "must be summary")),
     };
+    let [text, tool, retrying] = query::values(Some(query), ["text", "tool", "retrying"])?;
     Ok(Asked {
+        search: Search {
+            text: text.filter(|text| !text.is_empty()),
+            tool: tool.filter(|tool| !tool.is_empty()),
+            retrying: query::flag("retrying", retrying)?,
+            ..Search::default()
+        },
         filter,
         page,
         before: before.transpose()?,
         summary,
+    })
+}
+
+/// The filters of a query, for runs that no store has selected.
+pub(super) fn search_of(query: &str) -> Result<Search, ApiError> {
+    let Asked { filter, search, .. } = read(query)?;
+    let statuses = filter
+        .statuses
+        .iter()
+        .map(|status| status.as_str().to_owned())
+        .collect();
+    Ok(Search {
+        labels: filter.labels,
+        statuses,
+        ..search
     })
 }
 

@@ -1,14 +1,16 @@
-//! `GET /runs/{id}`: one run.
+//! One run, its graph, and one of its steps.
 
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_api_types::Run;
-use crane_core::run::view::ValueBudget;
+use crane_api_types::{RunGraph, StepDetail};
+use crane_core::run::view::{DrawingOptions, ValueBudget};
+use crane_router::Inspection;
 
-use crate::api::answer::{self, Named};
+use crate::api::answer::{self, Named, NamedInRun};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
+use crate::api::{models, query};
 
 /// Shows a run: its plan, what its steps did, its result.
 ///
@@ -16,15 +18,78 @@ use crate::api::state::Api;
 /// once the response contains 32 MiB of values. Each can be downloaded on its own.
 #[utoipa::path(
     get, path = "/runs/{id}", tag = "runs", operation_id = "get_run",
-    params(("id" = String, Path, format = "uuid", description = "The run")),
-    responses((status = OK, body = Run, description = "The run")),
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("view" = Option<models::RunView>, Query,
+            description = "Leave out inputs and outputs: `steps` lists all steps, also those inside of others; `summary` counts them"),
+    ),
+    responses((status = OK, body = models::ViewedRun, description = "The run")),
 )]
 pub(super) async fn get_run(
     State(api): State<Api>,
     Named(id): Named,
+    RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    match api.node.router().load(id, ValueBudget::default()).await? {
-        Some(run) => Ok(answer::respond(StatusCode::OK, run)),
-        None => Err(ApiError::run_not_found(id)),
-    }
+    let [view] = query::values(query.as_deref(), ["view"])?;
+    let router = api.node.router();
+    let run = match view.as_deref() {
+        None => router.load(id, ValueBudget::default()).await?,
+        Some("summary") => router.summary(id).await?,
+        Some("steps") => Some(router.inspect(id, Inspection::Outline).await?),
+        Some(_) => return Err(ApiError::parameter("view", "must be steps or summary")),
+    };
+    Ok(answer::respond(
+        StatusCode::OK,
+        run.ok_or_else(|| ApiError::run_not_found(id))?,
+    ))
+}
+
+/// Shows a step with its input, output, rules and attempts.
+#[utoipa::path(
+    get, path = "/runs/{id}/steps/{address}", tag = "runs", operation_id = "get_step",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, example = "page.3.fetch", description = "The step"),
+    ),
+    responses((status = OK, body = StepDetail, description = "The step")),
+)]
+pub(super) async fn get_step(
+    State(api): State<Api>,
+    NamedInRun(id, address): NamedInRun,
+) -> Result<Response, ApiError> {
+    let step = api
+        .node
+        .router()
+        .inspect(id, Inspection::Step(address))
+        .await?;
+    Ok(answer::respond(StatusCode::OK, step))
+}
+
+/// Lays out the steps of a run in columns and rows.
+///
+/// The whole plan is drawn from the start. The body of a loop is drawn once for all items, and an agent grows to the
+/// right, so no box ever changes its row.
+#[utoipa::path(
+    get, path = "/runs/{id}/graph", tag = "runs", operation_id = "get_run_graph",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("under" = Option<String>, Query, example = "page.3",
+            description = "Only the inside of this group, agent, item or turn; of a loop its first 1000 items"),
+        ("group" = Option<bool>, Query,
+            description = "Whether 6 or more steps with the same tool and neighbors share a box; true by default"),
+    ),
+    responses((status = OK, body = RunGraph, description = "The graph; it is empty until the run has a plan")),
+)]
+pub(super) async fn get_graph(
+    State(api): State<Api>,
+    Named(id): Named,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let [under, group] = query::values(query.as_deref(), ["under", "group"])?;
+    let is_grouped = query::flag("group", group)?.unwrap_or(true);
+    let view = Inspection::Graph(DrawingOptions { under, is_grouped });
+    Ok(answer::respond(
+        StatusCode::OK,
+        api.node.router().inspect(id, view).await?,
+    ))
 }

@@ -14,6 +14,7 @@ use axum::response::Response;
 use crane_actors::planner::NoPlan;
 use crane_actors::submit;
 use crane_api_types::{BASE, ErrorType, Run};
+use crane_core::run::view::draw_plan;
 use crane_core::{limits, plan};
 use crane_router::RouteError;
 
@@ -38,8 +39,8 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
         ("wait" = Option<String>, Query, example = "30s",
             pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
             description = "Respond when the run has ended, but after this time (1ms to 60s) at the latest, with the run as it is then. Closing the connection does not cancel the run"),
-        ("plan" = Option<String>, Query, pattern = "^only$",
-            description = "`only`: respond with the plan, and create no run. `wait` and a key have no effect then; a prompt without a plan is refused"),
+        ("plan" = Option<String>, Query, pattern = "^(only|graph)$",
+            description = "`only`: check the request and respond with the plan, and create no run; `graph`: the same with the graph of the plan. `wait` and a key have no effect then; a prompt without a plan is refused"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. A request with the same key and the same body returns the same run; with another body it is refused"),
         ("traceparent" = Option<String>, Header,
@@ -69,11 +70,10 @@ pub(super) async fn post_run(
         return Err(ApiError::stopping());
     }
     let wait = wait(parts.uri.query())?;
-    let is_plan_only = match parameter(parts.uri.query(), "plan")?.as_deref() {
-        None => false,
-        Some("only") => true,
-        Some(_) => return Err(ApiError::parameter("plan", "must be \"only\"")),
-    };
+    let [preview] = query::values(parts.uri.query(), ["plan"])?;
+    if !matches!(preview.as_deref(), None | Some("only" | "graph")) {
+        return Err(ApiError::parameter("plan", "must be only or graph"));
+    }
     let key = key::read(&parts.headers, key::IDEMPOTENCY)?;
     let limit = api.limits.request_bytes;
     let grammars = [Grammar::Json, Grammar::Yaml];
@@ -85,8 +85,8 @@ pub(super) async fn post_run(
     request.key = key;
     request.by = caller.name;
     request.trace_id = trace::trace_id(&parts.headers);
-    if is_plan_only {
-        return Box::pin(plan_only(&api, &request)).await;
+    if let Some(form) = preview {
+        return Box::pin(plan_only(&api, &request, form == "graph")).await;
     }
     let wait = wait.map(|wait| api.wait(wait));
     let accepted = api.node.router().route_submit(request, wait).await?;
@@ -103,7 +103,11 @@ pub(super) async fn post_run(
     Ok(response)
 }
 
-async fn plan_only(api: &Api, request: &submit::Request) -> Result<Response, ApiError> {
+async fn plan_only(
+    api: &Api,
+    request: &submit::Request,
+    as_graph: bool,
+) -> Result<Response, ApiError> {
     match api
         .node
         .runtime()
@@ -111,6 +115,7 @@ async fn plan_only(api: &Api, request: &submit::Request) -> Result<Response, Api
         .await
         .map_err(RouteError::from)?
     {
+        Ok(plan) if as_graph => answer::json(StatusCode::OK, &draw_plan(&plan)),
         Ok(plan) => answer::json(StatusCode::OK, &plan_view::as_in_run(plan)),
         Err(NoPlan::Unanswered(message)) => Err(ApiError::new(ErrorType::Unavailable, message)),
         Err(NoPlan::NotUnderstood(message) | NoPlan::Invalid(message)) => {
@@ -120,18 +125,8 @@ async fn plan_only(api: &Api, request: &submit::Request) -> Result<Response, Api
     }
 }
 
-fn parameter(query: Option<&str>, wanted: &str) -> Result<Option<String>, ApiError> {
-    let mut given = None;
-    for (name, value) in query::pairs(query.unwrap_or_default())? {
-        if name == wanted {
-            query::once(&mut given, wanted, value)?;
-        }
-    }
-    Ok(given)
-}
-
 fn wait(query: Option<&str>) -> Result<Option<Duration>, ApiError> {
-    let Some(text) = parameter(query, "wait")? else {
+    let [Some(text)] = query::values(query, ["wait"])? else {
         return Ok(None);
     };
     let wait = plan::parse_duration(&text)

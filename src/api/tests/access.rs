@@ -88,6 +88,8 @@ async fn each_operation_needs_its_role() {
         let path = parameters
             .iter()
             .fold(route.clone(), |path, name| path.replace(name, "x"));
+        // The stream of all runs never ends; its handler refuses this query.
+        let path = path.replace("/runs/events", "/runs/events?status=none");
         for (method, operation) in item.as_object().unwrap() {
             let needed = needed(method, route);
             for role in Role::ALL {

@@ -4,7 +4,7 @@ use jsonschema::Validator;
 
 use super::*;
 
-async fn document(bench: &Bench) -> Value {
+pub(super) async fn document(bench: &Bench) -> Value {
     let answer = bench.get("/openapi.json").await;
     assert_eq!(answer.header("content-type"), "application/json");
     answer.json()
@@ -22,7 +22,7 @@ fn shape(document: &Value, schema: &Value) -> Validator {
 
 /// Compares an answer with the document.
 #[track_caller]
-fn fits(document: &Value, method: &str, path: &str, answer: &Answer) {
+pub(super) fn fits(document: &Value, method: &str, path: &str, answer: &Answer) {
     let operation = &document["paths"][format!("{BASE}{path}")][method];
     let mut response = &operation["responses"][answer.status.as_str()];
     assert!(

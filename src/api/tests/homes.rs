@@ -26,7 +26,7 @@ async fn bench(network: &Network, name: &str, store: Arc<dyn RunStore>) -> Bench
 }
 
 /// Two nodes, and as many runs at each; gives those at `b`.
-async fn pair() -> (Network, Bench, Bench, Vec<String>) {
+pub(super) async fn pair() -> (Network, Bench, Bench, Vec<String>) {
     pair_with(Arc::new(MemoryStore::new())).await
 }
 

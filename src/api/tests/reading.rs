@@ -204,7 +204,7 @@ async fn a_parameter_that_a_route_does_not_know_is_refused_by_name() {
         "/runs?LIMIT=1",
         "/runs?limit=1&page=2",
         &format!("/runs/{id}?verbose"),
-        &format!("/runs/{id}/events?after=1"),
+        &format!("/runs/{id}/events?since=1"),
         "/tools?x=1",
         "/tools/echo?x",
         "/health/live?x=1",

@@ -16,6 +16,7 @@ use utoipa_axum::routes;
 
 use super::permit_tool;
 use super::request::FieldCheck;
+use crate::api::audit::Auditor;
 use crate::api::error::ApiError;
 use crate::api::openapi::under_base;
 use crate::api::state::Api;
@@ -73,9 +74,18 @@ async fn put_tool(
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The tool is built in"),
     ),
 )]
-async fn delete_tool(State(api): State<Api>, Named(name): Named) -> Result<StatusCode, ApiError> {
+async fn delete_tool(
+    auditor: Auditor,
+    State(api): State<Api>,
+    Named(name): Named,
+) -> Result<StatusCode, ApiError> {
     let tool = find(&api, &name)?;
     api.node.router().door().delete(&tool.spec.name).await?;
+    auditor.record(
+        "delete_tool",
+        &format!("tool {name}"),
+        "the tool was deleted",
+    );
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -62,3 +62,25 @@ fn who_goes_away_while_waiting_cancels_nothing() {
         (200, &json!("completed"))
     );
 }
+
+#[test]
+fn the_audit_log_and_searches_survive_a_restart() {
+    let home = Home::new();
+    let serving = Serving::start(&home);
+    let id = serving.submit(&sleeper());
+    serving.delete(&format!("/runs/{id}"));
+    serving.post("/admin/drain", &json!({}));
+    serving.end();
+
+    let serving = Serving::start(&home);
+    let audit = serving.get("/audit").json();
+    let actions = Vec::from_iter(
+        audit
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|entry| &entry["action"]),
+    );
+    assert_eq!(actions, ["start", "drain", "cancel", "start"]);
+    assert_eq!(serving.get("/runs?tool=sleep").json()[0]["run_id"], id);
+}

@@ -27,6 +27,18 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         "",
         404,
     ),
+    ("GET", "/runs/{id}/graph", "/runs/ID/graph", "", 200),
+    (
+        "GET",
+        "/runs/{id}/steps/{address}",
+        "/runs/OPEN/steps/first",
+        "",
+        200,
+    ),
+    // The stream itself never ends.
+    ("GET", "/runs/events", "/runs/events?status=none", "", 400),
+    ("GET", "/stats", "/stats", "", 200),
+    ("GET", "/audit", "/audit", "", 200),
     ("GET", "/waits", "/waits", "", 200),
     ("POST", "/runs/{id}/retry", "/runs/ID/retry", "", 202),
     ("DELETE", "/runs/{id}", "/runs/LIVE", "", 202),

@@ -2,6 +2,7 @@
 
 mod budgets;
 mod calls;
+mod drawing;
 mod models;
 mod random;
 

@@ -55,7 +55,7 @@ pub struct Waiting<'a> {
 
 /// The items or turns of a step by how far they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-struct PartCounts {
+pub(super) struct PartCounts {
     /// Of a `for_each` all items, also those that have not begun.
     total: u32,
     completed: u32,
@@ -110,29 +110,18 @@ pub fn step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
 /// A step of the run, also if it has not started.
 pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
     let (plan, definition, state) = (run.plan.as_deref()?, run.definition(step)?, run.step(step)?);
-    // A group or loop of which nothing runs waits, too.
-    let status = match state.status {
-        StepStatus::Running if all_waits(run, step) => StepStatus::Waiting,
-        status => status,
-    };
-    let measured = match state.status {
-        StepStatus::Completed | StepStatus::Failed | StepStatus::Waiting => true,
-        StepStatus::Pending | StepStatus::Running | StepStatus::Skipped | StepStatus::Cancelled => {
-            false
-        }
-    };
     Some(StepView {
         step_number: step.0.saturating_add(1),
         id: run.address(step)?,
         kind: plan.kind(definition),
         tool_name: run.tool(step),
         tool_input: state.input.as_ref().map(without_credentials),
-        status: status.as_str(),
+        status: shown_status(run, step).as_str(),
         success: state.status == StepStatus::Completed,
         output: run.output(step),
         error: state.error.as_ref().map(|error| &*error.message),
         attempts: state.attempt,
-        duration_ms: measured.then(|| milliseconds(state.duration_us)),
+        duration_ms: duration_ms(state),
         started_at: state.started_at,
         completed_at: state.completed_at,
         waiting_for: waiting_for(run, step),
@@ -141,6 +130,38 @@ pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
         spent: run.spent(Some(step)),
         model: run.model_use(step),
     })
+}
+
+/// The status that users see: a group or loop of which nothing runs waits, too.
+pub(super) fn shown_status(run: &Run, step: StepIndex) -> StepStatus {
+    match run.step(step).map(|state| state.status).unwrap_or_default() {
+        StepStatus::Running if all_waits(run, step) => StepStatus::Waiting,
+        status => status,
+    }
+}
+
+/// The duration of the last attempt, once it is measured.
+pub(super) fn duration_ms(state: &StepState) -> Option<f64> {
+    match state.status {
+        StepStatus::Completed | StepStatus::Failed | StepStatus::Waiting => {
+            Some(milliseconds(state.duration_us))
+        }
+        StepStatus::Pending | StepStatus::Running | StepStatus::Skipped | StepStatus::Cancelled => {
+            None
+        }
+    }
+}
+
+/// The steps of a part.
+pub(super) fn steps_in(run: &Run, part: PartIndex) -> impl Iterator<Item = StepIndex> {
+    let steps = run
+        .plan
+        .as_deref()
+        .and_then(|plan| run.graph.steps_of(plan, part));
+    let steps = steps.map_or(0..0, |(first, body)| {
+        first.position()..first.position() + body.steps.len()
+    });
+    steps.map(StepIndex::from_position)
 }
 
 /// The resolved input of a step, or a plan, as users see it: credentials in headers are hidden.
@@ -188,7 +209,7 @@ pub(super) fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>>
 
 impl PartCounts {
     /// Those of a group or loop.
-    fn of(run: &Run, step: StepIndex) -> Option<Self> {
+    pub(super) fn of(run: &Run, step: StepIndex) -> Option<Self> {
         let group = run.groups.get(&step)?;
         let parts = run.graph.inside(step);
         let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
@@ -226,19 +247,21 @@ fn all_waits(run: &Run, step: StepIndex) -> bool {
 
 /// The first wait inside of a step.
 fn first_wait(run: &Run, around: StepIndex) -> Option<StepIndex> {
-    let mut waiting = run
-        .steps_that_are(StepStatus::Waiting)
-        .map(|(step, _)| step);
-    waiting.find(|step| run.graph.is_inside(*step, around))
+    let steps = run
+        .graph
+        .inside(around)
+        .iter()
+        .flat_map(|part| steps_in(run, *part));
+    let first = |step| match run.step(step)?.status {
+        StepStatus::Waiting => Some(step),
+        _ => first_wait(run, step),
+    };
+    steps.filter_map(first).min()
 }
 
 /// Whether everything in a part that has begun waits.
 fn is_waiting(run: &Run, part: PartIndex) -> bool {
-    let plan = run.plan.as_deref();
-    let Some((first, body)) = plan.and_then(|plan| run.graph.steps_of(plan, part)) else {
-        return false;
-    };
-    let steps = (0..body.steps.len()).map(|offset| first.plus(StepIndex::from_position(offset)));
+    let steps = steps_in(run, part);
     let mut active = steps.filter(|step| run.step(*step).is_some_and(StepState::is_active));
     let waits = |step: StepIndex| match run.groups.contains_key(&step) {
         true => all_waits(run, step),

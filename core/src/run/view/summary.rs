@@ -4,10 +4,11 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
-use super::super::{Run, RunStatus, StepStatus};
+use super::super::{Run, RunStatus, Spent, StepState, StepStatus};
 use super::NO_LABELS;
 use super::step::{Waiting, run_waits_for};
-use crate::event::Labels;
+use crate::budget::Budget;
+use crate::event::{FailureReason, Labels};
 use crate::ids::{RunId, Seq};
 use crate::time::Timestamp;
 
@@ -21,10 +22,15 @@ pub struct SummaryView<'a> {
     goal: Cow<'a, str>,
     status: &'static str,
     labels: &'a Labels,
-    steps: StepCounts,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) steps: Option<StepCounts>,
+    retrying: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting_for: Option<Waiting<'a>>,
     error: Option<&'a str>,
+    reason: Option<FailureReason>,
+    budget: Option<Budget>,
+    spent: Option<Spent>,
     seq: Seq,
     node: &'a str,
     created_at: Timestamp,
@@ -32,9 +38,9 @@ pub struct SummaryView<'a> {
     completed_at: Option<Timestamp>,
 }
 
-/// The plan's own steps by status.
+/// Steps by status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-struct StepCounts {
+pub(super) struct StepCounts {
     pending: usize,
     running: usize,
     waiting: usize,
@@ -45,11 +51,10 @@ struct StepCounts {
 }
 
 impl StepCounts {
-    fn of(run: &Run) -> Self {
+    pub(super) fn of(statuses: impl Iterator<Item = StepStatus>) -> Self {
         let mut counts = Self::default();
-        let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
-        for step in run.steps.iter().take(own) {
-            let count = match step.status {
+        for status in statuses {
+            let count = match status {
                 StepStatus::Pending => &mut counts.pending,
                 StepStatus::Running => &mut counts.running,
                 StepStatus::Waiting => &mut counts.waiting,
@@ -66,20 +71,33 @@ impl StepCounts {
 
 /// The run without its payloads; `status` and `node` as in [`run_view_as`](super::run_view_as).
 pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> SummaryView<'a> {
+    let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
     SummaryView {
         run_id: run.id,
         goal: goal(run),
         status: status.as_str(),
         labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
-        steps: StepCounts::of(run),
+        steps: Some(StepCounts::of(
+            run.steps.iter().take(own).map(|step| step.status),
+        )),
+        retrying: retrying(run),
         waiting_for: run_waits_for(run, status),
         error: run.error.as_deref(),
+        reason: run.failure,
+        budget: run.budget(None),
+        spent: run.spent(None),
         seq: run.seq,
         node,
         created_at: run.created_at,
         started_at: run.started_at,
         completed_at: run.completed_at,
     }
+}
+
+/// How many steps have had a failed attempt, and wait for the next one or run it.
+pub(super) fn retrying(run: &Run) -> usize {
+    let is_retrying = |step: &&StepState| step.is_active() && step.failed_attempts > 0;
+    run.steps.iter().filter(is_retrying).count()
 }
 
 /// What a run is for: its prompt, else the goal or the name of its plan, else the plan's first steps.

@@ -275,6 +275,7 @@ class RunSummary(BaseModel):
         extra="allow",
         protected_namespaces=(),
     )
+    budget: BudgetLimits | None = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
     error: Annotated[str | None, Field(description="Why it failed.")] = None
@@ -283,8 +284,15 @@ class RunSummary(BaseModel):
     ]
     labels: Annotated[dict[str, str], Field(description="Its labels.")]
     node: Annotated[str, Field(description="The node that owns it.")]
+    reason: Annotated[
+        str | None, Field(description="The kind of its failure, such as `step_failed` or `budget_exhausted`.")
+    ] = None
+    retrying: Annotated[
+        int | None, Field(description="Steps that have had a failed attempt and have not ended.", ge=0)
+    ] = None
     run_id: Annotated[str, Field(description="UUIDv7, or UUIDv5 where an Idempotency-Key was given.")]
     seq: Annotated[int, Field(description="The number of its last event.", ge=1)]
+    spent: Annotated[Spent | None, Field(description="What it has used.")] = None
     started_at: Annotated[AwareDatetime | None, Field(description="When its first steps could start.")] = None
     status: Annotated[
         Literal["pending", "running", "waiting", "completed", "failed", "cancelled"], Field(description="Its status.")

@@ -1,0 +1,202 @@
+//! Views that need the events of a run beside their fold: the attempts of a step, and a window of events.
+
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use super::super::{Run, hide};
+use super::Rounds;
+use super::outline::dependencies;
+use super::step::{StepView, any_step_view};
+use crate::event::{Event, Record};
+use crate::ids::{Address, Attempt, Round, Seq, StepIndex};
+use crate::limits;
+use crate::plan::BodyKind;
+use crate::time::{Timestamp, milliseconds};
+use crate::tool::{ErrorKind, ToolError};
+
+#[derive(Serialize)]
+struct DetailView<'a> {
+    #[serde(flatten)]
+    step: StepView<'a>,
+    depends_on: Vec<Address>,
+    options: Cow<'a, Map<String, Value>>,
+    ran_ms: f64,
+    waited_ms: f64,
+    history: Vec<AttemptView<'a>>,
+}
+
+#[derive(Default, Serialize)]
+struct AttemptView<'a> {
+    attempt: Attempt,
+    round: Round,
+    status: &'static str,
+    started_at: Timestamp,
+    completed_at: Option<Timestamp>,
+    duration_ms: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error_kind: Option<ErrorKind>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retry_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    worker: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    model: Option<&'a str>,
+}
+
+impl<'a> AttemptView<'a> {
+    fn apply(&mut self, record: &'a Record) {
+        let (status, duration_us) = match &record.event {
+            Event::StepTaken { worker, .. } => {
+                self.worker = worker.as_deref();
+                return;
+            }
+            Event::ModelCalled(call) => {
+                self.model = Some(&call.model);
+                return;
+            }
+            Event::StepAttemptFailed {
+                error,
+                retry_at,
+                duration_us,
+            } => {
+                self.retry_at = Some(*retry_at);
+                (self.fail(error), Some(*duration_us))
+            }
+            Event::StepFailed { error, duration_us } => (self.fail(error), Some(*duration_us)),
+            Event::StepCompleted { duration_us, .. } => ("completed", Some(*duration_us)),
+            Event::StepRepeats { .. } => ("completed", None),
+            Event::StepAttemptLost { .. } => ("lost", None),
+            Event::StepCancelled { .. } => ("cancelled", None),
+            _ => return,
+        };
+        self.status = status;
+        self.completed_at = Some(record.at);
+        let elapsed = (status != "lost").then(|| between(self.started_at, record.at));
+        self.duration_ms = duration_us.map(milliseconds).or(elapsed);
+    }
+
+    fn fail(&mut self, error: &'a ToolError) -> &'static str {
+        self.error = Some(&error.message);
+        self.error_kind = Some(error.kind);
+        "failed"
+    }
+}
+
+fn between(start: Timestamp, end: Timestamp) -> f64 {
+    milliseconds(u64::try_from(end.0.saturating_sub(start.0)).unwrap_or(0))
+}
+
+fn attempts(records: &[Record], step: StepIndex, is_call: bool) -> Vec<AttemptView<'_>> {
+    let (mut rounds, mut attempts) = (Rounds::default(), Vec::new());
+    for record in records {
+        let round = rounds.of(record);
+        let Some((_, attempt)) = record.step.filter(|(other, _)| *other == step) else {
+            continue;
+        };
+        match record.event {
+            Event::StepStarted { .. } => attempts.push(AttemptView {
+                attempt,
+                round,
+                status: "running",
+                started_at: record.at,
+                ..AttemptView::default()
+            }),
+            // All turns of a loop are one attempt.
+            Event::StepRepeats { .. } if !is_call => {}
+            _ => {
+                if let Some(open) = attempts
+                    .last_mut()
+                    .filter(|last| last.completed_at.is_none())
+                {
+                    open.apply(record);
+                }
+            }
+        }
+    }
+    attempts
+}
+
+/// A step with its rules and attempts; `records` are all events of the run.
+pub fn step_detail_view<'a>(
+    run: &'a Run,
+    records: &'a [Record],
+    step: StepIndex,
+) -> Option<impl Serialize + 'a> {
+    let (state, part) = (run.step(step)?, run.graph.part(run.graph.part_of(step))?);
+    let mut history = attempts(records, step, run.definition(step)?.is_call());
+    let last = history
+        .last()
+        .map(|last| last.completed_at.unwrap_or(last.started_at));
+    let span = state.started_at.zip(state.completed_at.or(last));
+    let of_round = history
+        .iter()
+        .filter(|attempt| span.is_some_and(|(start, _)| attempt.started_at >= start));
+    let ran_ms = of_round.fold(0.0, |sum, attempt| sum + attempt.duration_ms.unwrap_or(0.0));
+    history.drain(..history.len().saturating_sub(limits::SHOWN_ATTEMPTS));
+    // The rules of an item are written at its loop.
+    let is_item = matches!(run.plan.as_ref()?.body(part.body).kind, BodyKind::Single);
+    let written = run.definition(part.parent.filter(|_| is_item).unwrap_or(step))?;
+    let rounded = |millis: f64| (millis.max(0.0) * 1e3).round() / 1e3;
+    Some(DetailView {
+        step: any_step_view(run, step)?,
+        depends_on: dependencies(run, step)?,
+        options: hide::members(&written.written_options),
+        ran_ms: rounded(ran_ms),
+        waited_ms: rounded(span.map_or(0.0, |(start, end)| between(start, end)) - ran_ms),
+        history,
+    })
+}
+
+/// Some of the events of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventWindow {
+    /// Only later events than this one.
+    pub after: Seq,
+    /// Only earlier events than this one.
+    pub before: Option<Seq>,
+    /// Only those of the step, item or turn with this address, and of the steps inside of it.
+    pub step: Option<String>,
+    /// How many at most.
+    pub limit: usize,
+    /// Whether the limit keeps the last events instead of the first.
+    pub is_from_end: bool,
+}
+
+impl EventWindow {
+    /// Selects from all events of the run, each with its round; `None` for an unknown step.
+    pub fn select(&self, run: &Run, records: Vec<Record>) -> Option<Vec<(Round, Record)>> {
+        let place = self
+            .step
+            .as_ref()
+            .map(|address| (run.find(address), run.find_part(address)));
+        if place == Some((None, None)) {
+            return None;
+        }
+        let is_there = |record: &Record| match (place, record.step) {
+            (None, _) => true,
+            (Some((Some(wanted), _)), Some((step, _))) => {
+                step == wanted || run.graph.is_inside(step, wanted)
+            }
+            (Some((_, Some(part))), Some((step, _))) => run.graph.is_in_part(step, part),
+            _ => false,
+        };
+        let mut rounds = Rounds::default();
+        let mut found: Vec<_> = records
+            .into_iter()
+            .map(|record| (rounds.of(&record), record))
+            .filter(|(_, record)| {
+                record.seq > self.after && self.before.is_none_or(|before| record.seq < before)
+            })
+            .filter(|(_, record)| is_there(record))
+            .collect();
+        if self.is_from_end {
+            found.drain(..found.len().saturating_sub(self.limit));
+        }
+        found.truncate(self.limit);
+        Some(found)
+    }
+}

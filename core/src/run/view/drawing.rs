@@ -1,0 +1,361 @@
+//! Which boxes stand for the steps of a run.
+//!
+//! ```text
+//!           ┌ page ──────────────────────────┐   ┌ solve ──────────────────────────┐
+//!   list ──>│ page.*.fetch ──> page.*.digest │──>│ solve.1 ──> 3 calls ──> solve.2 │──> 26 x http
+//!           └────────────────────────────────┘   └─────────────────────────────────┘
+//! ```
+//!
+//! The height of each box follows from the plan alone: the body of a loop is drawn once for all items, and an agent
+//! grows to the right. So no row changes while a run grows, and no earlier drawing has to be remembered.
+
+mod shape;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use serde::{Deserialize, Serialize};
+
+use super::super::{Run, StepStatus};
+use super::step::{shown_status, steps_in};
+use super::summary::StepCounts;
+use crate::ids::{PartIndex, RunId, StepIndex};
+use crate::layout::{self, Block, ROW};
+use crate::limits;
+use crate::plan::{Body, BodyKind, Plan, Repeat, Step};
+pub use shape::Drawing;
+use shape::{Shape, Siblings};
+
+/// So many steps with the same tool and neighbors share a box.
+const ALIKE: usize = 6;
+/// Turns that the frame of an agent shows one by one; earlier ones share a box.
+const TURNS: usize = 4;
+/// A box has the first of these statuses that one of its steps has.
+const URGENCY: [StepStatus; 7] = [
+    StepStatus::Failed,
+    StepStatus::Running,
+    StepStatus::Waiting,
+    StepStatus::Cancelled,
+    StepStatus::Pending,
+    StepStatus::Completed,
+    StepStatus::Skipped,
+];
+
+/// What a drawing shows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DrawingOptions {
+    /// Only the inside of the step, item or turn with this address.
+    pub under: Option<String>,
+    /// Whether steps that are alike share a box.
+    pub is_grouped: bool,
+}
+
+/// The drawing of a run, which is empty before it has a plan; `None` for an unknown address.
+pub fn draw(run: &Run, options: &DrawingOptions) -> Option<Drawing> {
+    let painter = run
+        .plan
+        .as_deref()
+        .map(|plan| Painter::new(run, plan, options.is_grouped));
+    let siblings = match (painter, &options.under) {
+        (painter, Some(address)) => painter?.under(address)?,
+        (Some(mut painter), None) => painter.list("", &painter.plan.root, &[StepIndex(0)], 0),
+        (None, None) => Siblings::default(),
+    };
+    Some(Drawing::new(run.seq, siblings))
+}
+
+/// The drawing of a plan that does not run.
+pub fn draw_plan(plan: &Plan) -> Drawing {
+    let run = Run::empty(RunId::from_bytes([0; 16]));
+    Drawing::new(
+        run.seq,
+        Painter::new(&run, plan, true).list("", &plan.root, &[], 0),
+    )
+}
+
+struct Painter<'a> {
+    run: &'a Run,
+    plan: &'a Plan,
+    is_grouped: bool,
+    /// Steps that further frames may have; plans that call plans would multiply without a bound.
+    room: usize,
+}
+
+impl<'a> Painter<'a> {
+    fn new(run: &'a Run, plan: &'a Plan, is_grouped: bool) -> Self {
+        Self {
+            run,
+            plan,
+            is_grouped,
+            room: limits::DRAWN_INNER_STEPS,
+        }
+    }
+
+    fn under(&mut self, address: &str) -> Option<Siblings> {
+        let (run, plan, prefix) = (self.run, self.plan, format!("{address}."));
+        let Some(step) = run.find(address) else {
+            let (first, body) = run.graph.steps_of(plan, run.find_part(address)?)?;
+            return Some(self.list(&prefix, body, &[first], 0));
+        };
+        let definition = run.definition(step)?;
+        Some(match definition.body() {
+            None => Siblings::chain([vec![self.single(step)]]),
+            Some(_) if plan.agent(definition).is_some() => self.turns(address, &[step], true),
+            Some(_) if definition.repeat.is_some() => {
+                let parts = run
+                    .graph
+                    .inside(step)
+                    .iter()
+                    .take(limits::DRAWN_INNER_STEPS);
+                Siblings::chain([parts.filter_map(|part| self.item(address, *part)).collect()])
+            }
+            Some(body) => self.list(&prefix, plan.body(body), &self.firsts(&[step]), 0),
+        })
+    }
+
+    /// A list of steps, which is in the run once for each of `firsts`.
+    fn list(&mut self, prefix: &str, body: &Body, firsts: &[StepIndex], depth: u32) -> Siblings {
+        let (mut shapes, mut blocks, mut edges) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut shape_of = vec![0; body.steps.len()];
+        let id = |offset: &StepIndex| format!("{prefix}{}", body.steps[offset.position()].id);
+        for (layer, offsets) in body.layers().iter().enumerate() {
+            for members in self.alike(body, offsets) {
+                let step = &body.steps[members[0].position()];
+                let steps = firsts
+                    .iter()
+                    .flat_map(|first| members.iter().map(|offset| first.plus(*offset)));
+                let steps: Vec<_> = steps.collect();
+                let shape = match (&members[..], self.plan.tool(step)) {
+                    ([first, .., last], Some(tool)) => Shape {
+                        label: format!("{} × {tool}", members.len()),
+                        tool_name: Some(tool.clone()),
+                        members: members.iter().map(id).collect(),
+                        ..self.shape(format!("{}..{}", id(first), id(last)), "alike", &steps)
+                    },
+                    _ => self.step(id(&members[0]), step, &steps, depth),
+                };
+                edges.extend(
+                    step.depends_on
+                        .iter()
+                        .map(|from| (shape_of[from.position()], shapes.len())),
+                );
+                for member in members {
+                    shape_of[member.position()] = shapes.len();
+                }
+                blocks.push(Block {
+                    layer,
+                    columns: shape.columns,
+                    height: shape.height,
+                });
+                shapes.push(shape);
+            }
+        }
+        let edges = Vec::from_iter(edges);
+        for (shape, place) in shapes.iter_mut().zip(layout::place(&blocks, &edges)) {
+            (shape.column, shape.top) = place;
+        }
+        Siblings { shapes, edges }
+    }
+
+    /// The steps of a layer by box, in the order of the plan.
+    fn alike(&self, body: &Body, offsets: &[StepIndex]) -> Vec<Vec<StepIndex>> {
+        let mut sets: HashMap<_, Vec<StepIndex>> = HashMap::new();
+        for offset in offsets {
+            let step = &body.steps[offset.position()];
+            let tool = self
+                .plan
+                .tool(step)
+                .filter(|_| self.is_grouped && step.is_call());
+            sets.entry((tool, &step.depends_on, &step.dependents))
+                .or_default()
+                .push(*offset);
+        }
+        let mut boxes = Vec::new();
+        for ((tool, ..), members) in sets {
+            match tool.is_some() && members.len() >= ALIKE {
+                true => boxes.push(members),
+                false => boxes.extend(members.into_iter().map(|member| vec![member])),
+            }
+        }
+        boxes.sort_unstable();
+        boxes
+    }
+
+    /// A step of the plan, which the run has as `steps`.
+    fn step(&mut self, id: String, step: &Step, steps: &[StepIndex], depth: u32) -> Shape {
+        let plan = self.plan;
+        let shape = Shape {
+            label: step.id.to_string(),
+            ..self.closed(id, step, steps)
+        };
+        let Some(mut body) = step.body().map(|body| plan.body(body)) else {
+            return shape;
+        };
+        if plan.agent(step).is_some() {
+            // The agents of several items have no turns in common.
+            if shape.id.contains('*') {
+                return shape;
+            }
+            let turns = self.turns(&shape.id, steps, false);
+            return shape.around(turns);
+        }
+        let mut firsts = self.firsts(steps);
+        if let (BodyKind::Single, [item]) = (&body.kind, &body.steps[..]) {
+            let Some(inner) = item.body().filter(|_| plan.agent(item).is_none()) else {
+                let items = if firsts.is_empty() { steps } else { &firsts };
+                let Shape { counts, steps, .. } = self.shape(String::new(), "", items);
+                return Shape {
+                    counts,
+                    steps,
+                    ..shape
+                };
+            };
+            (body, firsts) = (plan.body(inner), self.firsts(&firsts));
+        }
+        if depth >= limits::DRAWN_DEPTH || body.steps.len() > self.room {
+            return shape;
+        }
+        self.room -= body.steps.len();
+        let prefix = format!(
+            "{}{}",
+            shape.id,
+            if step.repeat.is_some() { ".*." } else { "." }
+        );
+        shape.around(self.list(&prefix, body, &firsts, depth + 1))
+    }
+
+    /// The turns of an agent: whole, or in one row.
+    fn turns(&self, id: &str, agent: &[StepIndex], is_whole: bool) -> Siblings {
+        let mut turns = BTreeMap::from([(1, Vec::new())]);
+        for part in agent
+            .iter()
+            .flat_map(|agent| self.run.graph.parts_inside(*agent))
+        {
+            turns.entry(part.number).or_default().push(part.first);
+        }
+        let shared = |name: String, label, kind, steps: &[StepIndex]| {
+            let under = Some(id.to_owned());
+            vec![Shape {
+                label,
+                under,
+                ..self.shape(format!("{id}.{name}"), kind, steps)
+            }]
+        };
+        let early = if is_whole || turns.len() <= TURNS + 1 {
+            0
+        } else {
+            turns.len() - TURNS
+        };
+        let mut columns = Vec::new();
+        if early > 0 {
+            let steps: Vec<_> = turns.values().take(early).flatten().copied().collect();
+            columns.push(shared(
+                "*".to_owned(),
+                format!("turns 1 to {early}"),
+                "turns",
+                &steps,
+            ));
+        }
+        for (turn, steps) in turns.iter().skip(early) {
+            let (model, calls) = match steps.split_first() {
+                Some((model, calls)) => (self.single(*model), calls),
+                None => (self.shape(format!("{id}.{turn}"), "tool", &[]), &[][..]),
+            };
+            columns.push(vec![Shape {
+                label: format!("turn {turn}"),
+                ..model
+            }]);
+            columns.push(match is_whole || calls.len() <= 1 {
+                true => calls.iter().map(|call| self.single(*call)).collect(),
+                false => shared(
+                    format!("{turn}.*"),
+                    format!("{} calls", calls.len()),
+                    "calls",
+                    calls,
+                ),
+            });
+        }
+        Siblings::chain(columns)
+    }
+
+    /// One box for an item or turn of a loop.
+    fn item(&self, address: &str, index: PartIndex) -> Option<Shape> {
+        let part = self.run.graph.part(index)?;
+        if matches!(self.plan.body(part.body).kind, BodyKind::Single) {
+            return Some(self.single(part.first));
+        }
+        let (id, steps) = (
+            format!("{address}.{}", part.number),
+            Vec::from_iter(steps_in(self.run, index)),
+        );
+        Some(Shape {
+            under: Some(id.clone()),
+            ..self.shape(id, "group", &steps)
+        })
+    }
+
+    /// One box for one step of the run.
+    fn single(&self, step: StepIndex) -> Shape {
+        let Some((id, definition)) = self.run.address(step).zip(self.run.definition(step)) else {
+            return Shape::default();
+        };
+        Shape {
+            tool_name: self.run.tool(step).cloned(),
+            ..self.closed(id.to_string(), definition, &[step])
+        }
+    }
+
+    /// A step of the plan without its inside.
+    fn closed(&self, id: String, step: &Step, steps: &[StepIndex]) -> Shape {
+        let kind = match step.repeat.as_deref() {
+            Some(Repeat::Each { .. }) => "for_each",
+            Some(Repeat::Until { .. }) => "until",
+            None if self.plan.agent(step).is_some() => "agent",
+            None => self.plan.kind(step).as_str(),
+        };
+        let shape = self.shape(id, kind, steps);
+        let worst = steps
+            .iter()
+            .find(|step| shown_status(self.run, **step) == shape.status);
+        let under = step
+            .body()
+            .and(worst)
+            .and_then(|step| self.run.address(*step));
+        Shape {
+            tool_name: self.plan.tool(step).cloned(),
+            under: under.map(|address| address.to_string()),
+            ..shape
+        }
+    }
+
+    fn shape(&self, id: String, kind: &'static str, steps: &[StepIndex]) -> Shape {
+        let statuses: Vec<_> = steps
+            .iter()
+            .map(|step| shown_status(self.run, *step))
+            .collect();
+        Shape {
+            label: id.clone(),
+            id,
+            kind,
+            columns: 1,
+            height: ROW,
+            status: URGENCY
+                .into_iter()
+                .find(|status| statuses.contains(status))
+                .unwrap_or_default(),
+            counts: StepCounts::of(statuses.into_iter()),
+            steps: steps
+                .iter()
+                .filter_map(|step| self.run.address(*step))
+                .collect(),
+            ..Shape::default()
+        }
+    }
+
+    /// The first step of each part inside of these steps.
+    fn firsts(&self, steps: &[StepIndex]) -> Vec<StepIndex> {
+        let parts = steps
+            .iter()
+            .flat_map(|step| self.run.graph.parts_inside(*step));
+        parts.map(|part| part.first).collect()
+    }
+}

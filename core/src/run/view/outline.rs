@@ -1,0 +1,134 @@
+//! A run with all its steps, and without inputs and outputs.
+
+use serde::Serialize;
+
+use super::super::{ModelUse, Run, Spent, StepStatus};
+use super::Names;
+use super::step::{PartCounts, Waiting, duration_ms, shown_status, waiting_for};
+use super::summary::{SummaryView, summary_view};
+use crate::ids::{Address, Attempt, StepId, StepIndex, ToolName};
+use crate::limits::OUTLINE_ERROR_CHARS;
+use crate::plan::{Plan, StepKind};
+use crate::time::Timestamp;
+
+#[derive(Serialize)]
+struct OutlineView<'a> {
+    #[serde(flatten)]
+    summary: SummaryView<'a>,
+    prompt: Option<&'a str>,
+    plan: Option<PlanShape<'a>>,
+    execution_log: Vec<StepLine<'a>>,
+}
+
+#[derive(Serialize)]
+struct PlanShape<'a> {
+    name: Option<&'a str>,
+    final_goal: Option<&'a str>,
+    steps: Vec<PlannedLine<'a>>,
+}
+
+#[derive(Serialize)]
+struct PlannedLine<'a> {
+    step_number: u32,
+    id: &'a StepId,
+    kind: StepKind,
+    tool_name: Option<&'a ToolName>,
+    depends_on: Names<'a>,
+}
+
+#[derive(Serialize)]
+struct StepLine<'a> {
+    step_number: u32,
+    id: Address,
+    kind: StepKind,
+    tool_name: Option<&'a ToolName>,
+    status: StepStatus,
+    attempts: Attempt,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    depends_on: Vec<Address>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parent: Option<Address>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    duration_ms: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    started_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    completed_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting_for: Option<Waiting<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parts: Option<PartCounts>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    spent: Option<Spent>,
+    #[serde(flatten)]
+    model: Option<&'a ModelUse>,
+}
+
+/// The run with all its steps, also those that were added or have not started, without payloads.
+pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
+    let mut summary = summary_view(run, run.status(), node);
+    summary.steps = None;
+    let steps = (0..run.steps.len()).map(StepIndex::from_position);
+    OutlineView {
+        summary,
+        prompt: run
+            .accepted
+            .as_ref()
+            .and_then(|accepted| accepted.prompt.as_deref()),
+        plan: run.plan.as_deref().map(plan_shape),
+        execution_log: steps.filter_map(|step| line(run, step)).collect(),
+    }
+}
+
+fn plan_shape(plan: &Plan) -> PlanShape<'_> {
+    let steps = plan.root.steps.iter().zip(1..);
+    let steps = steps.map(|(step, step_number)| PlannedLine {
+        step_number,
+        id: &step.id,
+        kind: plan.kind(step),
+        tool_name: plan.tool(step),
+        depends_on: Names(&plan.root, &step.depends_on),
+    });
+    PlanShape {
+        name: plan.name.as_deref(),
+        final_goal: plan.final_goal.as_deref(),
+        steps: steps.collect(),
+    }
+}
+
+fn line(run: &Run, step: StepIndex) -> Option<StepLine<'_>> {
+    let state = run.step(step)?;
+    let error = state.error.as_ref();
+    Some(StepLine {
+        step_number: step.0.saturating_add(1),
+        id: run.address(step)?,
+        kind: run.plan.as_ref()?.kind(run.definition(step)?),
+        tool_name: run.tool(step),
+        status: shown_status(run, step),
+        attempts: state.attempt,
+        depends_on: dependencies(run, step)?,
+        parent: run
+            .outward_steps(step)
+            .nth(1)
+            .and_then(|parent| run.address(parent)),
+        error: error.map(|error| error.message.chars().take(OUTLINE_ERROR_CHARS).collect()),
+        duration_ms: duration_ms(state),
+        started_at: state.started_at,
+        completed_at: state.completed_at,
+        waiting_for: waiting_for(run, step),
+        parts: PartCounts::of(run, step),
+        spent: run.spent(Some(step)),
+        model: run.model_use(step),
+    })
+}
+
+/// The steps of the same list that a step waits for.
+pub(super) fn dependencies(run: &Run, step: StepIndex) -> Option<Vec<Address>> {
+    let first = run.graph.part(run.graph.part_of(step))?.first;
+    let offsets = run.definition(step)?.depends_on.iter();
+    offsets
+        .map(|offset| run.address(first.plus(*offset)))
+        .collect()
+}

@@ -1,0 +1,75 @@
+//! Whether a run matches a search. Inputs and outputs are never searched.
+
+use serde::{Deserialize, Serialize};
+
+use super::super::{Run, RunStatus};
+use super::NO_LABELS;
+use super::summary::{goal, retrying};
+use crate::ids::StepIndex;
+
+/// A shorter string would be the beginning of nearly all run ids.
+const ID_PREFIX_CHARS: usize = 6;
+
+/// What runs must have, all of it; the default matches every run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Search {
+    /// A part of the prompt, goal, plan name, error or a label, in any case; or the beginning of the id.
+    pub text: Option<String>,
+    /// A tool that the plan names or an agent has called.
+    pub tool: Option<String>,
+    /// Whether a step is being retried.
+    pub retrying: Option<bool>,
+    /// All of these labels.
+    pub labels: Vec<(String, String)>,
+    /// The names of statuses, of which it has one.
+    pub statuses: Vec<String>,
+}
+
+impl Search {
+    /// Whether the run matches.
+    pub fn matches(&self, run: &Run) -> bool {
+        let labels = run
+            .accepted
+            .as_ref()
+            .map_or(&NO_LABELS, |accepted| &accepted.labels);
+        self.admits(run.status())
+            && self
+                .labels
+                .iter()
+                .all(|(key, value)| labels.get(key) == Some(value))
+            && self
+                .retrying
+                .is_none_or(|wanted| wanted == (retrying(run) > 0))
+            && self.tool.as_ref().is_none_or(|tool| has_tool(run, tool))
+            && self
+                .text
+                .as_ref()
+                .is_none_or(|text| has_text(run, &text.to_lowercase()))
+    }
+
+    fn admits(&self, status: RunStatus) -> bool {
+        self.statuses.is_empty() || self.statuses.iter().any(|name| name == status.as_str())
+    }
+}
+
+fn has_tool(run: &Run, name: &str) -> bool {
+    let planned = run
+        .plan
+        .iter()
+        .flat_map(|plan| plan.steps().filter_map(|step| plan.tool(step)));
+    let called = (0..run.steps.len()).filter_map(|step| run.tool(StepIndex::from_position(step)));
+    planned.chain(called).any(|tool| tool.as_str() == name)
+}
+
+fn has_text(run: &Run, text: &str) -> bool {
+    let contains = |whole: &str| whole.to_lowercase().contains(text);
+    let of_plan = run
+        .plan
+        .iter()
+        .flat_map(|plan| plan.name.iter().chain(&plan.final_goal));
+    let mut labels = run.accepted.iter().flat_map(|accepted| &accepted.labels);
+    contains(&goal(run))
+        || of_plan.chain(&run.error).any(|whole| contains(whole))
+        || labels.any(|(key, value)| contains(&format!("{key}={value}")))
+        || text.len() >= ID_PREFIX_CHARS && run.id.to_string().starts_with(text)
+}

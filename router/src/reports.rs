@@ -1,0 +1,162 @@
+//! What nodes know of themselves: their actors, statistics, audit log and changed runs.
+//!
+//! The node that gets a request asks the others once, all at the same time, and adds up what arrives. Nothing is sent
+//! between nodes while nobody asks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crane_actors::Runtime;
+use crane_actors::activity::{AuditQuery, AuditRecord, ChangedRuns, StatsRange, StatsReport};
+use crane_actors::supervision::Tree;
+use crane_cluster::gateway::envelope::{self, Reply};
+use crane_core::{Epoch, NodeName, RunId, limits};
+use futures_util::future::join_all;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::to_vec;
+
+use crate::routing::Routing;
+use crate::wire::REPORT;
+
+/// How far a reader has got in the changes of each node.
+pub type ChangeCursor = BTreeMap<NodeName, i64>;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Topic {
+    Supervision,
+    Stats(StatsRange),
+    Audit(AuditQuery),
+    Changes(ChangeCursor),
+}
+
+/// The reports of several nodes.
+#[derive(Debug)]
+pub struct Gathered<T> {
+    /// Those that have arrived.
+    pub reports: BTreeMap<NodeName, T>,
+    /// The nodes that did not respond.
+    pub missing: BTreeSet<NodeName>,
+}
+
+/// Asks nodes for reports, and responds for this one. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Reports {
+    runtime: Runtime,
+    routing: Routing,
+}
+
+impl Reports {
+    pub(crate) fn new(runtime: Runtime, routing: Routing) -> Self {
+        Self { runtime, routing }
+    }
+
+    /// This node, the others that are not down, and those that have a store of their own.
+    pub fn nodes(&self) -> BTreeSet<NodeName> {
+        let cluster = self.routing.cluster();
+        let mut nodes = BTreeSet::from([cluster.me().clone()]);
+        nodes.extend(cluster.peers().into_iter().map(|peer| peer.node));
+        if let Routing::Homes(home) = &self.routing {
+            nodes.extend(home.members());
+        }
+        nodes
+    }
+
+    /// The uptime and the supervision tree of a node; `None` if it does not respond.
+    pub async fn supervision(&self, node: &NodeName) -> Option<(Duration, Tree)> {
+        self.ask(node, &Topic::Supervision).await
+    }
+
+    /// The statistics of these nodes.
+    pub async fn stats(
+        &self,
+        nodes: BTreeSet<NodeName>,
+        range: StatsRange,
+    ) -> Gathered<StatsReport> {
+        self.gather(nodes, &Topic::Stats(range)).await
+    }
+
+    /// The audit entries that each node knows. With a common store most are the same.
+    pub async fn audit(&self, query: AuditQuery) -> Gathered<Vec<AuditRecord>> {
+        self.gather(self.nodes(), &Topic::Audit(query)).await
+    }
+
+    /// The next runs that have changed on any node, and whether changes were lost. Advances the cursor.
+    pub async fn changes(&self, cursor: &mut ChangeCursor) -> (BTreeSet<RunId>, bool) {
+        let (nodes, known) = (self.nodes(), cursor.len());
+        // A node that is gone takes its last changes with it.
+        cursor.retain(|node, _| nodes.contains(node));
+        let (mut runs, mut has_gap) = (BTreeSet::new(), cursor.len() < known);
+        let gathered: Gathered<ChangedRuns> =
+            self.gather(nodes, &Topic::Changes(cursor.clone())).await;
+        for (node, changed) in gathered.reports {
+            cursor.insert(node, changed.position);
+            runs.extend(changed.runs);
+            has_gap |= changed.has_gap;
+        }
+        (runs, has_gap)
+    }
+
+    async fn gather<T: DeserializeOwned>(
+        &self,
+        mut nodes: BTreeSet<NodeName>,
+        topic: &Topic,
+    ) -> Gathered<T> {
+        let asked = join_all(nodes.iter().map(|node| self.ask(node, topic))).await;
+        let reports = nodes
+            .iter()
+            .zip(asked)
+            .filter_map(|(node, report)| Some((node.clone(), report?)));
+        let reports: BTreeMap<_, T> = reports.collect();
+        nodes.retain(|node| !reports.contains_key(node));
+        Gathered {
+            reports,
+            missing: nodes,
+        }
+    }
+
+    async fn ask<T: DeserializeOwned>(&self, node: &NodeName, topic: &Topic) -> Option<T> {
+        let cluster = self.routing.cluster();
+        let message = envelope::Request {
+            kind: REPORT,
+            run: None,
+            epoch: Epoch::default(),
+            trace: None,
+            deadline: limits::REPORT_WAIT,
+            hops: 0,
+            body: to_vec(topic).ok()?,
+        };
+        let reply = match node == cluster.me() {
+            true => Ok(self.respond(&message.body).await),
+            false if cluster.reaches(node) => cluster.call(node, &message).await,
+            false => return None,
+        };
+        match reply {
+            Ok(Reply::Done(bytes)) => serde_json::from_slice(&bytes).ok(),
+            failed => {
+                tracing::debug!(%node, ?failed, "a node has sent no report");
+                None
+            }
+        }
+    }
+
+    /// The report of this node.
+    pub(crate) async fn respond(&self, body: &[u8]) -> Reply {
+        let (runtime, activity) = (&self.runtime, self.runtime.activity());
+        let report = match serde_json::from_slice(body) {
+            Err(error) => return Reply::NotUnderstood(error.to_string()),
+            Ok(Topic::Supervision) => to_vec(&(runtime.uptime(), runtime.supervision())),
+            Ok(Topic::Stats(range)) => to_vec(&activity.stats.report(range)),
+            Ok(Topic::Audit(query)) => match activity.audit.read(&query).await {
+                Ok(records) => to_vec(&records),
+                Err(error) => return Reply::Failed(error.to_string()),
+            },
+            Ok(Topic::Changes(cursor)) => {
+                let after = cursor.get(self.routing.cluster().me()).copied();
+                to_vec(&activity.changes.read(after, runtime.now()))
+            }
+        };
+        report.map_or_else(|error| Reply::Failed(error.to_string()), Reply::Done)
+    }
+}

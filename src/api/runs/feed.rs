@@ -1,0 +1,162 @@
+//! `GET /runs/events`: the summaries of runs as they change, on all nodes.
+//!
+//! ```text
+//!   pause ──> which runs have changed? (each node) ──> read them ──> frames ──> pause
+//! ```
+//!
+//! The stream has a cursor and no queue, and it works only as fast as its client reads.
+
+use std::convert::Infallible;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
+use axum::http::HeaderMap;
+use axum::response::Response;
+use crane_core::run::view::Search;
+use crane_core::{NodeName, limits};
+use crane_router::ChangeCursor;
+use futures_util::{StreamExt as _, stream};
+use tokio::time::Instant;
+
+use super::list;
+use crate::api::error::ApiError;
+use crate::api::events::{self, LAST_EVENT_ID, Subscriber};
+use crate::api::models;
+use crate::api::state::Api;
+use crate::life::Phase;
+
+const COMMENT: &str = ": still here\n\n";
+const LAGGED: &str = r#"{"detail":"changes were lost; list the runs again"}"#;
+/// A pause is at least so many times as long as the reads before it, which are slow for large runs.
+const REST: u32 = 4;
+
+/// Follows all runs: returns the summary of each run that changes from now on.
+///
+/// The response is an endless stream of server-sent events: `event: run` has a RunSummary as its data. Changes of a run
+/// in quick succession become one event. Open the stream, then list the runs, and keep the summary with the higher `seq`.
+/// `event: lagged` means that changes were lost, and the runs should be listed again; the stream continues.
+#[utoipa::path(
+    get, path = "/runs/events", tag = "runs", operation_id = "follow_runs",
+    params(
+        ("status" = Option<Vec<models::StatusFilter>>, Query, description = "As for the list of runs"),
+        ("label" = Option<Vec<models::LabelFilter>>, Query, description = "As for the list of runs"),
+        ("text" = Option<String>, Query, description = "As for the list of runs"),
+        ("tool" = Option<String>, Query, description = "As for the list of runs"),
+        ("retrying" = Option<bool>, Query, description = "As for the list of runs"),
+        ("Last-Event-ID" = Option<String>, Header, description = "Resume after this event, at any node, within a minute"),
+    ),
+    responses((status = OK, description = "The summaries", body = String, content_type = "text/event-stream")),
+)]
+pub(super) async fn get_feed(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    let search = list::search_of(query.as_deref().unwrap_or_default())?;
+    let cursor = match headers.get(LAST_EVENT_ID) {
+        Some(id) => read_cursor(id.as_bytes()).ok_or_else(|| {
+            ApiError::header(LAST_EVENT_ID, "must be the id of an event of this stream")
+        })?,
+        None => {
+            let mut cursor = ChangeCursor::new();
+            api.node.router().reports().changes(&mut cursor).await;
+            cursor
+        }
+    };
+    let feed = Feed {
+        api,
+        search,
+        cursor,
+        pause: Duration::ZERO,
+        _subscriber: Subscriber::new(),
+    };
+    let frames = stream::unfold(feed, |mut feed| async move {
+        let life = feed.api.life.clone();
+        let frames = tokio::select! {
+            frames = feed.next() => frames,
+            () = life.reached(Phase::Closing) => return None,
+        };
+        Some((frames, feed))
+    });
+    // Some proxies hold the head of a response back until its body begins.
+    let body = stream::iter([COMMENT.to_owned()]).chain(frames);
+    Ok(events::respond(Body::from_stream(
+        body.map(Ok::<_, Infallible>),
+    )))
+}
+
+fn read_cursor(id: &[u8]) -> Option<ChangeCursor> {
+    let read = |pair: &str| {
+        let (node, position) = pair.rsplit_once('=')?;
+        Some((NodeName::new(node), position.parse().ok()?))
+    };
+    str::from_utf8(id).ok()?.split(',').map(read).collect()
+}
+
+struct Feed {
+    api: Api,
+    search: Search,
+    cursor: ChangeCursor,
+    pause: Duration,
+    _subscriber: Subscriber,
+}
+
+impl Feed {
+    /// The next frames, or a comment if nothing changes for a while.
+    async fn next(&mut self) -> String {
+        let begun = Instant::now();
+        while begun.elapsed() < limits::STREAM_HEARTBEAT {
+            tokio::time::sleep(self.pause).await;
+            let frames = self.batch().await;
+            if !frames.is_empty() {
+                return frames;
+            }
+        }
+        COMMENT.to_owned()
+    }
+
+    async fn batch(&mut self) -> String {
+        let before = self.id();
+        let (router, search) = (self.api.node.router(), &self.search);
+        let (runs, mut has_gap) = router.reports().changes(&mut self.cursor).await;
+        let begun = Instant::now();
+        let reads = stream::iter(runs).map(|run| router.matching(run, search));
+        let mut reads = reads.buffered(limits::PARALLEL_READS);
+        let mut events = Vec::new();
+        while let Some(read) = reads.next().await {
+            let Ok(summary) = read else {
+                has_gap = true;
+                break;
+            };
+            events.extend(summary.map(|summary| ("run", summary)));
+        }
+        events.extend(has_gap.then(|| ("lagged", LAGGED.into())));
+        self.pause = (begun.elapsed() * REST).clamp(limits::CHANGE_PAUSE, limits::STREAM_HEARTBEAT);
+        let (after, mut frames) = (self.id(), String::new());
+        for (position, (name, data)) in events.iter().enumerate() {
+            // A client that loses the rest of a batch gets all of it again.
+            let id = if position + 1 == events.len() {
+                &after
+            } else {
+                &before
+            };
+            let _ = write!(
+                frames,
+                "id: {id}\nevent: {name}\ndata: {}\n\n",
+                String::from_utf8_lossy(data)
+            );
+        }
+        frames
+    }
+
+    fn id(&self) -> String {
+        Vec::from_iter(
+            self.cursor
+                .iter()
+                .map(|(node, position)| format!("{node}={position}")),
+        )
+        .join(",")
+    }
+}

@@ -1,0 +1,137 @@
+//! `GET /stats`: figures over time, added up over all nodes.
+
+use axum::extract::{RawQuery, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use crane_actors::activity::{StatsRange, StatsReport};
+use crane_api_types::{Stats, StatsPoint, ToolStats};
+use crane_core::money::Usd;
+use crane_core::{Timestamp, limits, plan};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::error::ApiError;
+use super::openapi::under_base;
+use super::state::Api;
+use super::{answer, nodes, query};
+
+const MICROS: i64 = 1_000_000;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new().routes(under_base(routes!(get_stats)))
+}
+
+/// Shows runs, failures and costs over time, and how long tools take.
+///
+/// Each node keeps its figures in memory, from its start and for 24 hours at most.
+#[utoipa::path(
+    get, path = "/stats", tag = "operating", operation_id = "stats",
+    params(
+        ("window" = Option<String>, Query, example = "1h", description = "How far back, from 1s to 24h; 1h by default"),
+        ("step" = Option<String>, Query, example = "1m",
+            description = "The length of a point in whole seconds, for at most 3600 points; 1m by default"),
+        ("node" = Option<String>, Query, description = "Only the figures of this node"),
+    ),
+    responses(
+        (status = OK, description = "The figures", body = Stats, headers(
+            ("x-crane-unreachable" = Option<String>, description = "Nodes that did not respond"),
+        )),
+        (status = NOT_FOUND, description = "Unknown node", body = crane_api_types::ApiError),
+        (status = SERVICE_UNAVAILABLE, description = "The node cannot be reached", body = crane_api_types::ApiError),
+    ),
+)]
+async fn get_stats(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let [window, step, node] = query::values(query.as_deref(), ["window", "step", "node"])?;
+    let range = range(window.as_deref(), step.as_deref(), api.node.runtime().now())?;
+    let reports = api.node.router().reports();
+    let asked = match node {
+        Some(name) => [nodes::find(&api, &name)?].into(),
+        None => reports.nodes(),
+    };
+    let gathered = reports.stats(asked, range).await;
+    if let Some(node) = gathered
+        .missing
+        .first()
+        .filter(|_| gathered.reports.is_empty())
+    {
+        return Err(nodes::unreachable(node));
+    }
+    let mut sum = StatsReport::default();
+    gathered
+        .reports
+        .values()
+        .for_each(|report| sum.merge(report));
+    let nodes = gathered.reports.keys().map(ToString::to_string).collect();
+    let mut response = answer::json(StatusCode::OK, &view(range, &sum, nodes))?;
+    answer::name_missing(&mut response, &gathered.missing);
+    Ok(response)
+}
+
+/// Points begin at multiples of their length, so that they are the same in each response.
+fn range(window: Option<&str>, step: Option<&str>, now: Timestamp) -> Result<StatsRange, ApiError> {
+    let window = seconds("window", window.unwrap_or("1h"))?;
+    let step = step.map_or(Ok(window.min(60)), |step| seconds("step", step))?;
+    let points = (window + step - 1) / step;
+    if step > window || points > limits::STATS_POINTS {
+        let detail = format!(
+            "must divide the window into 1 to {} points",
+            limits::STATS_POINTS
+        );
+        return Err(ApiError::parameter("step", detail));
+    }
+    let start = (now.0 / MICROS / step + 1 - points) * step;
+    Ok(StatsRange {
+        start,
+        step,
+        points,
+    })
+}
+
+fn seconds(name: &str, text: &str) -> Result<i64, ApiError> {
+    let whole = plan::parse_duration(text)
+        .ok()
+        .filter(|time| time.subsec_nanos() == 0);
+    whole
+        .and_then(|time| i64::try_from(time.as_secs()).ok())
+        .filter(|seconds| (1..=limits::STATS_SECONDS).contains(seconds))
+        .ok_or_else(|| {
+            ApiError::parameter(
+                name,
+                "must be a duration from 1s to 24h, such as 30s, 5m or 1h",
+            )
+        })
+}
+
+fn view(range: StatsRange, report: &StatsReport, nodes: Vec<String>) -> Stats {
+    let points = (0..range.points).map(|point| {
+        let totals = report.points.get(&point).copied().unwrap_or_default();
+        StatsPoint {
+            at: Timestamp((range.start + point * range.step) * MICROS),
+            accepted: totals.accepted,
+            completed: totals.completed,
+            failed: totals.failed,
+            cancelled: totals.cancelled,
+            tool_calls: totals.tool_calls,
+            tool_failures: totals.tool_failures,
+            tokens: totals.tokens,
+            cost_usd: Usd(totals.cost).dollars(),
+        }
+    });
+    let tools = report.tools.iter().map(|(name, calls)| ToolStats {
+        name: name.to_string(),
+        calls: calls.calls(),
+        failures: calls.failures,
+        p50_ms: calls.percentile_ms(50),
+        p99_ms: calls.percentile_ms(99),
+    });
+    Stats {
+        window_seconds: (range.points * range.step).unsigned_abs(),
+        step_seconds: range.step.unsigned_abs(),
+        nodes,
+        points: points.collect(),
+        tools: tools.collect(),
+    }
+}
