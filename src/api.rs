@@ -17,6 +17,7 @@ mod auth;
 mod body;
 mod cluster;
 mod compression;
+mod console;
 mod cors;
 mod docs;
 mod doors;
@@ -97,6 +98,7 @@ pub fn router(api: Api) -> Router {
             .with_state(api)
     };
     let mcp = mcp::handler(api.clone(), finish(router.clone(), api.clone()));
+    let router = router.merge(console::routes());
     let router = finish(router.route(mcp::ROUTE, mcp), api);
     match cors {
         // Outside the tokens: a browser asks without one whether it may ask.

@@ -228,6 +228,11 @@ impl Record {
         }
         let headers = response.headers_mut();
         headers.insert(request_id::HEADER, self.id.clone());
+        // A page of another origin cannot load a response as a script.
+        headers.insert(
+            header::X_CONTENT_TYPE_OPTIONS,
+            HeaderValue::from_static("nosniff"),
+        );
         response
     }
 }

@@ -35,6 +35,8 @@ const ADMIN: Need = Need::Role(Role::Admin);
 /// Method, route and need. Routes are at the root or below the base of the API; names of parameters do
 /// not count.
 const TABLE: &[(&str, &str, Need)] = &[
+    ("GET", "/", Need::Nothing),
+    ("GET", "/console/{*file}", Need::Nothing),
     ("GET", "/docs", Need::Nothing),
     ("GET", "/answer/{token}", Need::Nothing),
     ("POST", "/answer/{token}", Need::Nothing),

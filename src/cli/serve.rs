@@ -159,7 +159,7 @@ fn greet(loaded: &Loaded, node: &Node, address: SocketAddr) -> Result<(), Failur
     };
     output::print(&format!(
         "crane {} serves {url}\n{}\nconfig: {file}\naccess: {access}\n\
-         API documentation: {url}/docs\nmetrics: {url}/metrics",
+         console: {url}/\nAPI documentation: {url}/docs\nmetrics: {url}/metrics",
         env!("CARGO_PKG_VERSION"),
         places(config, node),
     ))?;

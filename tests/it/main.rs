@@ -5,6 +5,7 @@ mod architecture;
 mod cli;
 mod client;
 mod cluster;
+mod console;
 mod crash;
 mod documents;
 mod examples;

@@ -59,7 +59,7 @@ fn mixed_load(node: &Node) {
         assert_eq!(node.send("POST", "/api/v1/runs", &body).code, 422);
     }
     for path in [
-        "/",
+        "/index",
         "/metricz",
         "/api/v1/runs/017f22e2-79b0-7cc3-98c4-dc0c0c07398f",
         "/api/v2/x",

@@ -6,6 +6,7 @@
     reason = "a helper of a test may panic like the test, and its time is real"
 )]
 
+pub(crate) mod browser;
 pub(crate) mod process;
 pub(crate) mod serving;
 pub(crate) mod terminal;

@@ -139,7 +139,7 @@ fn what_is_not_there_is_said_to_be_missing() {
     );
     assert_error(&forced, 404, "tool_not_found");
     assert_error(&node.get("/api/v1/nothing"), 404, "not_found");
-    assert_error(&node.get("/"), 404, "not_found");
+    assert_error(&node.get("/index"), 404, "not_found");
     for (method, path) in [
         ("PUT", "/api/v1/runs"),
         ("PATCH", "/api/v1/runs/abc"),

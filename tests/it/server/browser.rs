@@ -1,111 +1,13 @@
 //! What a real browser lets a page of another origin do to a node.
 
-use std::io::{BufRead, BufReader, Lines, Read, Write};
-use std::net::{SocketAddr, TcpListener};
-use std::process::{Child, ChildStdout, Stdio};
+use std::io::{Read, Write};
+use std::net::TcpListener;
 
 use serde_json::{Value, json};
 
 use super::Serving;
-use crate::operate::node::program;
 use crate::program::Home;
-use crate::program::serving::{Answer, Connection, request};
-
-/// A name that leads to this machine, as after DNS rebinding.
-const REBOUND: &str = "rebound.example";
-
-/// Chromium without a window, driven by the protocol WebDriver (<https://www.w3.org/TR/webdriver2/>).
-struct Browser {
-    driver: Child,
-    /// Kept open, so that the driver can write to it.
-    _output: Lines<BufReader<ChildStdout>>,
-    address: SocketAddr,
-    session: String,
-}
-
-impl Browser {
-    /// `None` where it is not installed.
-    fn start(home: &Home) -> Option<Self> {
-        program("chromium")?;
-        let mut driver = program("chromedriver")?
-            .arg("--port=0")
-            .current_dir(home.path(""))
-            .env("HOME", home.path(""))
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let mut output = BufReader::new(driver.stdout.take().unwrap()).lines();
-        let port = output.find_map(|line| {
-            let line = line.unwrap();
-            let (_, port) = line.split_once("started successfully on port ")?;
-            port.trim_end_matches('.').parse().ok()
-        });
-        let mut browser = Self {
-            driver,
-            _output: output,
-            address: SocketAddr::from(([127, 0, 0, 1], port.unwrap())),
-            session: String::new(),
-        };
-        // It reaches nothing but this machine.
-        let names = format!("MAP {REBOUND} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1");
-        let arguments = [
-            "--headless=new",
-            "--no-sandbox",
-            "--disable-gpu",
-            "--disable-dev-shm-usage",
-            "--disable-background-networking",
-            &format!("--host-resolver-rules={names}"),
-        ];
-        let options = json!({"goog:chromeOptions": {"args": arguments}});
-        let session = browser.ask("", &json!({"capabilities": {"alwaysMatch": options}}));
-        browser.session = format!("/{}", session["sessionId"].as_str().unwrap());
-        Some(browser)
-    }
-
-    fn send(&self, method: &str, command: &str, body: &[u8]) -> Answer {
-        let path = format!("/session{}{command}", self.session);
-        let mut connection = Connection::to(self.address);
-        connection.send(&request(method, &path, "", body));
-        connection.answer().unwrap()
-    }
-
-    /// Sends a command and returns its value.
-    #[track_caller]
-    fn ask(&self, command: &str, body: &Value) -> Value {
-        let answer = self.send("POST", command, body.to_string().as_bytes());
-        assert_eq!(answer.status, 200, "{command}: {}", answer.text());
-        let mut answer = answer.json();
-        answer["value"].take()
-    }
-
-    #[track_caller]
-    fn open(&self, url: &str) {
-        self.ask("/url", &json!({"url": url}));
-    }
-
-    /// Runs the body of an asynchronous function in the page, and returns its result as text.
-    #[track_caller]
-    fn run(&self, script: &str) -> String {
-        let script = format!(
-            "const done = arguments[0];
-             (async () => {{ {script} }})().then((value) => done(`${{value}}`), (error) => done(`${{error}}`));"
-        );
-        let result = self.ask("/execute/async", &json!({"script": script, "args": []}));
-        result.as_str().unwrap().to_owned()
-    }
-}
-
-impl Drop for Browser {
-    fn drop(&mut self) {
-        // The browser ends with its session, and would outlive a driver that is killed.
-        if !self.session.is_empty() {
-            self.send("DELETE", "", b"");
-        }
-        let _ = self.driver.kill();
-        let _ = self.driver.wait();
-    }
-}
+use crate::program::browser::{Browser, REBOUND};
 
 /// Serves a page from a port of its own, and returns its URL.
 fn foreign_page() -> String {
@@ -124,6 +26,27 @@ fn foreign_page() -> String {
     url
 }
 
+/// Lets the open page try all that the console does, and to show the console in a frame.
+fn attack_the_console(browser: &Browser, node: &Serving, own: &str) {
+    let read = |path: &str| node.get(&format!("/api/v1{path}"), "").body;
+    let plan = json!({"plan": {"steps": [{"id": "pay", "wait": {"approval": "Pay?"}}]}});
+    let run: Value =
+        serde_json::from_str(&node.post("/api/v1/runs", &plan.to_string()).body).unwrap();
+    let state = || ["/runs?view=summary", "/tools/echo", "/plans"].map(read);
+    let before = state();
+    let script = format!(
+        "const [own, id] = ['{own}', {}];\n{}",
+        run["run_id"],
+        include_str!("attack.js")
+    );
+    assert_eq!(browser.run(&script), "", "these have succeeded");
+    assert_eq!(state(), before);
+
+    browser.ask("/frame", &json!({"id": 0}));
+    assert!(!browser.has("#top", ""), "the console is shown in a frame");
+    browser.ask("/frame", &json!({"id": null}));
+}
+
 #[test]
 fn pages_of_other_origins_cannot_stop_or_read_a_node() {
     let home = Home::new();
@@ -137,6 +60,7 @@ fn pages_of_other_origins_cannot_stop_or_read_a_node() {
     let post = format!("return (await fetch('{drain}', {{method: 'POST', mode: 'no-cors'}})).type");
 
     browser.open(&page);
+    attack_the_console(&browser, &node, &own);
     assert_eq!(browser.run(&post), "opaque", "the request was sent");
     let read = browser.run(&format!("return (await fetch('{own}/api/v1/runs')).text()"));
     assert!(read.contains("Failed to fetch"), "{read}");

@@ -42,7 +42,9 @@ const NO_IDS: [&str; 15] = [
 fn paths() -> Vec<Case> {
     let long = "a".repeat(10_000);
     let none = [
-        "/",
+        "/console/",
+        "/console/../Cargo.toml",
+        "/console/%2e%2e/Cargo.toml",
         "//",
         "/api",
         "/api/v1",

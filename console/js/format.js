@@ -1,0 +1,74 @@
+// Numbers, times and values as people read them.
+
+const NUMBERS = new Intl.NumberFormat("en-US");
+const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+export const number = (value) => NUMBERS.format(value);
+export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+export const cut = (text, length) => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
+export const words = (name) => name.replaceAll("_", " ");
+export const sum = (items, of) => items.reduce((total, item) => total + (of(item) ?? 0), 0);
+
+/** Those of `parts` that are not empty, on one line. */
+export const line = (...parts) => parts.filter(Boolean).join(" · ");
+
+/** Milliseconds in the unit that suits them. */
+export function duration(ms) {
+  if (!Number.isFinite(ms)) return "–";
+  if (ms < 1) return "<1 ms";
+  if (ms < UNITS.s) return `${Math.floor(ms)} ms`;
+  if (ms < UNITS.m) return `${(ms / 1000).toFixed(ms < 10_000 ? 1 : 0)} s`;
+  if (ms < UNITS.h) return `${Math.floor(ms / UNITS.m)} min ${Math.floor(ms / 1000) % 60} s`;
+  if (ms < UNITS.d) return `${Math.floor(ms / UNITS.h)} h ${Math.floor(ms / UNITS.m) % 60} min`;
+  return `${Math.floor(ms / UNITS.d)} d ${Math.floor(ms / UNITS.h) % 24} h`;
+}
+
+/** Reads a duration of the API, such as `15m`. */
+export const milliseconds = (text) =>
+  sum([...text.matchAll(/([\d.]+)(ms|s|m|h|d)/g)], (part) => part[1] * UNITS[part[2]]);
+
+/** A time relative to now, in one unit. */
+export function relative(at) {
+  const ms = Date.parse(at) - Date.now();
+  if (ms < UNITS.s && ms > -UNITS.m) return "just now";
+  const length = duration(Math.abs(ms)).split(" ", 2).join(" ");
+  return ms > 0 ? `in ${length}` : `${length} ago`;
+}
+
+/** An unknown cost is never shown as zero, and neither is a tiny one. */
+export function dollars(usd) {
+  if (usd == null) return "unknown";
+  return `$${usd === 0 || usd >= 0.1 ? usd.toFixed(2) : usd.toLocaleString("en-US", { maximumSignificantDigits: 3 })}`;
+}
+
+/** `JSON.parse` that keeps integers above 2^53, such as ids, exactly. */
+export function parse(text) {
+  const raw = JSON["rawJSON"];
+  if (!raw || !/(^|[:,[\s])-?\d{16}/.test(text)) return JSON.parse(text);
+  const isInexact = (value) => Number.isInteger(value) && !Number.isSafeInteger(value);
+  return JSON.parse(text, (_, value, context = undefined) => (isInexact(value) ? raw(context.source) : value));
+}
+
+/** Indented JSON. Characters that reorder text are escaped: they could disguise what a person approves. */
+export function json(value) {
+  const escape = (character) => `\\u${character.charCodeAt(0).toString(16)}`;
+  return JSON.stringify(value ?? null, null, 2).replace(/[\u202a-\u202e\u2066-\u2069]/g, escape);
+}
+
+/** What a run or step waits for. */
+export function waiting({ kind, text, tool, until }) {
+  const name = tool ?? "the tool";
+  const reasons = {
+    time: "Waits for a time",
+    signal: `Waits for the signal ${text}`,
+    approval: `Needs approval: ${text}`,
+    ask: `Needs an answer: ${text}`,
+    retry: "Waits for the next attempt",
+    breaker: `Calls of ${name} are blocked`,
+    rate: `Waits for the rate limit of ${name}`,
+    all_busy: `Waits for a free slot of ${name}`,
+    no_worker: `No worker offers ${name}`,
+    budget: text ?? "Waits for room in the budget",
+  };
+  return line(reasons[kind] ?? `Waits for: ${words(kind)}`, until && `ends ${relative(until)}`);
+}

@@ -1,0 +1,140 @@
+// The frame of the console: signing in, the top bar, and which page is shown.
+//
+// A page is a function `(root, signal, id)`. It draws into `root` and stops all its work when `signal` aborts.
+
+import { address } from "./address.js";
+import { get, list, may, session } from "./api.js";
+import { h, patch } from "./dom.js";
+import { onKey, showKeys } from "./keys.js";
+import { paced, poll } from "./pace.js";
+import { newRunPage } from "./pages/new.js";
+import { runPage } from "./pages/run.js";
+import { runsPage } from "./pages/runs.js";
+import { systemPage } from "./pages/system.js";
+import { toolsPage } from "./pages/tools.js";
+import { waitingPage } from "./pages/waiting.js";
+import { field, form, submit } from "./parts/forms.js";
+import { button, notify } from "./parts/widgets.js";
+
+const PAGES = [
+  { name: "runs", title: "Runs", role: "read", show: runsPage },
+  { name: "waiting", title: "Waiting", role: "read", show: waitingPage },
+  { name: "tools", title: "Tools", role: "read", show: toolsPage },
+  { name: "system", title: "System", role: "read", show: systemPage },
+  { name: "new", title: "New run", role: "submit", show: newRunPage },
+];
+const THEMES = ["auto", "light", "dark"];
+const MOST_COUNTED = 20;
+
+const main = document.querySelector("main");
+const signedIn = new AbortController();
+let [shown, leave, questions] = [null, new AbortController(), 0];
+
+const currentPage = () => PAGES.find((page) => page.name === (address().parts[0] || "runs"));
+
+function drawTop() {
+  const theme = (document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "auto");
+  const nextTheme = () => {
+    localStorage.setItem("theme", THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length]);
+    drawTop();
+  };
+  const counter = questions > 0 && h("span.counter", {}, questions < MOST_COUNTED ? questions : `${questions}+`);
+  const link = (page) =>
+    h(
+      "a",
+      { href: `#/${page.name}`, "aria-current": page === currentPage() && "page" },
+      page.title,
+      page.name === "tools" && h("span.wide-only", {}, " and models"),
+      page.name === "waiting" && counter,
+    );
+  const links = PAGES.filter((page) => may(page.role)).map(link);
+  patch(
+    document.querySelector("#top"),
+    h("a.brand", { href: "#/runs" }, h("img", { src: "console/icon.svg", alt: "", width: 22, height: 22 }), "Crane"),
+    h("nav", { "aria-label": "Pages" }, links),
+    h(
+      ".row.end",
+      {},
+      button(`Theme: ${theme}`, nextTheme, ".quiet"),
+      button("Keys", showKeys, ".quiet.wide-only"),
+      h("a.button.quiet", { href: "docs" }, "API"),
+      session.me?.token_required && button(`Sign out ${session.me.name ?? ""}`, () => useToken(""), ".quiet"),
+    ),
+    h(".trouble", { role: "status" }, session.trouble ? `${session.trouble}. Trying again…` : null),
+  );
+}
+
+function route() {
+  const { parts } = address();
+  if (!session.me || shown === parts.join("/")) return;
+  shown = parts.join("/");
+  const [page, root, signal] = [currentPage(), h(".stack"), clear()];
+  const fail = (message) => root.replaceChildren(h("h1", {}, "This page cannot be shown"), h("p", {}, message));
+  document.title = `${page?.title ?? "Not found"} · Crane`;
+  main.append(root);
+  if (!page) return fail("The address is unknown. Choose a page above.");
+  if (!may(page.role)) return fail(`It needs the role ${page.role}, and your token has the role ${session.me.role}.`);
+  paced(signal, 0, async () => {
+    try {
+      await (page.name === "runs" && parts[1] ? runPage(root, signal, parts[1]) : page.show(root, signal));
+    } catch (error) {
+      fail(error.message);
+      if (error.isTemporary) throw error;
+    }
+  })();
+}
+
+/** Ends the current page, and returns the signal of the next. */
+function clear() {
+  leave.abort();
+  leave = new AbortController();
+  document.querySelector("dialog")?.close();
+  main.replaceChildren();
+  main.focus();
+  scrollTo(0, 0);
+  drawTop();
+  return leave.signal;
+}
+
+function useToken(token) {
+  sessionStorage.setItem("token", token);
+  location.reload();
+}
+
+function signIn() {
+  const wasRefused = Boolean(sessionStorage.getItem("token"));
+  sessionStorage.removeItem("token");
+  session.me = null;
+  signedIn.abort();
+  clear();
+  const token = h("input", { type: "password", required: true, pattern: "[ -~]+", autocomplete: "current-password" });
+  const content = form(
+    () => useToken(token.value.trim()),
+    h("h1", {}, "Sign in"),
+    h("p.soft", {}, "This node needs an API token. It is kept in this tab until you close it."),
+    field("Token", token),
+    wasRefused && h("p.error", { role: "alert" }, "The node does not know this token."),
+    submit("Sign in"),
+  );
+  main.append(h(".card.sign-in", {}, content));
+  token.focus();
+}
+
+async function start() {
+  session.me = await get("/me");
+  route();
+  if (!may("read")) return;
+  const recount = poll(signedIn.signal, 5000, async () => {
+    questions = (await list(`/waits?kind=approval,ask&limit=${MOST_COUNTED}`)).items.length;
+    drawTop();
+  });
+  session.addEventListener("answered", recount);
+}
+
+session.addEventListener("change", drawTop);
+session.addEventListener("unauthorized", signIn, { once: true });
+addEventListener("hashchange", route);
+addEventListener("error", ({ error }) => error && error.status !== 401 && notify(error.message));
+document.addEventListener("keydown", onKey);
+drawTop();
+paced(signedIn.signal, 0, start)();

@@ -1,0 +1,120 @@
+// A run as the console knows it: a snapshot, and the events after it. This module neither draws nor sends requests.
+//
+// Events only move statuses and times. All that needs the rules of a run (what a retry reopens, what was spent, why the
+// run waits) comes with the next snapshot, so these rules exist only in the node.
+
+/** Statuses of steps, the most urgent first. */
+export const STATUSES = ["failed", "running", "waiting", "cancelled", "pending", "completed", "skipped"];
+
+const STATUS_AFTER = {
+  step_started: "running",
+  step_taken: "running",
+  step_waiting: "waiting",
+  step_attempt_failed: "waiting",
+  step_completed: "completed",
+  step_failed: "failed",
+  step_skipped: "skipped",
+  step_cancelled: "cancelled",
+};
+
+export const isActive = ({ status }) => status === "running" || status === "waiting";
+export const hasEnded = (item) => !isActive(item) && item.status !== "pending";
+export const isInside = (address, outer) => address === outer || address.startsWith(`${outer}.`);
+
+/** Milliseconds from the start of a run or step to its end, or to now. */
+export const elapsed = (item) =>
+  (hasEnded(item) ? Date.parse(item.completed_at) : Date.now()) - Date.parse(item.started_at);
+
+/** `[status, how many]` for each status that occurs, the most urgent first. */
+export function tally(steps) {
+  const counts = {};
+  for (const { status } of steps) counts[status] = (counts[status] ?? 0) + 1;
+  return STATUSES.filter((status) => counts[status]).map((status) => [status, counts[status]]);
+}
+
+export class Run {
+  /** What models are writing, by step. */
+  texts = new Map();
+  /** The events after the snapshot. The next snapshot may be older than some of them. */
+  #recent = [];
+
+  constructor(snapshot) {
+    this.reset(snapshot);
+  }
+
+  /** Continues from a response of `GET /runs/{id}?view=steps`. */
+  reset(snapshot) {
+    if (snapshot.seq < this.view?.seq) return;
+    this.view = snapshot;
+    this.id = snapshot.run_id;
+    /** All steps; those inside of a step follow it. */
+    this.steps = [];
+    this.byId = new Map();
+    this.children = Map.groupBy(snapshot.execution_log, (step) => step.parent ?? "");
+    this.#addChildren("", 0);
+    this.#recent = this.#recent.filter((event) => event.seq > snapshot.seq);
+    for (const event of this.#recent) this.#fold(event);
+  }
+
+  #addChildren(parent, depth) {
+    for (const step of this.children.get(parent) ?? []) {
+      this.#add(Object.assign(step, { depth }));
+      this.#addChildren(step.id, depth + 1);
+    }
+  }
+
+  #add(step) {
+    this.steps.push(step);
+    this.byId.set(step.id, step);
+    return step;
+  }
+
+  /** Applies an event of the stream. */
+  apply({ seq, type, step, at, attempt }) {
+    if (!STATUS_AFTER[type]) return;
+    this.texts.delete(step);
+    if (seq <= this.view.seq) return;
+    this.#recent.push({ seq, type, step, at, attempt });
+    this.#fold(this.#recent.at(-1));
+  }
+
+  #fold(event) {
+    const step = this.byId.get(event.step);
+    if (!step) return;
+    step.status = STATUS_AFTER[event.type];
+    step.attempts = event.attempt;
+    step.waiting_for = null;
+    if (isActive(step)) step.started_at ??= event.at;
+    step.completed_at = hasEnded(step) ? event.at : null;
+  }
+
+  /** Applies a `step_delta`. Pieces have no gaps, and each connection and attempt begins at 0. */
+  write({ step, from, text }) {
+    this.texts.set(step, (from ? (this.texts.get(step) ?? "") : "") + text);
+  }
+
+  /** The step that made the run fail: the one that its error names, or else the first innermost failed one. */
+  culprit() {
+    if (this.view.status !== "failed") return undefined;
+    return (
+      this.byId.get(this.view.error?.split(":", 1)[0]) ??
+      this.steps.find((step) => step.status === "failed" && !this.children.has(step.id))
+    );
+  }
+
+  /** The chain of steps that has determined how long the run took, in order. */
+  criticalPath() {
+    const end = (step) => (isActive(step) ? Infinity : Date.parse(step.completed_at));
+    const latest = (steps) =>
+      steps
+        .filter((step) => step?.started_at)
+        .reduce((last, step) => (last && end(last) > end(step) ? last : step), null);
+    const chain = [];
+    let step = latest(this.children.get("") ?? []);
+    while (step) {
+      chain.push(step);
+      step = latest((step.depends_on ?? []).map((id) => this.byId.get(id)));
+    }
+    return chain.reverse();
+  }
+}

@@ -1,0 +1,149 @@
+// Starts a run from a plan, a prompt or a stored plan. The node checks and draws a plan while it is typed.
+
+import { choose, here, param, runLink } from "../address.js";
+import { get, path, send, session } from "../api.js";
+import { h, patch } from "../dom.js";
+import { json, parse } from "../format.js";
+import { paced } from "../pace.js";
+import { field, form, jsonField, problems, submit } from "../parts/forms.js";
+import { picture } from "../parts/graph.js";
+import { copy } from "../parts/value.js";
+import { badge, button, card, chip, note } from "../parts/widgets.js";
+
+const SOURCES = { plan: "Plan", prompt: "Prompt", stored: "Stored plan" };
+const EXAMPLE = `name: order-total
+input: { price: 41, quantity: 7 }
+steps:
+  - id: total
+    tool: calculator
+    input: { expression: "\${input.price} * \${input.quantity}" }
+  - id: confirm
+    wait: { approval: "Charge \${steps.total.output} EUR?" }
+  - id: receipt
+    tool: echo
+    depends_on: [confirm]
+    input: { charged: "\${steps.total.output}" }
+`;
+
+/** The typed plan survives a visit to another page. */
+let draft = EXAMPLE;
+
+const source = () => (Object.hasOwn(SOURCES, param("source")) ? param("source") : "plan");
+
+export async function newRunPage(root, signal) {
+  const [stored, earlier] = await Promise.all([get("/plans?limit=100", signal), earlierRequest(signal)]);
+  if (earlier.prompt && !param("source")) choose({ source: "prompt" });
+  const editor = requestEditor(stored, earlier);
+  const [tabs, verdict] = [h(".row"), h(".stack.tight", { role: "status", id: "verdict" })];
+  const drawing = h(".graph", { tabindex: 0, role: "group", "aria-label": "Graph" });
+  let edits = 0;
+
+  async function check() {
+    const checked = edits;
+    try {
+      const graph = await send("/runs?plan=graph", ...editor.read());
+      if (checked !== edits) return;
+      patch(verdict, h("p", {}, badge("completed", "The plan is valid")));
+      patch(
+        drawing,
+        picture(graph, () => ({})),
+      );
+    } catch (error) {
+      if (checked !== edits) return;
+      patch(verdict, problems(error));
+      patch(drawing);
+    }
+  }
+  // Planning a prompt may cost money, so that happens only on request.
+  const checkSoon = paced(signal, 400, () => source() !== "prompt" && check());
+
+  function changed() {
+    edits++;
+    editor.arrange();
+    patch(
+      tabs,
+      Object.entries(SOURCES).map(([name, text]) => chip(here({ source: name }), name === source(), text)),
+    );
+    if (source() !== "prompt") return checkSoon();
+    patch(
+      verdict,
+      note("The planner turns the prompt into a plan. It may call a model for that."),
+      h(".row", {}, button("Preview the plan", check)),
+    );
+    patch(drawing);
+  }
+
+  const start = async () => (location.hash = runLink((await send("/runs", ...editor.read())).run_id));
+  const buttons = h(
+    ".row",
+    {},
+    submit("Start run"),
+    button("Copy as curl", () => copy(curl(...editor.read()))),
+  );
+  root.replaceChildren(
+    h("h1", {}, "New run"),
+    h(
+      ".halves",
+      {},
+      h(".card", { oninput: changed }, form(start, tabs, editor.elements, buttons)),
+      card("Check", verdict, drawing),
+    ),
+  );
+  addEventListener("hashchange", changed, { signal });
+  changed();
+}
+
+/** What the run in `?from=` was started with. */
+async function earlierRequest(signal) {
+  if (!param("from")) return {};
+  const url = path`/runs/${param("from")}`;
+  const [[accepted], input] = await Promise.all([get(`${url}/events?limit=1`, signal), get(`${url}/input`, signal)]);
+  return { ...accepted.data, input };
+}
+
+/** The fields of a request. `read` returns its media type and body. */
+function requestEditor(stored, earlier) {
+  const plan = h(
+    "textarea.code",
+    { rows: 18, spellcheck: "false", name: "plan", oninput: () => (draft = plan.value) },
+    earlier.plan ? json(earlier.plan) : draft,
+  );
+  const prompt = h("textarea", { rows: 4, name: "prompt", placeholder: "calculate (10 + 5) * 2" }, earlier.prompt);
+  const name = h(
+    "select",
+    {},
+    stored.map((one) => h("option", {}, one.name)),
+  );
+  const input = jsonField("Input", earlier.input, "Optional. Replaces the defaults of the plan.");
+  const labels = jsonField("Labels", earlier.labels, 'Optional, such as {"team": "travel"}.');
+  const fields = {
+    plan: field("Plan (YAML or JSON)", plan),
+    prompt: field("Prompt", prompt),
+    stored: field("Stored plan", name),
+  };
+
+  // A request in YAML is only the plan, without other input or labels.
+  const isYaml = () => source() === "plan" && !/^\s*\{\s*"/.test(plan.value);
+  function arrange() {
+    for (const [key, element] of Object.entries(fields)) element.hidden = key !== source();
+    input.element.hidden = labels.element.hidden = isYaml();
+  }
+  function read() {
+    if (isYaml()) return ["application/yaml", plan.value];
+    if (source() === "stored" && !name.value) throw new Error("No plans are stored. Store one with crane plans put.");
+    const what =
+      source() === "plan"
+        ? { plan: parse(plan.value) }
+        : source() === "prompt"
+          ? { prompt: prompt.value }
+          : { plan_name: name.value };
+    return ["application/json", JSON.stringify({ ...what, input: input.read(), labels: labels.read() })];
+  }
+  return { elements: [Object.values(fields), input.element, labels.element], arrange, read };
+}
+
+function curl(type, body) {
+  const quote = (text) => `'${text.replaceAll("'", "'\\''")}'`;
+  const token = session.me.token_required ? ' -H "authorization: Bearer $CRANE_TOKEN"' : "";
+  return `curl ${quote(new URL("api/v1/runs", location.href).href)}${token} -H 'content-type: ${type}' --data-raw ${quote(body)}`;
+}

@@ -1,0 +1,72 @@
+// One run: what it does, why it is slow, why it failed, what it cost, and what the user can do.
+//
+//   snapshot ──> Run (model.js) ──> head, questions, graph, timeline, side, events
+//   stream ───────^   and asks for the next snapshot
+
+import { param } from "../address.js";
+import { follow, get, path } from "../api.js";
+import { h, patch } from "../dom.js";
+import { cut } from "../format.js";
+import { Run, hasEnded } from "../model.js";
+import { paced, poll } from "../pace.js";
+import { eventsPanel } from "./run/events.js";
+import { graphPanel } from "./run/graph.js";
+import { head } from "./run/head.js";
+import { questionsPanel } from "./run/questions.js";
+import { sidePanel } from "./run/side.js";
+import { timelinePanel } from "./run/timeline.js";
+
+export async function runPage(root, signal, id) {
+  const url = path`/runs/${id}`;
+  const run = new Run(await get(`${url}?view=steps`, signal));
+  document.title = `${cut(run.view.goal || id, 60)} · Crane`;
+
+  const reload = async () => {
+    run.reset(await get(`${url}?view=steps`, signal));
+    for (const panel of panels) panel.refresh?.();
+    draw();
+  };
+  // A snapshot costs by the number of steps, so a large run gets fewer.
+  const pause = () => 300 + run.steps.length / 3;
+  const [reloadSoon, reloadNow] = [paced(signal, pause, reload), paced(signal, 100, reload)];
+  const chosen = () => (param("step") === "-" ? undefined : (run.byId.get(param("step")) ?? run.culprit()));
+
+  // A panel has an `element`, and any of `draw`, `refresh` (new snapshot), `navigate` (new address), `receive` (event).
+  const context = { run, url, signal, chosen, reload: () => void reloadNow() };
+  const panels = [questionsPanel, sidePanel, graphPanel, timelinePanel, eventsPanel].map((panel) => panel(context));
+  const [questions, side, ...others] = panels.map((panel) => panel.element);
+  const top = h(".stack");
+  root.replaceChildren(top, questions, h(".run", {}, side, h(".stack", {}, others)));
+
+  const drawNow = () => {
+    patch(top, head(run, listen));
+    for (const panel of panels) panel.draw?.();
+  };
+  const draw = paced(signal, 250, drawNow);
+  const navigate = (event) => {
+    drawNow();
+    for (const panel of panels) panel.navigate?.(event);
+  };
+
+  let [stream, seq] = [null, run.view.seq];
+  function receive(type, event) {
+    if (type === "step_delta") run.write(event);
+    else if (event?.seq) {
+      seq = event.seq;
+      run.apply(event);
+      for (const panel of panels) panel.receive?.(event);
+      (event.step ? reloadSoon : reloadNow)();
+    }
+    draw();
+  }
+  function listen() {
+    stream?.abort();
+    stream = new AbortController();
+    follow(`${url}/events`, AbortSignal.any([signal, stream.signal]), receive, String(seq));
+  }
+
+  addEventListener("hashchange", navigate, { signal });
+  navigate();
+  listen();
+  poll(signal, 1000, () => void (hasEnded(run.view) || draw()));
+}

@@ -1,0 +1,65 @@
+// The conversation of an agent, and the text that a model is writing. Both are plain text, also if they hold Markdown.
+
+import { h } from "../../dom.js";
+import { count, cut, json } from "../../format.js";
+import { dialog } from "../../parts/forms.js";
+import { excerpt } from "../../parts/value.js";
+import { button, section, sign, soft } from "../../parts/widgets.js";
+
+const MOST_SHOWN = 30;
+const SPEAKERS = { system: "Instructions", user: "User", assistant: "Model" };
+
+/** The last messages of `GET .../messages`; each call is shown together with its result. */
+export function conversation(title, messages) {
+  const turns = [];
+  for (const message of messages) {
+    if (message.role === "tool") turns.at(-1)?.results.set(message.call_id, message);
+    else turns.push({ ...message, number: turns.length + 1, results: new Map() });
+  }
+  const earlier = turns.slice(0, -MOST_SHOWN);
+  const showEarlier = () => dialog(title, earlier.map(drawTurn));
+  return (
+    turns.length > 0 &&
+    section(
+      title,
+      earlier.length > 0 && button(`Show ${count(earlier.length, "earlier message")}`, showEarlier),
+      turns.slice(-MOST_SHOWN).map(drawTurn),
+    )
+  );
+}
+
+function drawTurn({ role, text, calls = [], number, results }) {
+  return h(
+    ".message",
+    { "data-key": number, "data-role": role },
+    h("b.note", {}, SPEAKERS[role] ?? role),
+    text && excerpt(text, (part) => h("p.prose", {}, part)),
+    calls.map((call) => drawCall(call, results.get(call.id))),
+  );
+}
+
+function drawCall(call, result) {
+  const status = !result ? "waiting" : result.error ? "failed" : "completed";
+  return h(
+    "details",
+    {},
+    h("summary", {}, sign(status), " ", h("code", {}, call.name, " ", soft(cut(JSON.stringify(call.arguments), 80)))),
+    h(
+      ".stack.tight",
+      {},
+      soft("Arguments"),
+      excerpt(json(call.arguments)),
+      result && [soft(result.error ? "Error" : "Result"), excerpt(result.text ?? "")],
+    ),
+  );
+}
+
+/** The text of a step so far. Its box stays at the end unless the user scrolls back. */
+export function writing([step, text]) {
+  return h(
+    ".message",
+    { "data-key": step, "data-role": "assistant" },
+    h("b.note", {}, `${step} is writing…`),
+    h(".writing", { tabindex: 0 }, h("p.prose", {}, text)),
+  );
+}

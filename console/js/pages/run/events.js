@@ -1,0 +1,95 @@
+// The events of a run or of one step, the newest first. Older ones are loaded on demand.
+
+import { here, param } from "../../address.js";
+import { get, query } from "../../api.js";
+import { h, patch } from "../../dom.js";
+import { cut, duration, line, words } from "../../format.js";
+import { isInside } from "../../model.js";
+import { paced } from "../../pace.js";
+import { dialog } from "../../parts/forms.js";
+import { virtualList } from "../../parts/rows.js";
+import { value } from "../../parts/value.js";
+import { button, chip, soft } from "../../parts/widgets.js";
+
+const PAGE = 100;
+
+export function eventsPanel({ run, url, signal, chosen }) {
+  const read = (window) => get(`${url}/events${query(window)}`, signal);
+  const open = async (seq) => dialog(`Event ${seq}`, value("Content", (await read({ after: seq - 1, limit: 1 }))[0]));
+  const rows = virtualList("Events", (event) => row(run, event, open));
+  const top = h(".row.spread");
+  let [events, step, kept, hasOlder] = [[], null, PAGE, false];
+
+  async function load(before) {
+    const asked = step;
+    const older = (await read({ last: PAGE, step, before })).map(brief);
+    if (asked !== step) return;
+    events = [...new Map([...older, ...events].map((event) => [event.seq, event])).values()].sort(
+      (a, b) => a.seq - b.seq,
+    );
+    [kept, hasOlder] = [Math.max(events.length, PAGE), older.length === PAGE && older[0].seq > 1];
+    rows.show(events.toReversed());
+    if (before) rows.reveal(older.at(-1));
+    draw();
+  }
+  const loadNewest = paced(signal, 100, load);
+
+  function draw() {
+    const only = step || chosen()?.id;
+    patch(
+      top,
+      h("h2", {}, "Events"),
+      h(
+        ".row",
+        {},
+        only && chip(here({ events: step ? "" : only }), Boolean(step), `only ${only}`),
+        hasOlder && button("Load older", () => load(events[0].seq), ".quiet"),
+      ),
+    );
+    // New events do not push away those that somebody has scrolled to.
+    if (!rows.isScrolled()) rows.show(events.toReversed());
+  }
+  rows.element.addEventListener("scroll", draw);
+
+  function receive(event) {
+    if (event.seq <= events.at(-1)?.seq || (step && !isInside(event.step ?? "", step))) return;
+    events.push(brief(event));
+    if (events.length > 2 * kept) [events, hasOlder] = [events.slice(-kept), true];
+  }
+
+  function navigate() {
+    if (step === param("events")) return;
+    [events, step, hasOlder] = [[], param("events"), false];
+    loadNewest();
+  }
+  return { element: h("section.card.stack", { id: "events" }, top, rows.element), draw, receive, navigate };
+}
+
+/** An event without its values, which may be large. */
+function brief({ seq, at, type, step, attempt, by, data }) {
+  const text = data.error?.message ?? data.error ?? data.text ?? data.model ?? data.worker;
+  return { seq, at, type, step, detail: cut(line(attempt > 1 && `attempt ${attempt}`, by && `by ${by}`, text), 200) };
+}
+
+function row(run, { seq, at, type, step, detail }, open) {
+  const cells = [
+    h("span.figure.soft", {}, seq),
+    h(
+      "span.figure.soft",
+      { title: new Date(at).toString() },
+      duration(Date.parse(at) - Date.parse(run.view.created_at)),
+    ),
+    h(
+      "span",
+      {},
+      h(type.endsWith("failed") ? "span.error" : "span", {}, words(type)),
+      " ",
+      h("b", {}, step),
+      " ",
+      soft(detail),
+    ),
+  ];
+  const element = button(cells, () => open(seq), ".event");
+  element.dataset.key = seq;
+  return element;
+}

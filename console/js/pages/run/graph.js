@@ -1,0 +1,81 @@
+// The graph of a run. It loads after the rest of the page, and again only when the run has grown.
+
+import { here, param } from "../../address.js";
+import { get, query } from "../../api.js";
+import { h, patch } from "../../dom.js";
+import { isActive, tally } from "../../model.js";
+import { paced } from "../../pace.js";
+import { picture } from "../../parts/graph.js";
+import { empty } from "../../parts/widgets.js";
+import { stepFilter } from "./timeline.js";
+
+export function graphPanel({ run, url, signal, chosen }) {
+  const [top, canvas] = [h(".row.spread"), h(".graph", { tabindex: 0, role: "group", "aria-label": "Graph" })];
+  let [graph, loaded, critical] = [null, { under: null, steps: 0 }, new Set()];
+
+  const load = paced(signal, 200, async () => {
+    critical = new Set(run.criticalPath().map((step) => step.id));
+    const wanted = { under: param("under"), steps: run.steps.length };
+    const isOther = wanted.under !== loaded.under;
+    if (!wanted.steps || (!isOther && wanted.steps === loaded.steps)) return;
+    graph = await get(`${url}/graph${query({ under: wanted.under })}`, signal);
+    loaded = wanted;
+    draw();
+    if (isOther) reveal();
+  });
+
+  function draw() {
+    const [current, matches, under] = [chosen()?.id, stepFilter(), param("under")];
+    const nodeOf = (id) => id && graph?.nodes.find((node) => node.id === id || node.steps.includes(id));
+    const selected = nodeOf(current);
+    const inner = selected?.under !== under && selected?.under;
+    patch(
+      top,
+      h("h2", {}, under ? `Graph of ${under}` : "Graph"),
+      h(
+        ".row.note",
+        {},
+        inner && h("a", { href: here({ under: inner }) }, `Look inside ${inner}`),
+        under
+          ? h("a", { href: here({ under: "" }) }, "Whole run")
+          : critical.size > 1 && h("span.legend", {}, "critical path"),
+      ),
+    );
+    if (!graph?.nodes.length)
+      return patch(canvas, empty(graph || !run.steps.length ? "No steps to draw." : "Loading…"));
+    const describe = (node) => {
+      const steps = node.steps.map((id) => run.byId.get(id)).filter(Boolean);
+      const [counts, own] = [tally(steps), run.byId.get(node.id)];
+      const worst = steps.find((step) => step.status === counts[0][0]);
+      const step = worst?.status === "failed" ? worst : (own ?? worst);
+      return {
+        counts,
+        status: step?.status ?? node.status,
+        href: step && here({ step: step.id }),
+        isChosen: node === selected,
+        isCritical: critical.has(node.id) || node.steps.some((id) => critical.has(id)),
+        isDimmed: matches && !steps.some(matches),
+      };
+    };
+    patch(canvas, picture(graph, describe, selected ?? nodeOf(run.steps.find(isActive)?.id)));
+  }
+
+  /** Scrolls the graph, but not the page, to the chosen or active box. */
+  function reveal() {
+    const box =
+      canvas.querySelector("[aria-current]") ??
+      canvas.querySelector(".box:is([data-status=running], [data-status=waiting])");
+    if (!box) return;
+    const [inner, outer] = [box.getBoundingClientRect(), canvas.getBoundingClientRect()];
+    if (inner.left < outer.left || inner.right > outer.right)
+      canvas.scrollLeft += inner.left - outer.left - outer.width / 3;
+    if (inner.top < outer.top || inner.bottom > outer.bottom)
+      canvas.scrollTop += inner.top - outer.top - outer.height / 3;
+  }
+
+  const navigate = () => {
+    load();
+    reveal();
+  };
+  return { element: h("section.card.stack", { id: "graph" }, top, canvas), draw, refresh: load, navigate };
+}

@@ -1,0 +1,148 @@
+// The top of a run's page: its status, why it failed or waits, what it has spent, and the actions.
+
+import { here, param } from "../../address.js";
+import { may, path, post, request } from "../../api.js";
+import { h } from "../../dom.js";
+import { cut, dollars, duration, milliseconds, number, waiting } from "../../format.js";
+import { elapsed, hasEnded } from "../../model.js";
+import { budgetFields, dialog, field, jsonField } from "../../parts/forms.js";
+import { copy } from "../../parts/value.js";
+import { badge, button, labels, meter, moment, soft, tile } from "../../parts/widgets.js";
+import { isAnswerable } from "./questions.js";
+
+/** `retried` is called after a retry. */
+export function head(run, retried) {
+  const { view } = run;
+  const done = run.steps.filter((step) => step.status === "completed" || step.status === "skipped").length;
+  return [
+    h(
+      ".row.spread",
+      {},
+      h(
+        ".stack.tight",
+        {},
+        h(
+          ".row.title",
+          {},
+          h("h1", {}, cut(view.goal || "Run", 160)),
+          h("span", { role: "status" }, badge(view.status)),
+        ),
+        h(
+          ".row.note",
+          {},
+          h("code", {}, run.id),
+          button("Copy", () => copy(run.id), ".quiet"),
+          soft("created ", moment(view.created_at), ` on ${view.node}`),
+          labels(view.labels),
+        ),
+      ),
+      h(".row", {}, actions(view, retried)),
+    ),
+    why(run),
+    h(
+      ".tiles.of-run",
+      {},
+      tile("Time", duration(elapsed(view))),
+      tile(
+        run.children.size > 1 ? "Steps, also nested" : "Steps done",
+        [number(done), soft(` of ${number(run.steps.length)}`)],
+        meter(done / run.steps.length, view.status),
+      ),
+      spending(view),
+    ),
+  ];
+}
+
+function why(run) {
+  const { error, waiting_for: wait } = run.view;
+  const step = run.culprit()?.id;
+  const isHidden = step && !["", step].includes(param("step"));
+  if (error)
+    return h(
+      "p.callout",
+      { "data-status": "failed" },
+      cut(error, 600),
+      " ",
+      isHidden && h("a", { href: here({ step }) }, "Show the step"),
+    );
+  return wait && !isAnswerable(wait) && h("p.callout", { "data-status": "waiting" }, waiting(wait));
+}
+
+/** Tiles for what a run or step has spent, each against its limit. */
+export function spending({ spent, budget }) {
+  const limited = (name, key, format, read = (value) => value) => {
+    if (budget?.[key] == null) return spent.model_calls > 0 && key !== "time" && tile(name, format(spent[key]));
+    const [used, most] = [read(spent[key]), read(budget[key])];
+    return tile(
+      name,
+      [format(used), soft(` of ${format(most)}`)],
+      meter(used / most, used < 0.8 * most ? "running" : "waiting"),
+    );
+  };
+  return [
+    limited("Cost", "usd", dollars),
+    limited("Tokens", "tokens", number),
+    limited("Model calls", "model_calls", number),
+    limited("Tool calls", "tool_calls", number),
+    limited("Time budget", "time", duration, milliseconds),
+  ];
+}
+
+function actions(view, retried) {
+  const url = path`/runs/${view.run_id}`;
+  const cancel = () =>
+    dialog(
+      "Cancel this run?",
+      h("p", {}, "Running steps are stopped. Finished steps are kept, and you can retry the run later."),
+      "Cancel run",
+      () => request(url, { method: "DELETE" }),
+    );
+  const retry = async (options) => {
+    try {
+      await post(`${url}/retry`, options);
+      retried();
+    } catch (error) {
+      if (!error.details?.steps || options.repeat) throw error;
+      askForOutcomes(error.details.steps, (known) => retry({ ...options, ...known }));
+    }
+  };
+  const raise = () => {
+    const { element, read } = budgetFields();
+    dialog("Add to the budget", element, "Retry", () => retry({ budget: read() }));
+  };
+  const retryButton =
+    view.reason === "budget_exhausted"
+      ? button("Retry with more budget…", raise, ".primary")
+      : button("Retry unfinished steps", () => retry({}), ".primary");
+  return [
+    may("operate") && hasEnded(view) && view.status !== "completed" && retryButton,
+    may("operate") && !hasEnded(view) && button("Cancel…", cancel),
+    may("submit") && h("a.button", { href: path`#/new?from=${view.run_id}` }, "Run again…"),
+  ];
+}
+
+/** Steps that may have had their effect are only repeated if a person decides so. */
+function askForOutcomes(steps, retry) {
+  const options = {
+    "": "Choose…",
+    repeat: "It had no effect: run it again",
+    assume: "It is done: do not run it again",
+  };
+  const rows = steps.map((step) => ({
+    step,
+    choice: h(
+      "select",
+      { required: true },
+      Object.entries(options).map(([value, text]) => h("option", { value }, text)),
+    ),
+    output: jsonField("Its output, if it is done"),
+  }));
+  const having = (value) => rows.filter((row) => row.choice.value === value);
+  const fields = rows.map(({ step, choice, output }) => [field(step, choice), output.element]);
+  dialog("The outcome of these steps is unknown", fields, "Retry", () =>
+    retry({
+      repeat: having("repeat").map((row) => row.step),
+      assume: Object.fromEntries(having("assume").map((row) => [row.step, row.output.read() ?? null])),
+    }),
+  );
+}

@@ -1,0 +1,189 @@
+// The side of a run's page: the chosen step, or else an overview of the run.
+
+import { here } from "../../address.js";
+import { get, path } from "../../api.js";
+import { h, patch } from "../../dom.js";
+import { count, cut, dollars, duration, line, number, sum, waiting, words } from "../../format.js";
+import { elapsed, hasEnded, isInside } from "../../model.js";
+import { paced } from "../../pace.js";
+import { excerpt, value } from "../../parts/value.js";
+import { badge, facts, meter, moment, note, section, soft } from "../../parts/widgets.js";
+import { conversation, writing } from "./conversation.js";
+import { spending } from "./head.js";
+
+const stepLink = (step) => h("a", { href: here({ step }) }, step);
+
+export function sidePanel({ run, url, signal, chosen }) {
+  const [above, live, below] = [h(".stack"), h(".stack"), h(".stack")];
+  const element = h("section.card.stack", { id: "side" }, above, live, below);
+  const values = {};
+  let shown;
+  const messagesOf = (step) => (hasConversation(run, step) ? get(url + path`/steps/${step.id}/messages`, signal) : []);
+
+  async function readStep(step) {
+    const stepUrl = url + path`/steps/${step.id}`;
+    const [detail, messages] = await Promise.all([get(stepUrl, signal), messagesOf(step)]);
+    return [[stepFacts(detail, step.parent), conversation("Conversation", messages)], stepValues(detail, stepUrl)];
+  }
+
+  async function readRun() {
+    // Events have a reference in place of a large value, which `/input` and `/result` would send whole.
+    const dataOf = async (window) => (await get(`${url}/events?${window}`, signal))[0].data;
+    const agents = run.steps.filter((step) => step.tool_name === "agent" && !step.parent);
+    const [first, last, messages] = await Promise.all([
+      values.first ?? dataOf("limit=1"),
+      values.last ?? (run.view.status === "completed" ? dataOf("last=1") : null),
+      agents.length === 1 ? messagesOf(agents[0]) : [],
+    ]);
+    Object.assign(values, { first, last });
+    const { input, prompt, trace_id: trace } = values.first;
+    return [
+      [
+        h("h2", {}, "Overview"),
+        values.last && value("Result", values.last.result, `${url}/result`),
+        conversation(`Conversation of ${agents[0]?.id}`, messages),
+      ],
+      [
+        slowest(run),
+        costs(run),
+        prompt && section("Prompt", excerpt(prompt)),
+        Object.keys(input ?? {}).length > 0 && value("Input", input, `${url}/input`),
+        trace && facts([["Trace", h("code", {}, trace)]]),
+        note("Choose a step to see its input, output and attempts."),
+      ],
+    ];
+  }
+
+  const refresh = paced(signal, 50, async () => {
+    const step = chosen();
+    const [upper, lower] = await (step ? readStep(step) : readRun());
+    if (step?.id !== chosen()?.id) return;
+    patch(above, upper);
+    patch(below, lower);
+  });
+
+  function draw() {
+    const step = chosen();
+    const texts = [...run.texts].filter(([id]) => !step || isInside(id, step.id));
+    patch(live, texts.slice(0, 3).map(writing));
+  }
+
+  function navigate(event) {
+    if (event && shown === chosen()?.id) return;
+    shown = chosen()?.id;
+    refresh();
+    if (event && element.getBoundingClientRect().top < 0) element.scrollIntoView();
+  }
+  return { element, draw, refresh, navigate };
+}
+
+/** A loop over models has none of its own, and the turns of an agent are in that of the agent. */
+function hasConversation(run, step) {
+  const isLoop = run.children.get(step.id)?.[0].tool_name === step.tool_name;
+  const isTurn = step.tool_name === "llm" && run.byId.get(step.parent)?.tool_name === "agent";
+  return ["agent", "llm"].includes(step.tool_name) && step.attempts > 0 && !isLoop && !isTurn;
+}
+
+function stepFacts(step, parent) {
+  const { usage, parts, depends_on: needs = [] } = step;
+  return [
+    h(
+      ".row.spread",
+      {},
+      h(".row", {}, h("h2", {}, step.id), badge(step.status)),
+      h("a.button.quiet", { href: here({ step: "-" }) }, "Overview"),
+    ),
+    step.error && excerpt(step.error, (text) => h("p.callout", { "data-status": "failed" }, text)),
+    step.waiting_for && h("p.callout", { "data-status": "waiting" }, cut(waiting(step.waiting_for), 400)),
+    facts([
+      ["Tool", step.tool_name && h("a", { href: path`#/tools?find=${step.tool_name}` }, step.tool_name)],
+      ["Part of", parent && stepLink(parent)],
+      [
+        "After",
+        needs.length &&
+          h(".row", {}, needs.slice(0, 8).map(stepLink), needs.length > 8 && `and ${number(needs.length - 8)} more`),
+      ],
+      ["Started", step.started_at && new Date(step.started_at).toLocaleString()],
+      ["Time", step.started_at && hasEnded(step) && `ran ${duration(step.ran_ms)}, waited ${duration(step.waited_ms)}`],
+      [
+        "Parts",
+        parts &&
+          line(
+            `${number(parts.completed)} of ${number(parts.total)} done`,
+            parts.failed && `${number(parts.failed)} failed`,
+          ),
+      ],
+      ["Model", step.model && line(step.model, step.stop && step.stop !== "end" && `stopped by: ${step.stop}`)],
+      [
+        "Tokens",
+        usage &&
+          line(
+            `${number(usage.input)} in`,
+            usage.cached && `${number(usage.cached)} of them cached`,
+            `${number(usage.output)} out`,
+          ),
+      ],
+      ["Cost", step.model && hasEnded(step) && dollars(step.cost_usd)],
+    ]),
+    step.spent && h(".tiles", {}, spending(step)),
+  ];
+}
+
+function stepValues(step, url) {
+  const attempt = (one) =>
+    h(
+      "li",
+      {},
+      h(
+        ".row",
+        {},
+        badge(one.status === "lost" ? "failed" : one.status, `${one.attempt}. ${one.status}`),
+        soft(
+          line(
+            one.round > 1 && `round ${one.round}`,
+            one.duration_ms != null && duration(one.duration_ms),
+            one.worker,
+            one.model,
+            one.error_kind && words(one.error_kind),
+          ),
+        ),
+      ),
+      one.error && note(cut(one.error, 500)),
+      Date.parse(one.retry_at) > Date.now() && note("Next attempt ", moment(one.retry_at)),
+    );
+  return [
+    step.status === "completed" && value("Output", step.output, `${url}/output`),
+    step.tool_input != null && value("Input", step.tool_input, `${url}/input`),
+    step.history.length > 0 && section("Attempts", h("ul.stack.tight", {}, step.history.map(attempt))),
+    Object.keys(step.options ?? {}).length > 0 &&
+      h("details", {}, h("summary", {}, "As written in the plan"), value("Options", step.options)),
+  ];
+}
+
+/** The longest steps of the critical path. */
+function slowest(run) {
+  const chain = run.criticalPath();
+  // A single step explains nothing, but the steps inside of it do.
+  const inside = chain.length === 1 && run.children.get(chain[0].id);
+  const timed = (inside || chain).map((step) => ({ step, ms: elapsed(step) })).filter(({ ms }) => ms >= 0);
+  const longest = timed.sort((a, b) => b.ms - a.ms).slice(0, 5);
+  const row = ({ step, ms }) =>
+    h(
+      ".share",
+      {},
+      stepLink(step.id),
+      meter(ms / elapsed(run.view)),
+      h("span.figure", {}, hasEnded(step) ? duration(ms) : step.status),
+    );
+  return longest.length > 0 && section("Where the time went", longest.map(row));
+}
+
+function costs(run) {
+  const calls = run.steps.filter((step) => step.model && hasEnded(step) && !run.children.has(step.id));
+  const rows = [...Map.groupBy(calls, (step) => step.model)].map(([model, steps]) => {
+    const usd = steps.some((step) => step.cost_usd == null) ? null : sum(steps, (step) => step.cost_usd);
+    const tokens = sum(steps, ({ usage }) => usage && usage.input + usage.output);
+    return [model, line(dollars(usd), count(steps.length, "step"), count(tokens, "token"))];
+  });
+  return rows.length > 0 && section("Cost by model", facts(rows));
+}

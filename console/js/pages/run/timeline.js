@@ -1,0 +1,76 @@
+// All steps of a run over time, and the filter that the graph shares.
+
+import { here, param } from "../../address.js";
+import { h, patch } from "../../dom.js";
+import { count, duration, line, number, words } from "../../format.js";
+import { elapsed, isActive, tally } from "../../model.js";
+import { virtualList } from "../../parts/rows.js";
+import { chip, empty, searchField, sign } from "../../parts/widgets.js";
+
+/** A test for the steps that the address asks for; `null` if it asks for all. */
+export function stepFilter() {
+  const [text, status] = [param("find").toLowerCase(), param("status")];
+  if (!text && !status) return null;
+  const hasStatus = (step) =>
+    status === "unfinished" ? !["completed", "skipped"].includes(step.status) : step.status === status;
+  return (step) => (!status || hasStatus(step)) && `${step.id} ${step.tool_name ?? ""}`.toLowerCase().includes(text);
+}
+
+export function timelinePanel({ run, signal, chosen }) {
+  let current;
+  const rows = virtualList("Steps", (step) => row(run, step, step === current));
+  const [chips, nothing] = [h(".row"), h("div")];
+  const top = h(".row.spread", {}, h("h2", {}, "Timeline"), searchField("find", "Find a step or tool", signal));
+  const toggle = (status, ...content) =>
+    chip(here({ status: param("status") === status ? "" : status }), param("status") === status, content);
+
+  function draw() {
+    const matches = stepFilter();
+    const steps = matches ? run.steps.filter(matches) : run.steps;
+    current = chosen();
+    patch(
+      chips,
+      toggle("", "all"),
+      toggle("unfinished", "hide done"),
+      tally(run.steps).map(([status, many]) => toggle(status, sign(status), status, h("b", {}, number(many)))),
+    );
+    patch(nothing, !steps.length && empty("No steps found."));
+    rows.show(steps);
+  }
+  const navigate = () => rows.reveal(current ?? run.steps.find((step) => isActive(step) && !run.children.has(step.id)));
+  return { element: h("section.card.stack", { id: "timeline" }, top, chips, rows.element, nothing), draw, navigate };
+}
+
+function row(run, step, isChosen) {
+  const { id, status, started_at: start, attempts } = step;
+  const percent = (ms) => `${Math.min((100 * ms) / Math.max(elapsed(run.view), 1), 100).toFixed(1)}%`;
+  const style = { left: percent(Date.parse(start) - Date.parse(run.view.started_at)), width: percent(elapsed(step)) };
+  const detail = line(
+    step.tool_name ?? step.kind,
+    step.model,
+    attempts > 1 && count(attempts, "attempt"),
+    step.waiting_for && words(step.waiting_for.kind),
+  );
+  return h(
+    "a.step",
+    {
+      href: here({ step: id }),
+      title: line(id, status, detail),
+      "data-key": id,
+      "data-item": true,
+      "data-status": status,
+      "aria-current": isChosen,
+    },
+    h(
+      "span",
+      { style: { paddingLeft: `${step.depth * 12}px` } },
+      sign(status),
+      " ",
+      id,
+      " ",
+      h("span.soft.detail", {}, detail),
+    ),
+    h("span.lane", {}, start && h("i", { style })),
+    h("span.figure.soft", {}, start ? duration(elapsed(step)) : status),
+  );
+}

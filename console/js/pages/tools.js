@@ -1,0 +1,176 @@
+// Tools, models and workers. Breakers are described by what happens to calls, since "open" reads like its opposite.
+
+import { param, runsLink } from "../address.js";
+import { get, may, path, post } from "../api.js";
+import { h, patch } from "../dom.js";
+import { count, cut, dollars, duration, line, number } from "../format.js";
+import { poll } from "../pace.js";
+import { dialog, field, schemaFields } from "../parts/forms.js";
+import { value } from "../parts/value.js";
+import { badge, button, card, empty, facts, moment, note, searchField, section, table } from "../parts/widgets.js";
+
+const STATES = { closed: ["completed", "available"], half_open: ["waiting", "testing"], open: ["failed", "blocked"] };
+const ONLY_IN_RUNS = ["agent", "llm"];
+const ORDERS = [
+  { state: "auto", mode: "auto", text: "Automatic: block calls while many of them fail" },
+  { state: "open", mode: "forced_open", text: "Block calls: steps wait" },
+  { state: "closed", mode: "forced_closed", text: "Let calls through, even if they fail" },
+];
+
+export function toolsPage(root, signal) {
+  const body = h(".stack");
+  root.append(h(".row.spread", {}, h("h1", {}, "Tools and models"), searchField("find", "Find by name", signal)), body);
+  const refresh = poll(signal, 3000, async () => {
+    const urls = ["/tools", "/models", "/workers", "/stats?window=1h&step=1m"];
+    const [tools, models, workers, stats] = await Promise.all(urls.map((url) => get(url, signal)));
+    const matches = (item) =>
+      line(item.name, item.worker, item.tools).toLowerCase().includes(param("find").toLowerCase());
+    const listed = (title, all, heads, row, hint) =>
+      card(
+        title,
+        all.some(matches) ? table(heads, all.filter(matches).map(row)) : empty(all.length ? "None found." : hint),
+      );
+    const usage = new Map(stats.tools.map((tool) => [tool.name, tool]));
+    patch(
+      body,
+      listed(
+        "Models",
+        models,
+        ["Model", "State", "Now", "Per million tokens", "Actions"],
+        (model) => modelRow(model, refresh),
+        "No models are configured. Add [models.NAME] to crane.toml.",
+      ),
+      listed(
+        "Tools",
+        tools,
+        ["Tool", "State", "Now", "Last hour", "Actions"],
+        (tool) => toolRow(tool, usage.get(tool.name), refresh),
+        "No tools.",
+      ),
+      listed(
+        "Workers",
+        workers,
+        ["Worker", "State", "Now", "Tools", "Last seen"],
+        workerRow,
+        "No workers are connected. Start one with an SDK or with crane work.",
+      ),
+    );
+  });
+  addEventListener("hashchange", refresh, { signal });
+}
+
+function health({ breaker, last_error: error, workers, origins = [] }) {
+  const isClosed = breaker.state === "closed";
+  const blocked = origins.filter((origin) => origin.breaker.state !== "closed");
+  return [
+    isClosed && workers === 0 ? badge("waiting", "no worker") : badge(...STATES[breaker.state]),
+    breaker.mode !== "auto"
+      ? note("set by hand")
+      : !isClosed &&
+        note(breaker.transitions.at(-1)?.reason, breaker.open_until && [" · next try ", moment(breaker.open_until)]),
+    blocked.length > 0 && h("p.note.error", {}, cut(`Blocked: ${blocked.map((one) => one.origin).join(", ")}`, 120)),
+    error && note("Failed ", moment(error.at), `: ${cut(error.message, 80)}`),
+  ];
+}
+
+const load = ({ running, waiting }) =>
+  line(running && `${number(running)} running`, waiting && `${number(waiting)} waiting`) || "idle";
+
+function toolRow(tool, usage, refresh) {
+  const { name } = tool;
+  return [
+    name,
+    [button(name, () => describe(tool), ".name"), note(cut(tool.description.split(/(?<=\.) /)[0], 100))],
+    health(tool),
+    [
+      tool.waiting ? h("a", { href: runsLink({ tool: name, status: "waiting" }) }, load(tool)) : load(tool),
+      tool.workers > 0 && note(count(tool.workers, "worker")),
+    ],
+    usage?.calls
+      ? [
+          line(count(usage.calls, "call"), usage.failures && `${number(usage.failures)} failed`),
+          note(`p50 ${duration(usage.p50_ms)} · p99 ${duration(usage.p99_ms)}`),
+        ]
+      : "–",
+    h(
+      ".row.actions",
+      {},
+      h("a.button.quiet", { href: runsLink({ tool: name }) }, "Runs"),
+      may("submit") &&
+        !ONLY_IN_RUNS.includes(name) &&
+        button("Try…", () => tryOut(name, path`/tools/${name}/test`, tool.input_schema), ".quiet"),
+      may("operate") && button("Breaker…", () => force(tool, refresh), ".quiet"),
+    ),
+  ];
+}
+
+function modelRow(model, refresh) {
+  const { name, price } = model;
+  const schema = { properties: { prompt: { type: "string", default: "Hello!" } } };
+  return [
+    name,
+    [h("b", {}, name), note(line(model.model, model.wire, model.default && "default"))],
+    health(model),
+    load(model),
+    price ? `${dollars(price.input)} in · ${dollars(price.output)} out` : "no price",
+    h(
+      ".row.actions",
+      {},
+      may("operate") && button("Try…", () => tryOut(name, path`/models/${name}/try`, schema), ".quiet"),
+      may("operate") &&
+        model.breaker.state !== "closed" &&
+        button("Let calls through", () => post(path`/models/${name}/reset`).then(refresh), ".quiet"),
+    ),
+  ];
+}
+
+function workerRow({ worker, node, state, holding, slots, tools, last_seen: seen }) {
+  const status = { idle: "completed", busy: "running" }[state] ?? "waiting";
+  return [
+    null,
+    [h("b", {}, worker ?? "unnamed"), note(`on ${node}`)],
+    badge(status, state),
+    line(count(holding, "task"), count(slots, "slot")),
+    cut(tools.join(", "), 200),
+    moment(seen),
+  ];
+}
+
+function describe(tool) {
+  const changes = tool.breaker.transitions
+    .toReversed()
+    .map(({ at, to, reason }) => [moment(at), `${STATES[to][1]}: ${reason}`]);
+  dialog(tool.name, [
+    h("p.prose", {}, tool.description),
+    facts([
+      ["Timeout", duration(tool.timeout_ms)],
+      ["Calls at once", number(tool.concurrency)],
+      ["Safe to repeat", tool.idempotent ? "yes" : "no"],
+      ["Last error", tool.last_error?.message],
+    ]),
+    changes.length > 0 && section("Breaker", facts(changes)),
+    value("Input schema", tool.input_schema),
+  ]);
+}
+
+function tryOut(name, url, schema) {
+  const { element, read } = schemaFields("Input", schema);
+  dialog(`Try ${name}`, [note("This is a real call, outside of any run."), element], "Call", async () => {
+    const { success, output, text, error, duration_ms: ms } = await post(url, read());
+    return success
+      ? value(`Output after ${duration(ms)}`, text ?? output)
+      : h("p.callout", { "data-status": "failed" }, error);
+  });
+}
+
+function force({ name, breaker }, refresh) {
+  const order = h(
+    "select",
+    {},
+    ORDERS.map(({ state, mode, text }) => h("option", { value: state, selected: mode === breaker.mode }, text)),
+  );
+  dialog(`Breaker of ${name}`, field("What happens to calls", order), "Apply", async () => {
+    await post(path`/tools/${name}/breaker`, { state: order.value });
+    refresh();
+  });
+}

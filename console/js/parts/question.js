@@ -1,0 +1,83 @@
+// An approval, question or signal that a run waits for, with the means to answer it.
+
+import { may, path, post, session } from "../api.js";
+import { h } from "../dom.js";
+import { json, parse } from "../format.js";
+import { budgetFields, dialog, field, form, jsonField, schemaFields, submit } from "./forms.js";
+import { code } from "./value.js";
+import { button, note } from "./widgets.js";
+
+/** Identifies a wait. A step that asks again has a new one. */
+export const waitKey = (wait) => `${wait.run_id}/${wait.step}/${wait.since}`;
+
+/** The call that an agent wants to make, if the wait is about one. Only such steps have addresses like `solve.2.1`. */
+function callOf({ kind, step, text }) {
+  const match = kind === "approval" && /\.\d+\.\d+$/.test(step) && text.match(/^Call (\S+) with (\{.*\})\?$/s);
+  try {
+    return match && { tool: match[1], input: parse(match[2]) };
+  } catch {
+    return null;
+  }
+}
+
+/** What is asked. It is never shortened, since a person decides by it. */
+export function question(wait) {
+  const call = callOf(wait);
+  if (call) return [h("p.asked", {}, "The agent wants to call ", h("code", {}, call.tool)), code(json(call.input))];
+  return h("p.asked", {}, wait.kind === "signal" ? ["Waits for the signal ", h("code", {}, wait.text)] : wait.text);
+}
+
+/** The buttons or the form for an entry of `GET /waits`. Calls `done` when the answer is saved. */
+export function controls(wait, done) {
+  const role = wait.kind === "approval" ? "operate" : "submit";
+  if (!may(role)) return note(`To answer this, you need a token with the role ${role}.`);
+  const answer = async (verb, body) => {
+    const url = verb === "signal" ? path`/signals/${wait.text}` : path`/steps/${wait.step}/${verb}`;
+    await post(path`/runs/${wait.run_id}` + url, body);
+    session.dispatchEvent(new Event("answered"));
+    await done();
+  };
+  if (wait.kind === "approval") return decision(wait, answer);
+  if (wait.kind === "signal") {
+    const { element, read } = schemaFields("Data", wait.schema);
+    return h(
+      ".row",
+      {},
+      button("Send signal…", () =>
+        dialog(`Send the signal ${wait.text}`, element, "Send", () => answer("signal", read())),
+      ),
+    );
+  }
+  const { element, read } = schemaFields("Answer", wait.schema ?? { type: "string" });
+  const sendAnswer = () => {
+    if (read() === undefined) throw new Error("Enter an answer first.");
+    return answer("answer", read());
+  };
+  return form(sendAnswer, element, h(".row", {}, submit("Send answer")));
+}
+
+function decision(wait, answer) {
+  const call = callOf(wait);
+  const isBudget = wait.text.startsWith("budget exhausted");
+  const decide = (title, verb, fields) => {
+    const comment = h("input");
+    const hint = call && verb === "Reject" && "The agent reads this, and continues without the call.";
+    dialog(title, [fields?.element, field("Comment (optional)", comment, hint)], verb, () => {
+      const input = fields?.read();
+      if (fields && input == null) throw new Error("Enter a value, or close this and approve without a change.");
+      return answer(verb.toLowerCase(), { comment: comment.value || undefined, input });
+    });
+  };
+  const edit = () => {
+    if (call) decide(`Call ${call.tool} with other arguments`, "Approve", jsonField("Arguments", call.input));
+    else if (isBudget) decide("Add to the budget", "Approve", budgetFields());
+    else decide(`Approve ${wait.step}`, "Approve");
+  };
+  return h(
+    ".row",
+    {},
+    button("Approve", () => answer("approve"), ".primary", "a"),
+    button(call || isBudget ? "Edit and approve…" : "Approve with comment…", edit, "", "e"),
+    button("Reject…", () => decide(`Reject ${wait.step}`, "Reject"), "", "r"),
+  );
+}

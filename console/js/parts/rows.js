@@ -1,0 +1,44 @@
+// A list of any length in which only the visible rows exist.
+
+import { h, patch } from "../dom.js";
+
+const ROW_PX = 28;
+const VISIBLE = 14;
+/** Rows beyond each edge, so that the keyboard always finds a next one. */
+const SPARE = 4;
+
+/** `drawRow(item)` returns an element with a `data-key`. */
+export function virtualList(label, drawRow) {
+  const rows = h("div");
+  const element = h(
+    ".rows",
+    { role: "group", "aria-label": label, style: { maxHeight: `${VISIBLE * ROW_PX}px` } },
+    rows,
+  );
+  let [items, top] = [[], 0];
+
+  function draw() {
+    const first = Math.max(0, Math.min(Math.floor(top / ROW_PX), items.length - VISIBLE) - SPARE);
+    Object.assign(rows.style, { height: `${items.length * ROW_PX}px`, paddingTop: `${first * ROW_PX}px` });
+    patch(rows, items.slice(first, first + VISIBLE + 2 * SPARE).map(drawRow));
+  }
+  element.addEventListener("scroll", () => {
+    top = element.scrollTop;
+    draw();
+  });
+
+  return {
+    element,
+    isScrolled: () => top > 0,
+    show(next) {
+      items = next;
+      draw();
+    },
+    /** Scrolls to an item unless it is visible. */
+    reveal(item) {
+      const index = items.indexOf(item);
+      const place = index - top / ROW_PX;
+      if (index >= 0 && (place < 0 || place > VISIBLE - 1)) element.scrollTop = (index - 3) * ROW_PX;
+    },
+  };
+}

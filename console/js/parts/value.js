@@ -1,0 +1,53 @@
+// Inputs, outputs and other values of any size: the beginning at once, the rest on demand.
+
+import { request } from "../api.js";
+import { h } from "../dom.js";
+import { cut, json, number } from "../format.js";
+import { dialog } from "./forms.js";
+import { button, note, notify } from "./widgets.js";
+
+const SHOWN_CHARACTERS = 4096;
+
+export const code = (text) => h("pre", { tabindex: 0 }, text);
+
+/** The beginning of a string as `draw` shows it, and a button for all of it. */
+export function excerpt(text, draw = code) {
+  const showAll = () => dialog("Whole value", code(text));
+  return [
+    draw(cut(text, SHOWN_CHARACTERS)),
+    text.length > SHOWN_CHARACTERS && button(`Show all ${number(text.length)} characters`, showAll, ".quiet"),
+  ];
+}
+
+/** Copies a string. Browsers allow that only on HTTPS and localhost; elsewhere the string is shown. */
+export async function copy(text) {
+  try {
+    await navigator.clipboard.writeText(text);
+    notify("Copied");
+  } catch {
+    dialog("Select and copy", code(text));
+  }
+}
+
+/** A value with its title. One that is too large for a response can be downloaded from `url`. */
+export function value(title, content, url) {
+  const block = (action, body) => h(".stack.tight", {}, h(".row.spread", {}, h("h3", {}, title), action), body);
+  if (url && typeof content?.$payload?.bytes === "number") {
+    return block(
+      button("Download", () => download(url), ".quiet"),
+      note(`${number(content.$payload.bytes)} bytes, too large to show.`),
+    );
+  }
+  const text = json(content);
+  const isAnswer = typeof content?.text === "string" && Object.keys(content).length === 1;
+  return block(
+    button("Copy JSON", () => copy(text), ".quiet"),
+    excerpt(isAnswer ? content.text : text),
+  );
+}
+
+async function download(url) {
+  const href = URL.createObjectURL(await (await request(url)).blob());
+  h("a", { href, download: `${url.split("/").slice(-2).join("-")}.json` }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
