@@ -33,6 +33,7 @@ mod relations;
 mod secrets;
 mod sections;
 mod show;
+mod telemetry;
 mod tokens;
 mod value;
 mod workers;
@@ -60,6 +61,7 @@ pub use origin::{Finding, Origin, Refused};
 pub use planner::PlannerConfig;
 pub use reader::Setting;
 pub(crate) use sections::DEFAULT_DATA;
+pub use telemetry::TelemetryConfig;
 pub use workers::{WorkerConfig, is_node_variable};
 
 /// What a node that is not part of a cluster calls itself in a run's `node`.
@@ -95,6 +97,8 @@ pub struct Config {
     pub mcp: Vec<crane_mcp::client::McpConfig>,
     /// `[workers]`
     pub workers: Vec<WorkerConfig>,
+    /// `[telemetry]`
+    pub telemetry: TelemetryConfig,
     /// `[log]`
     pub log: LogConfig,
 }

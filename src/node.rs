@@ -13,6 +13,7 @@ mod host;
 mod mcp;
 mod publish;
 mod shared;
+mod traces;
 mod unfenced;
 
 use std::path::{Path, PathBuf};
@@ -106,6 +107,7 @@ pub struct Node {
     /// What ownership works with.
     shared: Option<cluster::Shared>,
     mcp: Arc<McpServers>,
+    exporter: Option<Arc<crane_traces::Exporter>>,
 }
 
 /// A store that was joined, and what to make of it.
@@ -299,6 +301,7 @@ impl Node {
         owning: Owning,
         restore: Restore,
     ) -> Result<Self, OpenError> {
+        let exporter = traces::start(config);
         let runtime = Runtime::start(Options {
             store: store.clone(),
             tools: [crane_tools::standard(config.tools.clone()), mcp.tools()].concat(),
@@ -308,6 +311,7 @@ impl Node {
                 ..config.models.options()
             },
             planner: Arc::new(RulesPlanner),
+            spans: exporter.clone().map(|exporter| exporter as _),
             limits: config.limits.clone(),
             clock: clock.clone(),
             owning,
@@ -318,6 +322,7 @@ impl Node {
         mcp.attach(&runtime);
         Ok(Self {
             mcp: Arc::new(mcp),
+            exporter,
             router: Router::alone(runtime.clone(), NodeName::new(config.node.name.clone())),
             runtime,
             store,
@@ -338,6 +343,7 @@ impl Node {
             data: None,
             clock: Clock::system(),
             mcp: Arc::default(),
+            exporter: None,
             cluster: None,
             shared: None,
         }
@@ -388,6 +394,9 @@ impl Node {
     pub async fn close(&self, grace: Duration) -> Result<(), crane_store::Error> {
         let closed = self.runtime.shutdown(grace).await;
         self.mcp.stop().await;
+        if let Some(exporter) = &self.exporter {
+            exporter.close().await;
+        }
         closed
     }
 }

@@ -34,6 +34,7 @@ pub mod probe;
 pub mod runs;
 pub mod runtime;
 pub mod secrets;
+pub mod spans;
 pub mod stored_plans;
 pub mod submit;
 pub mod supervision;

@@ -10,6 +10,7 @@ use crate::clock::Clock;
 use crate::models::port::ModelOptions;
 use crate::planner::Planner;
 use crate::secrets::Secrets;
+use crate::spans::SpanSink;
 use crate::tool::Tool;
 
 /// Which unfinished runs of the store a node takes up when it starts.
@@ -65,6 +66,8 @@ pub struct Options {
     pub secrets: Secrets,
     /// Makes plans of prompts.
     pub planner: Arc<dyn Planner>,
+    /// Where spans go; without it none are made.
+    pub spans: Option<Arc<dyn SpanSink>>,
     /// The bounds.
     pub limits: Limits,
     /// The time of day.

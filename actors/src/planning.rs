@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use crane_core::event::Accepted;
 use crane_core::run::StartStep;
-use crane_core::{Plan, Run};
+use crane_core::{Plan, Round, Run, RunId};
 use tokio::time::Instant;
 
 use crate::metrics::planner::PlanSource;
@@ -41,7 +41,12 @@ pub(crate) async fn plan_at_once(services: &Services, prompt: &str) -> Option<Pl
 }
 
 /// Makes the plan of a run that was submitted as a prompt. The future may be dropped at any await.
-pub(crate) async fn plan(services: &Services, term: Option<&ShardTerm>, run: &Accepted) -> Planned {
+pub(crate) async fn plan(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    run: &Accepted,
+    round: Option<(RunId, Round)>,
+) -> Planned {
     let begun = Instant::now();
     let of_rules = by_rules(services, run.prompt.as_deref().unwrap_or_default()).await;
     let planner = services.model_planner.as_ref();
@@ -53,6 +58,7 @@ pub(crate) async fn plan(services: &Services, term: Option<&ShardTerm>, run: &Ac
         term,
         planner,
         run,
+        round,
         has_other_plan: of_rules.is_ok(),
     };
     let (planned, source) = match Box::pin(dialog.plan()).await {

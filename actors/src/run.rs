@@ -34,6 +34,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use crane_core::run::{Effect, Rejected};
+use crane_core::trace::Span;
 use crane_core::{Attempt, Record, Run, Seq, StepIndex};
 use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
@@ -129,6 +130,8 @@ pub(crate) struct RunState {
     queue: VecDeque<Queued>,
     /// Events that the store was not given yet.
     held: Vec<Record>,
+    /// The spans that they end.
+    spans: Vec<Span>,
     /// Whether [`RunMsg::Save`] will come.
     alarm: bool,
     /// Responses to callers that wait for the end of the run anyway, and so for the next batch.
@@ -215,8 +218,9 @@ impl Actor for RunActor {
     async fn pre_start(
         &self,
         myself: ActorRef<Mail<RunMsg>>,
-        args: Box<RunArgs>,
+        mut args: Box<RunArgs>,
     ) -> Result<Box<RunState>, ActorProcessingErr> {
+        args.run.make_spans(args.services.spans.is_some());
         let depth = &args.services.metrics.kind(ActorKind::Run).depth;
         let board = &args.services.board;
         let has_tasks = board.is_used() && board.lock().tasks_of(args.run.id).next().is_some();
@@ -231,6 +235,7 @@ impl Actor for RunActor {
             run: args.run,
             queue: args.inputs,
             held: Vec::new(),
+            spans: Vec::new(),
             alarm: false,
             planning: None,
             patient: Vec::new(),

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use crane_core::plan::Finding;
+use crane_core::trace::Span;
 use crane_core::{Json, Limits, Plan, Record, Run, RunId, ShardId, limits};
 use crane_store::{Append, Error, Fence, RunImage, RunStore, Write, codec};
 use serde_json::Value;
@@ -27,6 +28,7 @@ use crate::planner::{ModelPlanner, Planner};
 use crate::plans::PlanCache;
 use crate::runs::Runs;
 use crate::secrets::Secrets;
+use crate::spans::SpanSink;
 use crate::term::{ShardTerm, ShardTerms};
 use crate::texts::Texts;
 use crate::tools::{Registry, ToolSet};
@@ -43,6 +45,7 @@ pub(crate) struct Services {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
+    pub(crate) spans: Option<Arc<dyn SpanSink>>,
     pub(crate) planner: Arc<dyn Planner>,
     pub(crate) model_planner: Option<ModelPlanner>,
     pub(crate) prompts: PromptCache,
@@ -100,6 +103,7 @@ impl Services {
             tools: Registry::new(ToolSet::new(options.tools)?.with_models(&options.models)?),
             secrets: options.secrets,
             links: Links::default(),
+            spans: options.spans,
             planner: options.planner,
             model_planner: options.models.planner,
             prompts: PromptCache::default(),
@@ -183,6 +187,13 @@ impl Services {
             ..note
         });
         self.metrics.kind(kind).failed(failure);
+    }
+
+    /// Exports spans whose events are durable.
+    pub(crate) fn export(&self, spans: Vec<Span>) {
+        if let Some(sink) = &self.spans {
+            sink.export(spans);
+        }
     }
 
     /// Whether the node is going down.

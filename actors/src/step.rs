@@ -20,6 +20,7 @@ use crane_core::model::ModelCall;
 use crane_core::plan::Delivery;
 use crane_core::run::{Outcome, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::trace::{SpanKey, TraceContext};
 use crane_core::{Address, Attempt, Json, Round, RunId, StepIndex, Timestamp, ToolName};
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 
@@ -190,8 +191,11 @@ impl Work {
         }
     }
 
-    fn trace_id(&self) -> Option<Arc<str>> {
-        self.accepted.as_ref()?.trace_id.clone()
+    fn trace(&self) -> Option<TraceContext> {
+        self.accepted.as_ref()?.span(
+            self.run,
+            SpanKey::Attempt(self.start.step, self.start.attempt),
+        )
     }
 
     /// How long the attempt may still wait for its tool or model.
@@ -212,7 +216,7 @@ impl Work {
                 .accepted
                 .as_ref()
                 .map_or(&no_labels, |accepted| &accepted.labels),
-            trace_id: self.trace_id(),
+            trace: self.trace(),
             timeout: self.start.timeout,
             wait_limit: self.wait_limit(services),
         };
@@ -260,7 +264,7 @@ impl Work {
                 secrets: input.secrets,
                 links,
                 origin: Some(self.origin()),
-                trace_id: self.trace_id(),
+                trace: self.trace(),
                 followers: self.followers.clone(),
                 timeout: self.start.timeout,
                 wait_limit: self.wait_limit(services),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crane_core::event::{Accepted, Labels};
 use crane_core::plan::{Finding, with_plans};
 use crane_core::run::Submission;
+use crane_core::trace::{TraceContext, trace_id};
 use crane_core::{Json, Plan, Run, RunId, ShardId, limits};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -36,8 +37,8 @@ pub struct Request {
     pub tenant: String,
     /// The person or client that asks, if it has a name.
     pub by: Option<Arc<str>>,
-    /// W3C trace id that the run's lines and calls carry.
-    pub trace_id: Option<String>,
+    /// The caller's span, whose trace the run joins.
+    pub trace: Option<TraceContext>,
     /// The id of the run, chosen by the node that looks for its owner. As with a key, the same request
     /// with the same id never creates a second run. Without it and without a key, the node chooses
     /// one of a shard that it owns.
@@ -168,7 +169,8 @@ pub(crate) fn check(
         input,
         labels: request.labels.clone(),
         request_hash,
-        trace_id: request.trace_id.as_deref().map(Arc::from),
+        trace_id: request.trace.map(|caller| trace_id(caller.trace).into()),
+        parent_span: request.trace.map(|caller| caller.span),
     };
     Ok(Submission { accepted, plan })
 }

@@ -118,6 +118,7 @@ impl Node {
             tools: test_tools(&world),
             secrets: Default::default(),
             models: Default::default(),
+            spans: None,
             planner: Arc::new(NoPlanner),
             limits: limits.clone(),
             clock: Clock::new({

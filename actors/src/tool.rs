@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crane_core::tool::{ToolError, ToolSpec};
+use crane_core::trace::TraceContext;
 use crane_core::{Address, Attempt, Json, Round, RunId, Seq, StepIndex, Timestamp, limits};
 use crane_store::{Fence, RunStore};
 use futures_util::future::BoxFuture;
@@ -86,8 +87,8 @@ pub struct CallContext {
     pub fence: Option<Fence>,
     /// When the call starts.
     pub now: Timestamp,
-    /// W3C trace id to pass on, if the run has one.
-    pub trace_id: Option<Arc<str>>,
+    /// The span of the call, to pass on as `traceparent`, if the run has a trace.
+    pub trace: Option<TraceContext>,
     /// Where progress goes.
     pub followers: Followers,
     /// The secrets in the input.

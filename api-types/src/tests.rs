@@ -132,6 +132,7 @@ fn waits_and_groups_are_what_the_domain_writes() {
         labels: Labels::new(),
         request_hash: None,
         trace_id: None,
+        parent_span: None,
     };
     let submission = Submission {
         accepted,

@@ -157,6 +157,9 @@ pub struct Task {
     pub timeout_ms: u64,
     /// The W3C trace id of the run.
     pub trace_id: Option<String>,
+    /// The span of the attempt, as W3C Trace Context, if the run has a trace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traceparent: Option<String>,
 }
 
 /// A task that does not count any more.

@@ -30,6 +30,7 @@ pub(crate) fn submission(plan: &Arc<Plan>) -> Submission {
             labels: Labels::new(),
             request_hash: None,
             trace_id: None,
+            parent_span: None,
         },
         plan: Some(plan.clone()),
     }

@@ -59,6 +59,7 @@ impl Node {
             tools,
             secrets: Default::default(),
             models: Default::default(),
+            spans: None,
             planner: Arc::new(NoPlanner),
             limits,
             clock: Clock::system(),

@@ -35,6 +35,7 @@ use crate::names::named;
 use crate::plan::Delivery;
 use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
+use crate::trace::SpanId;
 pub use lease::TaskLease;
 pub use model::{AgentCall, Purpose, Reservation, Settlement};
 pub use wait::WaitKind;
@@ -117,6 +118,9 @@ pub struct Accepted {
     pub request_hash: Option<u128>,
     /// W3C trace id that the lines and calls of this run carry.
     pub trace_id: Option<Arc<str>>,
+    /// The caller's span in that trace.
+    #[serde(default, rename = "_parent_span")]
+    pub parent_span: Option<SpanId>,
 }
 
 /// Why a run failed.

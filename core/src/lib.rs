@@ -34,6 +34,7 @@ pub mod retry;
 pub mod run;
 pub mod time;
 pub mod tool;
+pub mod trace;
 
 pub use event::{Event, Record};
 pub use ids::{

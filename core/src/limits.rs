@@ -2,12 +2,14 @@
 
 mod agents;
 mod observing;
+mod traces;
 
 use std::time::Duration;
 
 use crate::budget::Budget;
 pub use agents::*;
 pub use observing::*;
+pub use traces::*;
 
 /// Longest `${...}` expression or `when` condition, in bytes. Under this cap the expression
 /// parser cannot overflow a 2 MiB stack, so it is not settable.

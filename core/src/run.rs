@@ -49,6 +49,7 @@ mod schedule;
 mod scope;
 mod signal;
 mod signals;
+mod spans;
 mod status;
 mod step;
 #[cfg(test)]
@@ -118,6 +119,10 @@ pub struct Run {
     pub started_at: Option<Timestamp>,
     /// When it ended.
     pub completed_at: Option<Timestamp>,
+    /// When its last retry began.
+    reopened_at: Option<Timestamp>,
+    /// Whether its turns return spans; only the live actor asks for them.
+    makes_spans: bool,
     /// Where each step belongs.
     graph: Graph,
     /// How far each part is.
@@ -187,6 +192,8 @@ impl Run {
             created_at: Timestamp(0),
             started_at: None,
             completed_at: None,
+            reopened_at: None,
+            makes_spans: false,
             graph: Graph::default(),
             parts: Vec::new(),
             groups: BTreeMap::new(),

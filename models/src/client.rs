@@ -85,14 +85,8 @@ impl HttpModel {
             value.set_sensitive(true);
             builder = builder.header(name, value);
         }
-        let trace = context
-            .trace_id
-            .filter(|id| id.len() == 32)
-            .and_then(|id| u128::from_str_radix(id, 16).ok());
-        if let Some(trace) = trace
-            && let Ok(span) = getrandom::u64()
-        {
-            builder = builder.header("traceparent", format!("00-{trace:032x}-{span:016x}-01"));
+        if let Some(trace) = context.trace {
+            builder = builder.header("traceparent", trace.to_string());
         }
         Ok(builder)
     }

@@ -28,6 +28,7 @@ pub(crate) async fn runtime() -> Runtime {
         tools: crane_tools::standard(ToolsConfig::default()),
         secrets: Default::default(),
         models: Default::default(),
+        spans: None,
         planner: Arc::new(RulesPlanner),
         limits: Limits::default(),
         clock: Clock::system(),

@@ -10,6 +10,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::{MethodRouter, post};
 use axum::{Extension, Router};
 use crane_api_types::BASE;
+use crane_core::trace::TraceContext;
 use crane_mcp::server::{self, ApiCall, ApiReply, CraneApi};
 use futures_util::future::BoxFuture;
 use tower::ServiceExt;
@@ -34,6 +35,7 @@ pub(super) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
                 routes,
                 caller,
                 life: api.life.clone(),
+                trace: super::trace::caller_span(&head.headers),
             });
             Ok::<_, ApiError>(server::respond(local, Request::from_parts(head, body.into())).await)
         },
@@ -44,6 +46,7 @@ struct LocalApi {
     routes: Router,
     caller: Caller,
     life: Life,
+    trace: Option<TraceContext>,
 }
 
 impl CraneApi for LocalApi {
@@ -58,6 +61,9 @@ impl CraneApi for LocalApi {
                 .uri(format!("{BASE}{}", call.path))
                 .header(CONTENT_TYPE, body::JSON)
                 .extension(OnBehalfOf(self.caller.clone()));
+            if let Some(trace) = self.trace {
+                request = request.header("traceparent", trace.to_string());
+            }
             if let Some(key) = call.key {
                 request = request.header("idempotency-key", key);
             }

@@ -46,6 +46,7 @@ fn options(store: Arc<dyn RunStore>, config: &Config, owning: Owning) -> Options
         tools: crane_tools::standard(config.tools.clone()),
         secrets: Default::default(),
         models: config.models.options(),
+        spans: None,
         planner: Arc::new(RulesPlanner),
         limits: config.limits.clone(),
         clock: Clock::system(),

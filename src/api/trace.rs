@@ -1,18 +1,19 @@
-//! Trace ids: the trace id of a W3C Trace Context is passed with the run to the tools it calls.
+//! The `traceparent` of a request: a new run joins the trace of its caller.
 
 use axum::http::HeaderMap;
+use crane_core::trace::TraceContext;
 
-/// The trace id of a request's `traceparent`; a malformed header counts as none, as its
+/// The span in a request's `traceparent`; a malformed header counts as none, as its
 /// specification (W3C Trace Context, level 1) has it.
-pub(super) fn trace_id(headers: &HeaderMap) -> Option<String> {
+pub(super) fn caller_span(headers: &HeaderMap) -> Option<TraceContext> {
     let mut given = headers.get_all("traceparent").iter();
     let (Some(only), None) = (given.next(), given.next()) else {
         return None;
     };
-    parse(only.to_str().ok()?).map(str::to_owned)
+    parse(only.to_str().ok()?)
 }
 
-fn parse(header: &str) -> Option<&str> {
+fn parse(header: &str) -> Option<TraceContext> {
     let header = header.trim();
     let version = header.get(..2)?;
     let (trace, span, flags) = (header.get(3..35)?, header.get(36..52)?, header.get(53..55)?);
@@ -30,7 +31,7 @@ fn parse(header: &str) -> Option<&str> {
         ("00", _) => false,
         (_, rest) => rest.starts_with('-'),
     };
-    (dashes && hex && named && ends).then_some(trace)
+    TraceContext::from_hex(trace, span).filter(|_| dashes && hex && named && ends)
 }
 
 #[cfg(test)]
@@ -42,9 +43,9 @@ mod tests {
     #[test]
     fn a_trace_id_is_taken_from_a_well_formed_header_alone() {
         let good = format!("00-{TRACE}-b7ad6b7169203331-01");
-        assert_eq!(parse(&good), Some(TRACE));
-        assert_eq!(parse(&good.replace("00-", "cc-")), Some(TRACE));
-        assert_eq!(parse(&format!("cc{}-more", &good[2..])), Some(TRACE));
+        assert_eq!(parse(&good).unwrap().to_string(), good);
+        assert_eq!(parse(&good.replace("00-", "cc-")), parse(&good));
+        assert_eq!(parse(&format!("cc{}-more", &good[2..])), parse(&good));
         let zeros = "0".repeat(32);
         for wrong in [
             String::new(),

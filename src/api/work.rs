@@ -213,6 +213,7 @@ fn task(given: GivenTask) -> Task {
         attempt: given.attempt.0,
         key: given.key,
         timeout_ms: milliseconds(given.timeout),
+        traceparent: given.traceparent,
         trace_id: given.trace_id.as_deref().map(str::to_owned),
     }
 }

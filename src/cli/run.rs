@@ -169,7 +169,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         }
         Found::Data(data) => here(order, data, &arguments.work, shape, is_verbose).await,
         Found::Server(server) => {
-            remote::start(order, server, arguments.detach, shape, is_verbose).await
+            Box::pin(remote::start(
+                order,
+                server,
+                arguments.detach,
+                shape,
+                is_verbose,
+            ))
+            .await
         }
     }
 }

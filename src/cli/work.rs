@@ -52,7 +52,8 @@ pub(super) struct Arguments {
         value_parser = clap::value_parser!(u16).range(1..=limits::WORKER_PARALLEL as i64))]
     parallel: u16,
 
-    /// A variable that the command gets beside PATH; may be repeated. CRANE_TASK_KEY is the idempotency key
+    /// A variable that the command gets beside PATH; may be repeated. CRANE_TASK_KEY is the idempotency key,
+    /// TRACEPARENT the span of the attempt
     #[arg(long = "env", value_name = "NAME", value_parser = variable)]
     variables: Vec<String>,
 

@@ -61,6 +61,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
     let planner = super::planner::read(reader);
     let mcp = super::mcp::read(reader, &secrets);
     let workers = super::workers::read(reader);
+    let telemetry = super::telemetry::read(reader.section("telemetry"));
     let log = log(reader.section("log"));
     let config = Config {
         node,
@@ -78,6 +79,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
         planner,
         mcp,
         workers,
+        telemetry,
         log,
     };
     (config, warnings)

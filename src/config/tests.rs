@@ -111,6 +111,7 @@ fn every_field_is_read_from_the_file() {
         secret_variables,
         planner,
         mcp: _,
+        telemetry: _,
         workers,
         log,
     } = read(text, &[], &[]).unwrap().config;

@@ -36,6 +36,7 @@ fn lines(mut live: Live, plan: &Value, mut tool: impl FnMut(&StartStep) -> Outco
         labels: Labels::new(),
         request_hash: None,
         trace_id: None,
+        parent_span: None,
     };
     let submission = Submission {
         accepted,

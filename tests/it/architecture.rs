@@ -21,6 +21,7 @@ const BELOW: &[(&str, &[&str])] = &[
     ),
     ("crane-cluster", &["crane-core", "crane-store"]),
     ("crane-mcp", &["crane-core", "crane-actors"]),
+    ("crane-traces", &["crane-core", "crane-actors"]),
     ("crane-client", &["crane-core", "crane-api-types"]),
     (
         "crane-router",
@@ -37,6 +38,7 @@ const BELOW: &[(&str, &[&str])] = &[
             "crane-tools",
             "crane-cluster",
             "crane-mcp",
+            "crane-traces",
             "crane-router",
             "crane-client",
         ],
@@ -54,7 +56,13 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("rmcp", &["crane-mcp"]),
     (
         "reqwest",
-        &["crane-client", "crane-mcp", "crane-models", "crane-tools"],
+        &[
+            "crane-client",
+            "crane-mcp",
+            "crane-models",
+            "crane-tools",
+            "crane-traces",
+        ],
     ),
     ("jsonschema", &["crane-actors"]),
 ];

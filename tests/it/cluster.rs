@@ -17,6 +17,7 @@ mod postgres;
 mod shared;
 mod text;
 mod tls;
+mod traces;
 mod workers;
 
 use std::net::TcpListener;

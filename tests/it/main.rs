@@ -19,5 +19,6 @@ mod program;
 mod server;
 mod service;
 mod streaming;
+mod traces;
 mod upgrade;
 mod work;

@@ -45,7 +45,7 @@ pub(crate) fn dry_run() -> CallContext {
         store: Arc::new(Double::default()),
         fence: None,
         now: Timestamp(1_700_000_000_000_000),
-        trace_id: None,
+        trace: None,
         followers: Followers::default(),
         secrets: Vec::new(),
     }

@@ -1,6 +1,5 @@
 //! One call of a model: the same for a step, for the planner and for a try.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
@@ -8,6 +7,7 @@ use crane_core::event::Labels;
 use crane_core::limits;
 use crane_core::model::{Completion, ModelCall, ModelFailure, TokenUsage};
 use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::trace::TraceContext;
 use tokio::time::Instant;
 
 use super::entry::ModelEntry;
@@ -25,7 +25,7 @@ pub(crate) struct Calling<'a> {
     pub(crate) origin: Option<&'a Origin>,
     /// The labels of the run, whose budgets pay for the call.
     pub(crate) labels: &'a Labels,
-    pub(crate) trace_id: Option<Arc<str>>,
+    pub(crate) trace: Option<TraceContext>,
     /// Longest time of the request, up to [`limits::MODEL_REQUEST_TIME`].
     pub(crate) timeout: Option<Duration>,
     pub(crate) wait_limit: WaitLimit,
@@ -143,7 +143,7 @@ async fn send(
     let secrets = &services.secrets;
     let context = ModelContext {
         key,
-        trace_id: how.trace_id.as_deref(),
+        trace: how.trace,
         now: services.clock.now(),
     };
     let counted = entry.metrics.begin();

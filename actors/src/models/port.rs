@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crane_core::Timestamp;
 use crane_core::model::{Completion, ModelFailure, ModelRequest, ModelSpec};
 use crane_core::money::Usd;
+use crane_core::trace::TraceContext;
 use futures_util::future::BoxFuture;
 
 /// Receives the text of an answer in pieces, as they arrive.
@@ -43,8 +44,8 @@ pub struct ModelLocation {
 pub struct ModelContext<'a> {
     /// The key of the account, if the model has one.
     pub key: Option<&'a str>,
-    /// W3C trace id to pass on, if the run has one.
-    pub trace_id: Option<&'a str>,
+    /// The span of the call, to pass on as `traceparent`, if the run has a trace.
+    pub trace: Option<TraceContext>,
     /// When the request starts.
     pub now: Timestamp,
 }

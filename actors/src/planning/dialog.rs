@@ -9,7 +9,8 @@ use crane_core::model::{
 };
 use crane_core::plan::Finding;
 use crane_core::tool::{ErrorKind, ToolError};
-use crane_core::{Json, Plan, limits};
+use crane_core::trace::{Operation, Span, SpanKey, SpanOutcome, TraceContext};
+use crane_core::{Json, Plan, Round, RunId, Timestamp, limits};
 use serde_json::{Map, Value, json};
 
 use super::answer::{self, Proposal};
@@ -33,6 +34,8 @@ pub(super) struct Dialog<'a> {
     pub(super) term: Option<&'a ShardTerm>,
     pub(super) planner: &'a ModelPlanner,
     pub(super) run: &'a Accepted,
+    /// The run and its round; `None` if only the plan is wanted.
+    pub(super) round: Option<(RunId, Round)>,
     /// Whether the rules have a plan; then a model that fails is not asked again.
     pub(super) has_other_plan: bool,
 }
@@ -186,20 +189,64 @@ impl Dialog<'_> {
             },
             has_fallback,
         };
+        let start = self.services.clock.now();
         let how = Calling {
             origin: None,
             labels: &self.run.labels,
-            trace_id: self.run.trace_id.clone(),
+            trace: self.trace(start),
             timeout: None,
             wait_limit: WaitLimit::TRY,
         };
         let called = models::call(self.services, self.term, &call, how, &mut |_| ()).await;
-        let completion = called.result.map_err(|failure| failure.error)?;
+        let result = called.result.map_err(|failure| failure.error);
+        self.services
+            .export(Vec::from_iter(self.span(model, start, &result)));
+        let completion = result?;
         self.services
             .metrics
             .planner
             .used(completion.usage.unwrap_or_default().total());
         Ok(completion)
+    }
+
+    /// The parent of the provider's spans for the request that began at `start`.
+    fn trace(&self, start: Timestamp) -> Option<TraceContext> {
+        match self.round {
+            Some((run, _)) => self.run.span(run, SpanKey::Planning(start)),
+            None => self.run.caller_span(),
+        }
+    }
+
+    /// The span of that request. It is made here, since no event records the request.
+    fn span(
+        &self,
+        model: &Arc<str>,
+        start: Timestamp,
+        result: &Result<Completion, ToolError>,
+    ) -> Option<Span> {
+        let (run, round) = self.round?;
+        let answer = result.as_ref().ok();
+        let usage = answer.and_then(|answer| answer.usage);
+        let price = self.services.tools.model(model)?.settings.spec.price;
+        Some(Span {
+            context: self.trace(start)?,
+            parent: Some(SpanKey::Round(round).id(run)),
+            run,
+            round,
+            step: None,
+            start,
+            end: self.services.clock.now(),
+            operation: Operation::Model {
+                name: model.clone(),
+                usage,
+                stop: answer.map(|answer| answer.stop),
+            },
+            outcome: match result {
+                Ok(_) => SpanOutcome::Completed,
+                Err(error) => SpanOutcome::Failed(error.kind.as_str()),
+            },
+            cost: price.zip(usage).map(|(price, usage)| price.of(&usage)),
+        })
     }
 }
 

@@ -62,7 +62,11 @@ impl RunState {
         let me = self.me.clone();
         // The actor may have been killed meanwhile; the events count all the same.
         let pending = PendingAck::new(&self.services, &self.shards, self.run.id);
+        let (sink, spans) = (self.services.spans.clone(), std::mem::take(&mut self.spans));
         self.services.append(&self.term, append, move |result| {
+            if let (Some(sink), Ok(())) = (sink, &result) {
+                sink.export(spans);
+            }
             me.send(RunMsg::Durable(seq, result, pending));
         });
         self.saving.push_back(Batch {

@@ -102,6 +102,7 @@ impl RunState {
         }
         replies.retain(|(reply, _)| !matches!(reply, Reply::None));
         self.hold(turn.records);
+        self.spans.extend(turn.spans);
         let needs_disk = turn.effects.iter().any(|effect| {
             matches!(effect, Effect::Load(_) | Effect::Recall(..))
                 || !turn.eager && self.is_offer(effect)

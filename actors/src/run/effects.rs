@@ -153,13 +153,14 @@ impl RunState {
             self.term.if_leased(),
             self.me.clone(),
         );
+        let round = Some((self.run.id, self.run.round));
         let (wanted, unwanted) = oneshot::channel();
         self.planning = Some(wanted);
         background(async move {
             let planned = tokio::select! {
                 biased;
                 _ = unwanted => return,
-                planned = planning::plan(&services, term.as_deref(), &run) => planning::for_run(planned),
+                planned = planning::plan(&services, term.as_deref(), &run, round) => planning::for_run(planned),
             };
             me.send(RunMsg::Input(Queued::silent(Input::Planned(planned))));
         });

@@ -108,7 +108,7 @@ impl Runtime {
         let how = Calling {
             origin: None,
             labels: &Labels::new(),
-            trace_id: None,
+            trace: None,
             timeout: None,
             wait_limit: WaitLimit::of_step(Some(Duration::ZERO)),
         };

@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use crane_core::plan::Finding;
+use crane_core::trace::trace_id;
 use crane_core::{Plan, Run, RunId, limits};
 use tokio::sync::oneshot;
 
@@ -58,7 +59,10 @@ impl Runtime {
         if keyed && let Some(run) = self.load(id).await.map_err(read_to_submit)? {
             return self.known(run, hash);
         }
-        let submission = submit::check(&self.services, request, hash)?;
+        let mut submission = submit::check(&self.services, request, hash)?;
+        if self.services.spans.is_some() && request.trace.is_none() {
+            submission.accepted.trace_id = Some(trace_id(id.to_bytes()).into());
+        }
         let planned = match &request.prompt {
             Some(prompt) => planning::plan_at_once(&self.services, prompt)
                 .await
@@ -116,7 +120,7 @@ impl Runtime {
         let submission = submit::check(&self.services, request, None)?;
         Ok(match submission.plan {
             Some(plan) => Ok(plan),
-            None => planning::plan(&self.services, None, &submission.accepted).await,
+            None => planning::plan(&self.services, None, &submission.accepted, None).await,
         })
     }
 

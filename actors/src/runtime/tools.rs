@@ -167,7 +167,7 @@ impl Runtime {
                 secrets: Vec::new(),
                 links: Vec::new(),
                 origin: None,
-                trace_id: None,
+                trace: None,
                 followers: Followers::default(),
                 timeout: None,
                 wait_limit: WaitLimit::TRY,

@@ -79,6 +79,7 @@ impl ShardState {
                 .planned
                 .map(|planned| (None, Input::Planned(planned))),
         );
+        run.make_spans(self.services.spans.is_some());
         let (turn, _) = run.turn_by(inputs, self.services.clock.now(), &self.services.limits);
         let epoch = term.epoch();
         let append = Append::new(epoch, &run, &turn.records);
@@ -90,6 +91,7 @@ impl ShardState {
             if result.is_ok() {
                 services.activity.note(&run, &turn.records);
                 services.metrics.count(&turn.records, run.created_at);
+                services.export(turn.spans);
             }
             let answer = match result {
                 Ok(()) if run.status().is_ended() => Ok(run),

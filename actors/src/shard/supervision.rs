@@ -205,6 +205,7 @@ async fn fail(
         return Ok(());
     };
     let inputs = [Input::Poison(message.into())];
+    run.make_spans(services.spans.is_some());
     let (turn, _) = Run::turn(&mut run, inputs, services.clock.now(), &services.limits);
     if turn.records.is_empty() || term.is_over() {
         return Ok(());
@@ -215,6 +216,7 @@ async fn fail(
     written?;
     services.activity.note(&run, &turn.records);
     services.metrics.count(&turn.records, run.created_at);
+    services.export(turn.spans);
     for record in &turn.records {
         if let Some((step, attempt)) = record.step {
             let task = TaskId {

@@ -133,6 +133,7 @@ impl Rig {
             tools: test_tools(&Arc::new(World::new())),
             secrets: Secrets::new([("KEY".to_owned(), key)].into()),
             models,
+            spans: None,
             planner: Arc::new(NoPlanner),
             limits: Limits::default(),
             clock,
@@ -154,7 +155,7 @@ impl Rig {
         let how = Calling {
             origin: None,
             labels: &labels,
-            trace_id: None,
+            trace: None,
             timeout: None,
             wait_limit: WaitLimit::of_step(None),
         };

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crane_core::breaker::CallOutcome;
 use crane_core::limits;
 use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::trace::TraceContext;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -28,7 +29,7 @@ pub(crate) struct Call {
     pub(crate) links: Vec<GivenSecret>,
     /// The attempt that makes it; `None` for a dry run.
     pub(crate) origin: Option<Origin>,
-    pub(crate) trace_id: Option<Arc<str>>,
+    pub(crate) trace: Option<TraceContext>,
     /// Where the progress of the call goes.
     pub(crate) followers: Followers,
     /// Longest time inside the tool; `None` means what the tool declares.
@@ -148,7 +149,7 @@ async fn once(
         store: services.store.clone(),
         fence: term.map(ShardTerm::fence),
         now: services.clock.now(),
-        trace_id: call.trace_id.clone(),
+        trace: call.trace,
         followers: call.followers.clone(),
         secrets: call.secrets.clone(),
     };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crane_core::plan::Delivery;
 use crane_core::run::{Input, Outcome, Phase, StartStep};
 use crane_core::tool::ToolError;
+use crane_core::trace::SpanKey;
 use crane_core::{Json, Run, StepIndex, StepStatus, limits};
 use serde_json::Value;
 
@@ -233,10 +234,9 @@ fn content_of(run: &Run, start: &StartStep) -> TaskContent {
     TaskContent {
         key: origin.idempotency_key(),
         step: origin.step,
-        trace_id: run
-            .accepted
-            .as_ref()
-            .and_then(|accepted| accepted.trace_id.clone()),
+        trace: run.accepted.as_ref().and_then(|accepted| {
+            accepted.span(run.id, SpanKey::Attempt(start.step, start.attempt))
+        }),
         input: large.unwrap_or(&start.input).clone(),
         links: Vec::new(),
         fits: Vec::new(),

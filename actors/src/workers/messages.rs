@@ -117,6 +117,9 @@ pub struct GivenTask {
     pub timeout: Duration,
     /// The W3C trace id of the run.
     pub trace_id: Option<Arc<str>>,
+    /// The span of the attempt, as W3C Trace Context, if the run has a trace.
+    #[serde(default)]
+    pub traceparent: Option<String>,
 }
 
 /// Why a worker has to stop a task.

@@ -51,7 +51,7 @@ pub(crate) async fn try_out(
     let content = TaskContent {
         step: Address::new("test"),
         key: format!("{run}/test/1"),
-        trace_id: None,
+        trace: None,
         input: Json::from_value(&input),
         links: Vec::new(),
         fits: Vec::new(),

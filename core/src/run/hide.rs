@@ -186,6 +186,7 @@ mod tests {
             labels: Default::default(),
             request_hash: None,
             trace_id: None,
+            parent_span: None,
         };
         for given in [
             Event::RunAccepted(Box::new(accepted)),

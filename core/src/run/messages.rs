@@ -21,6 +21,7 @@ use crate::payload::Payload;
 use crate::plan::{Delivery, Finding, Plan};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
+use crate::trace::Span;
 
 /// What may arrive at a run.
 #[derive(Clone, Debug)]
@@ -373,6 +374,8 @@ impl Decision {
 pub struct Turn {
     /// The events, already applied.
     pub records: Vec<Record>,
+    /// The spans that they end, if the run makes spans; to be exported once the events are durable.
+    pub spans: Vec<Span>,
     /// What to do once they are durable, or at once when the turn is not eager.
     pub effects: Vec<Effect>,
     /// Whether its events must be durable before anything follows from them. Those of a lazy turn

@@ -158,6 +158,7 @@ impl Run {
     /// ones that depend on one of those, however far behind.
     pub(super) fn reopen(&mut self, round: Round, at: Timestamp) {
         let ended = std::mem::replace(&mut self.round, round);
+        self.reopened_at = Some(at);
         self.result = None;
         self.error = None;
         self.failure = None;

@@ -247,6 +247,10 @@ impl Run {
                 false if no_effect_may_precede(&record.event) => self.unsaved = record.seq,
                 false => {}
             }
+            if self.makes_spans {
+                turn.spans
+                    .extend(self.span_ended_by(&record, &turn.records));
+            }
             self.absorb(&record);
             turn.records.push(record);
         }

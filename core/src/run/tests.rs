@@ -23,6 +23,7 @@ mod retries;
 mod scale;
 mod secrets;
 mod sizes;
+mod spans;
 mod steps;
 mod submission;
 mod transitions;
@@ -87,6 +88,7 @@ fn accepted(prompt: Option<&str>, plan: Option<&Plan>) -> Accepted {
         labels: BTreeMap::new(),
         request_hash: None,
         trace_id: None,
+        parent_span: None,
     }
 }
 
@@ -180,6 +182,9 @@ impl Bench {
         self.follow(&turn);
         self.check_turn(&turn);
         assert_eq!(self.replayed(), self.run, "replay gives the live state");
+        if turn.effects.contains(&Effect::Close) {
+            self.check_trace();
+        }
         (turn, answers)
     }
 

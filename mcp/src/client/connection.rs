@@ -158,9 +158,14 @@ impl McpConnection {
     ) -> Result<ServerResult, ToolError> {
         let notifications = self.service.service();
         let request = ClientRequest::CallToolRequest(CallToolRequest::new(call));
-        let sending = self
-            .service
-            .send_cancellable_request(request, PeerRequestOptions::no_options());
+        let mut options = PeerRequestOptions::no_options();
+        if let Some(trace) = context.trace {
+            options
+                .meta
+                .get_or_insert_default()
+                .set_traceparent(trace.to_string());
+        }
+        let sending = self.service.send_cancellable_request(request, options);
         let Ok(handle) = sending.await else {
             notifications.stale.notify_one();
             return Err(ToolError::new(

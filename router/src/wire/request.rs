@@ -7,6 +7,7 @@ use crane_actors::submit;
 use crane_cluster::gateway::envelope::{self, Trace};
 use crane_core::run::RetryOptions;
 use crane_core::run::view::ValueBudget;
+use crane_core::trace::TraceContext;
 use crane_core::{NodeName, RunId, RunStatus, Seq};
 use crane_store::Filter;
 use serde::Serialize;
@@ -101,9 +102,12 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
     let trace = match request {
         Request::Submit(new) => new
             .submission
-            .trace_id
-            .as_deref()
-            .and_then(|id| trace(id, run)),
+            .trace
+            .map(|TraceContext { trace, span }| Trace {
+                trace,
+                span,
+                flags: 1,
+            }),
         Request::Load(_)
         | Request::Summarize
         | Request::Cancel(_)
@@ -308,9 +312,9 @@ impl Request {
                 key: body.key.map(Cow::into_owned),
                 tenant: body.tenant.into_owned(),
                 by: body.by,
-                trace_id: message
+                trace: message
                     .trace
-                    .map(|trace| format!("{:032x}", u128::from_be_bytes(trace.trace))),
+                    .map(|Trace { trace, span, .. }| TraceContext { trace, span }),
                 id: message.run,
             },
             // The node that waits for this response has its own limit of time.
@@ -360,24 +364,4 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, NotUnderstood> {
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// The trace of a request that came in with only the id of it: its span is named after the run.
-fn trace(id: &str, run: RunId) -> Option<Trace> {
-    let bytes = id.as_bytes();
-    let mut trace = [0; 16];
-    if bytes.len() != 2 * trace.len() {
-        return None;
-    }
-    for (byte, digits) in trace.iter_mut().zip(bytes.chunks_exact(2)) {
-        let digits = std::str::from_utf8(digits).ok()?;
-        *byte = u8::from_str_radix(digits, 16).ok()?;
-    }
-    let run = run.to_bytes();
-    let (_, span) = run.split_last_chunk()?;
-    Some(Trace {
-        trace,
-        span: *span,
-        flags: 1,
-    })
 }

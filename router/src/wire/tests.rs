@@ -8,6 +8,7 @@ use crane_actors::submit;
 use crane_core::event::WaitKind;
 use crane_core::run::view::ValueBudget;
 use crane_core::run::{RetryOptions, Signal, SignalKind, SignalTo};
+use crane_core::trace::TraceContext;
 use crane_core::{Address, Attempt, Json, NodeName, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use crane_store::Filter;
 use proptest::prelude::*;
@@ -48,7 +49,7 @@ fn a_submission_arrives_as_it_was_sent() {
         key: Some("key".to_owned()),
         tenant: "t".to_owned(),
         by: Some("anna".into()),
-        trace_id: Some(TRACE.to_owned()),
+        trace: TraceContext::from_hex(TRACE, "b7ad6b7169203331"),
         id: Some(run()),
     };
     let length = Duration::from_millis(1_500);

@@ -15,6 +15,8 @@ export interface Context {
   /** When the attempt times out, on the clock of `Date.now()`. */
   deadline: number
   traceId?: string
+  /** The span of the attempt, as W3C Trace Context, if the run has a trace. */
+  traceparent?: string
   /** Aborted when the tool should stop. `reason.message` is 'timeout', 'shutdown', or such as 'run_cancelled'. */
   signal: AbortSignal
   /** Shows up to 64 KiB to the run's followers. The newest value is sent, up to ten times a second. */

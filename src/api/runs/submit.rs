@@ -44,7 +44,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. A request with the same key and the same body returns the same run; with another body it is refused"),
         ("traceparent" = Option<String>, Header,
-            description = "W3C Trace Context; its trace id is passed to the tools that the run calls"),
+            description = "W3C Trace Context; the run joins this trace, and passes it to tools and models"),
     ),
     request_body(content(
         (models::NewRun = "application/json"),
@@ -84,7 +84,7 @@ pub(super) async fn post_run(
     };
     request.key = key;
     request.by = caller.name;
-    request.trace_id = trace::trace_id(&parts.headers);
+    request.trace = trace::caller_span(&parts.headers);
     if let Some(form) = preview {
         return Box::pin(plan_only(&api, &request, form == "graph")).await;
     }

@@ -207,7 +207,7 @@ async fn a_submission_is_answered_the_same_everywhere() {
 async fn a_trace_goes_on_to_the_owner() {
     let pair = Pair::new().await;
     let trace = "0af7651916cd43dd8448eb211c80319c";
-    let mut request = post("/runs", &json!({ "prompt": "calculate 1" }));
+    let mut request = post("/runs?wait=30s", &json!({ "prompt": "calculate 1" }));
     let header = format!("00-{trace}-b7ad6b7169203331-01");
     request
         .headers_mut()

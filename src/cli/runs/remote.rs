@@ -251,7 +251,9 @@ pub(super) async fn retry(arguments: &Retry, remote: &Remote) -> Result<u8, Fail
         retried.map_err(watch::about(id))?;
         accepted.set(Some(id));
         let following = watch::remote_to_the_end(client, id, before.seq, Some(&screen));
-        let run = screen.attend_server(&remote.option, following).await?;
+        let run = screen
+            .attend_server(&remote.option, Box::pin(following))
+            .await?;
         Ok((run, before.node))
     })
     .await;

@@ -23,6 +23,8 @@ use crate::process::{self, Pipes, ProcessGroup, ProcessGuard};
 
 /// With `--env`, this variable has the idempotency key of the task.
 const KEY_VARIABLE: &str = "CRANE_TASK_KEY";
+/// With `--env`, this variable has the span of the attempt, if the run has a trace.
+const TRACE_VARIABLE: &str = "TRACEPARENT";
 /// EX_USAGE and EX_DATAERR of sysexits.h: the same input would fail again.
 const PERMANENT: [i32; 2] = [64, 65];
 
@@ -47,7 +49,7 @@ impl Script {
             )));
         }
         for name in &variables {
-            if name != KEY_VARIABLE && env::var_os(name).is_none() {
+            if name != KEY_VARIABLE && name != TRACE_VARIABLE && env::var_os(name).is_none() {
                 output::note(&format!("warning: --env {name}: the variable is not set"));
             }
         }
@@ -69,6 +71,7 @@ impl Script {
                 .iter()
                 .filter_map(|name| match name.as_str() {
                     KEY_VARIABLE => Some((name, OsString::from(&task.key))),
+                    TRACE_VARIABLE => Some((name, task.traceparent.as_ref()?.into())),
                     _ => Some((name, env::var_os(name)?)),
                 }),
         );

@@ -25,7 +25,12 @@ use crate::{Receipt, RowWrite, Summary, Table, codec};
 const GOLDEN: &str = include_str!("../../tests/golden/stored.txt");
 
 /// Lines of forms that have more fields by now: they are only read.
-const GROWN: [&str; 2] = ["step_taken", "steps_added"];
+const GROWN: [&str; 4] = [
+    "run_accepted",
+    "run_accepted_bare",
+    "step_taken",
+    "steps_added",
+];
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -102,6 +107,7 @@ fn events() -> Vec<(String, Fact)> {
             labels: labels(),
             request_hash: Some(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef),
             trace_id: Some("4bf92f3577b34da6a3ce929d0e0e4736".into()),
+            parent_span: None,
         }))
         .into(),
         Event::RunPlanned {
@@ -183,7 +189,16 @@ fn events() -> Vec<(String, Fact)> {
         labels: Labels::new(),
         request_hash: None,
         trace_id: None,
+        parent_span: None,
     };
+    let traced = Accepted {
+        parent_span: Some(*b"abcdefgh"),
+        ..bare.clone()
+    };
+    named.push((
+        "run_accepted_with_parent".into(),
+        Event::RunAccepted(Box::new(traced)).into(),
+    ));
     let bare = Event::RunAccepted(Box::new(bare));
     named.push(("run_accepted_bare".into(), bare.into()));
     let bare = Event::StepCancelled { late: None }.of(StepIndex(0), Attempt(1));

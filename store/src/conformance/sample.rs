@@ -73,6 +73,7 @@ impl SampleRun {
             labels,
             request_hash: None,
             trace_id: None,
+            parent_span: None,
         })));
         sample
     }

@@ -4,13 +4,14 @@ use std::fs;
 use std::path::Path;
 
 /// Where the product's source is, from the root of the workspace.
-const SOURCES: [&str; 6] = [
+const SOURCES: [&str; 7] = [
     "src",
     "core/src",
     "store/src",
     "actors/src",
     "tools/src",
     "cluster/src",
+    "traces/src",
 ];
 
 /// What makes a queue, or lets so many in at a time. Its argument is the bound.

@@ -92,6 +92,7 @@ pub(crate) async fn start(store: Arc<EmbeddedStore>, notes: &Path, generation: u
         tools,
         secrets: Default::default(),
         models: Default::default(),
+        spans: None,
         planner: Arc::new(RulesPlanner),
         limits,
         clock: Clock::system(),

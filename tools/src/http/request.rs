@@ -13,7 +13,6 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use url::Url;
-use uuid::Uuid;
 
 /// The methods that may be used.
 pub(super) const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
@@ -32,9 +31,6 @@ const OWN_HEADERS: [&str; 8] = [
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
-
-/// Namespace of the UUIDv5 whose first half is the parent id in `traceparent`.
-const SPAN_NAMESPACE: Uuid = Uuid::from_u128(0x6372_616e_652d_6874_7470_2d73_7061_6e35);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -98,13 +94,9 @@ impl Request {
         if let Some(origin) = &context.origin {
             let key = origin.idempotency_key();
             default(&mut headers, IDEMPOTENCY_KEY, &key);
-            if let Some(parent) = context
-                .trace_id
-                .as_deref()
-                .and_then(|trace| traceparent(trace, &format!("{key}/{}", origin.attempt)))
-            {
-                default(&mut headers, TRACEPARENT, &parent);
-            }
+        }
+        if let Some(trace) = context.trace {
+            default(&mut headers, TRACEPARENT, &trace.to_string());
         }
         Ok(Self {
             method,
@@ -257,19 +249,4 @@ fn default(headers: &mut HeaderMap, name: HeaderName, value: &str) {
     {
         headers.insert(name, value);
     }
-}
-
-/// The header of W3C Trace Context, version 00, that names this attempt as the parent.
-fn traceparent(trace: &str, attempt: &str) -> Option<String> {
-    let valid = trace.len() == 32
-        && trace
-            .bytes()
-            .all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
-        && trace.bytes().any(|b| b != b'0');
-    valid.then(|| {
-        let span = Uuid::new_v5(&SPAN_NAMESPACE, attempt.as_bytes())
-            .simple()
-            .to_string();
-        format!("00-{trace}-{}-01", &span[..16])
-    })
 }

@@ -9,6 +9,7 @@ mod secrets;
 use std::time::Duration;
 
 use crane_core::RunId;
+use crane_core::trace::TraceContext;
 use wiremock::matchers::{any, body_string, header, method, path};
 use wiremock::{Mock, MockServer, Request as Received, ResponseTemplate};
 
@@ -101,7 +102,7 @@ async fn the_idempotency_key_and_the_trace_are_sent_unless_given() {
     let server = always(ResponseTemplate::new(200)).await;
     let trace = "0af7651916cd43dd8448eb211c80319c";
     let context = CallContext {
-        trace_id: Some(trace.into()),
+        trace: TraceContext::from_hex(trace, "f7"),
         ..attempt(2)
     };
     let given = json!({"Idempotency-Key": "mine", "traceparent": "my-own"});
@@ -122,11 +123,7 @@ async fn the_idempotency_key_and_the_trace_are_sent_unless_given() {
     let key = format!("{}/step/1", RunId::from_bytes([7; 16]));
     assert_eq!(of(0, "idempotency-key"), Some(key.clone()));
     let parent = of(0, "traceparent").unwrap();
-    let parts: Vec<_> = parent.split('-').collect();
-    assert_eq!(
-        (parts[0], parts[1], parts[2].len(), parts[3]),
-        ("00", trace, 16, "01")
-    );
+    assert_eq!(parent, format!("00-{trace}-00000000000000f7-01"));
     assert_eq!(of(1, "idempotency-key").as_deref(), Some("mine"));
     assert_eq!(of(1, "traceparent").as_deref(), Some("my-own"));
     assert_eq!(of(2, "idempotency-key"), Some(key));

@@ -40,7 +40,7 @@ impl Bench {
             store: self.store.clone(),
             fence: None,
             now: Timestamp(now),
-            trace_id: None,
+            trace: None,
             followers: Followers::default(),
             secrets: Vec::new(),
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crane_core::breaker::CallOutcome;
 use crane_core::event::TaskLease;
 use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::trace::{TraceContext, trace_id};
 use crane_core::{Address, Event, Json, Timestamp, ToolName, limits};
 
 use crate::metrics::tasks::TaskOutcome;
@@ -53,7 +54,7 @@ pub(crate) type Trial = (Result<serde_json::Value, ToolError>, Duration);
 pub(crate) struct TaskContent {
     pub(crate) step: Address,
     pub(crate) key: String,
-    pub(crate) trace_id: Option<Arc<str>>,
+    pub(crate) trace: Option<TraceContext>,
     /// With secrets and links; a large one without those is a reference.
     pub(crate) input: Json,
     /// The links in it, to hide them in the output.
@@ -160,7 +161,8 @@ impl Task {
             attempt: self.id.attempt,
             key: content.key.clone(),
             timeout: self.holder.as_ref()?.until.since(now),
-            trace_id: content.trace_id.clone(),
+            trace_id: content.trace.map(|attempt| trace_id(attempt.trace).into()),
+            traceparent: content.trace.map(|attempt| attempt.to_string()),
         })
     }
 }

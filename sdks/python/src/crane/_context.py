@@ -23,6 +23,8 @@ class Context:
     deadline: float = field(default_factory=lambda: time.time() + 30)
     """When the attempt times out, on the clock of `time.time()`."""
     trace_id: str | None = None
+    traceparent: str | None = None
+    """The span of the attempt, as W3C Trace Context, if the run has a trace."""
     cancel_reason: str | None = None
     """Why the tool should stop: "timeout", "shutdown", or a reason of the server such as "run_cancelled"."""
     on_progress: Callable[[object], object] | None = None

@@ -106,6 +106,7 @@ class Runner:
                 key=task["key"],
                 deadline=time.time() + timeout,
                 trace_id=task.get("trace_id"),
+                traceparent=task.get("traceparent"),
                 on_progress=functools.partial(self._session.progress, task["task"]),
             )
             job = self._jobs[task["task"]] = _Job(task["task"], task, context)

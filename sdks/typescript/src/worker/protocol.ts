@@ -15,6 +15,7 @@ export interface Task {
   key: string
   timeout_ms: number
   trace_id?: string
+  traceparent?: string
 }
 
 /** The response to `POST /work`. */

@@ -99,6 +99,7 @@ export class Runner {
       key: task.key,
       deadline,
       traceId: task.trace_id,
+      traceparent: task.traceparent,
       // Node creates the signal on first use, which costs more than a quick tool.
       get signal() {
         return controller.signal

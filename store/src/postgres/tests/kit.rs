@@ -165,6 +165,7 @@ impl Told {
             labels: Labels::new(),
             request_hash: None,
             trace_id: None,
+parent_span: None,
         })));
         told.add(Event::RunStarted);
         told
