@@ -38,6 +38,7 @@ mod session;
 mod supervised;
 mod threads;
 mod tools;
+mod top;
 mod waits;
 mod watch;
 mod work;
@@ -87,6 +88,8 @@ enum Command {
     /// List, show and change runs
     #[command(subcommand)]
     Runs(runs::Command),
+    /// Watch runs, nodes and breakers on one screen
+    Top(top::Arguments),
     /// List the steps that wait for an approval, an answer or a signal
     Waits(waits::Arguments),
     /// List and try language models
@@ -176,6 +179,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Serve(arguments) => block_on(serve::run(arguments, cli.log)),
         Command::Run(arguments) => block_on(run::run(arguments)),
         Command::Runs(command) => block_on(runs::run(command)),
+        Command::Top(arguments) => block_on(top::run(arguments)),
         Command::Waits(arguments) => block_on(waits::run(arguments)),
         Command::Models(arguments) => block_on(models::run(arguments)),
         Command::Tools(command) => block_on(tools::run(command)),

@@ -191,6 +191,100 @@ groups:
           command: "systemctl show crane --property LimitNOFILE"
           runbook_url: "docs/operating.md#cranerunsoutoffiles"
 
+  - name: crane-agents
+    rules:
+      - alert: CraneModelFails
+        expr: >-
+          sum by (job, model)
+          (rate(crane_model_calls_total{outcome=~"overloaded|refused|broken"}[5m]))
+          / sum by (job, model) (rate(crane_model_calls_total[5m])) > 0.2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "requests to the model {{ $labels.model }} fail"
+          description: "More than one request in five fails."
+          command: "crane runs list --status failed"
+          runbook_url: "docs/operating.md#cranemodelfails"
+
+      - alert: CraneModelIsOutOfMoney
+        expr: >-
+          sum by (job, model) (increase(crane_model_calls_total{outcome="out_of_money"}[5m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "the account of the model {{ $labels.model }} is empty"
+          description: "The provider refuses requests until somebody pays."
+          command: "crane runs list --status failed"
+          runbook_url: "docs/operating.md#cranemodelisoutofmoney"
+
+      - alert: CraneModelIsRateLimited
+        expr: >-
+          sum by (job, model) (rate(crane_model_calls_total{outcome="limited"}[5m]))
+          / sum by (job, model) (rate(crane_model_calls_total[5m])) > 0.1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "the provider limits requests to the model {{ $labels.model }}"
+          description: "Steps wait for the provider, and runs are slow."
+          command: "crane top"
+          runbook_url: "docs/operating.md#cranemodelisratelimited"
+
+      # US dollars an hour; choose your own limit.
+      - alert: CraneSpendsQuickly
+        expr: >-
+          sum by (job) (3600 * rate(crane_model_cost_usd_total[10m])) > 50
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "the models of {{ $labels.job }} cost more than expected"
+          description: "An agent may be in a loop, or a client starts too many runs."
+          command: "crane runs list --status running"
+          runbook_url: "docs/operating.md#cranespendsquickly"
+
+      - alert: CraneBudgetsAreExhausted
+        expr: >-
+          sum by (job, kind) (increase(crane_budget_exhausted_total[10m])) > 5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "runs keep reaching their budgets ({{ $labels.kind }})"
+          description: "They fail, finish early, or wait for a person."
+          command: "crane runs list --status failed,waiting"
+          runbook_url: "docs/operating.md#cranebudgetsareexhausted"
+
+      - alert: CraneWorkersAreBehind
+        expr: >-
+          max by (job, tool) (crane_tasks_oldest_seconds) > 300
+          and sum by (job, tool) (crane_worker_slots) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "tasks of {{ $labels.tool }} wait for more than 5 minutes"
+          description: "The tool has workers, but they do not keep up."
+          command: "crane workers"
+          runbook_url: "docs/operating.md#craneworkersarebehind"
+
+      - alert: CraneNobodyAnswers
+        expr: >-
+          max by (job, kind) (crane_wait_oldest_seconds{kind=~"approval|ask"}) > 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "a run has waited for a person for over a day ({{ $labels.kind }})"
+          description: "The question may not have reached anybody."
+          command: "crane waits"
+          runbook_url: "docs/operating.md#cranenobodyanswers"
+
+      - alert: CraneSpansAreDropped
+        expr: >-
+          sum by (job, instance) (rate(crane_spans_total{outcome="dropped"}[5m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "traces of {{ $labels.instance }} are incomplete"
+          description: "The collector is down, too slow, or refuses spans. Runs continue."
+          command: "journalctl --unit crane --grep telemetry.otlp"
+          runbook_url: "docs/operating.md#cranespansaredropped"
+
   - name: crane-cluster
     rules:
       # Compares what each node sees with what others see, and with the nodes that respond to

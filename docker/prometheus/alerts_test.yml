@@ -382,3 +382,159 @@ tests:
               description: "Workers die, or are silent for longer than their lease."
               command: "crane tools show bad --server http://a"
               runbook_url: "docs/operating.md#cranetasksarelost"
+
+  - name: CraneModelFails, and a case that must not fire
+    interval: 1m
+    input_series:
+      - series: 'crane_model_calls_total{job="crane",model="bad",outcome="broken"}'
+        values: "0+5x40"
+      - series: 'crane_model_calls_total{job="crane",model="bad",outcome="success"}'
+        values: "0+5x40"
+      - series: 'crane_model_calls_total{job="crane",model="good",outcome="broken"}'
+        values: "0+1x40"
+      - series: 'crane_model_calls_total{job="crane",model="good",outcome="success"}'
+        values: "0+9x40"
+    alert_rule_test:
+      - alertname: CraneModelFails
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: crane, model: bad, severity: warning }
+            exp_annotations:
+              summary: "requests to the model bad fail"
+              description: "More than one request in five fails."
+              command: "crane runs list --status failed"
+              runbook_url: "docs/operating.md#cranemodelfails"
+
+  - name: CraneModelIsOutOfMoney, and a case that must not fire
+    interval: 1m
+    input_series:
+      - series: 'crane_model_calls_total{job="crane",model="bad",outcome="out_of_money"}'
+        values: "0x27 1x12"
+      - series: 'crane_model_calls_total{job="crane",model="good",outcome="out_of_money"}'
+        values: "0x5 1x34"
+    alert_rule_test:
+      - alertname: CraneModelIsOutOfMoney
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: crane, model: bad, severity: critical }
+            exp_annotations:
+              summary: "the account of the model bad is empty"
+              description: "The provider refuses requests until somebody pays."
+              command: "crane runs list --status failed"
+              runbook_url: "docs/operating.md#cranemodelisoutofmoney"
+
+  - name: CraneModelIsRateLimited, and a case that must not fire
+    interval: 1m
+    input_series:
+      - series: 'crane_model_calls_total{job="crane",model="bad",outcome="limited"}'
+        values: "0+5x40"
+      - series: 'crane_model_calls_total{job="crane",model="good",outcome="limited"}'
+        values: "0x25 50x14"
+    alert_rule_test:
+      - alertname: CraneModelIsRateLimited
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: crane, model: bad, severity: warning }
+            exp_annotations:
+              summary: "the provider limits requests to the model bad"
+              description: "Steps wait for the provider, and runs are slow."
+              command: "crane top"
+              runbook_url: "docs/operating.md#cranemodelisratelimited"
+
+  - name: CraneSpendsQuickly, and a case that must not fire
+    interval: 1m
+    input_series:
+      - series: 'crane_model_cost_usd_total{job="crane",instance="a"}'
+        values: "0+0.5x40"
+      - series: 'crane_model_cost_usd_total{job="crane",instance="b"}'
+        values: "0+0.5x40"
+      - series: 'crane_model_cost_usd_total{job="restarted"}'
+        values: "100+0.5x22 0+0.5x17"
+    alert_rule_test:
+      - alertname: CraneSpendsQuickly
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: crane, severity: warning }
+            exp_annotations:
+              summary: "the models of crane cost more than expected"
+              description: "An agent may be in a loop, or a client starts too many runs."
+              command: "crane runs list --status running"
+              runbook_url: "docs/operating.md#cranespendsquickly"
+
+  - name: CraneBudgetsAreExhausted, and a case that must not fire
+    interval: 1m
+    input_series:
+      - series: 'crane_budget_exhausted_total{job="crane",kind="usd"}'
+        values: "0+1x40"
+      - series: 'crane_budget_exhausted_total{job="crane",kind="time"}'
+        values: "0x25 2x14"
+    alert_rule_test:
+      - alertname: CraneBudgetsAreExhausted
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: crane, kind: usd, severity: warning }
+            exp_annotations:
+              summary: "runs keep reaching their budgets (usd)"
+              description: "They fail, finish early, or wait for a person."
+              command: "crane runs list --status failed,waiting"
+              runbook_url: "docs/operating.md#cranebudgetsareexhausted"
+
+  - name: CraneWorkersAreBehind, and a case that must not fire
+    interval: 1m
+    input_series:
+      - series: 'crane_tasks_oldest_seconds{job="crane",tool="bad"}'
+        values: "0+60x40"
+      - series: 'crane_worker_slots{job="crane",tool="bad"}'
+        values: "4x40"
+      - series: 'crane_tasks_oldest_seconds{job="crane",tool="unserved"}'
+        values: "0+60x40"
+      - series: 'crane_worker_slots{job="crane",tool="unserved"}'
+        values: "0x40"
+    alert_rule_test:
+      - alertname: CraneWorkersAreBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: crane, tool: bad, severity: warning }
+            exp_annotations:
+              summary: "tasks of bad wait for more than 5 minutes"
+              description: "The tool has workers, but they do not keep up."
+              command: "crane workers"
+              runbook_url: "docs/operating.md#craneworkersarebehind"
+
+  - name: CraneNobodyAnswers, and a case that must not fire
+    interval: 1m
+    input_series:
+      - series: 'crane_wait_oldest_seconds{job="crane",kind="approval"}'
+        values: "86400+60x40"
+      - series: 'crane_wait_oldest_seconds{job="crane",kind="signal"}'
+        values: "86400+60x40"
+      - series: 'crane_wait_oldest_seconds{job="crane",kind="ask"}'
+        values: "0+60x40"
+    alert_rule_test:
+      - alertname: CraneNobodyAnswers
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: crane, kind: approval, severity: warning }
+            exp_annotations:
+              summary: "a run has waited for a person for over a day (approval)"
+              description: "The question may not have reached anybody."
+              command: "crane waits"
+              runbook_url: "docs/operating.md#cranenobodyanswers"
+
+  - name: CraneSpansAreDropped, and a case that must not fire
+    interval: 1m
+    input_series:
+      - series: 'crane_spans_total{job="crane",instance="a",outcome="dropped"}'
+        values: "0+9x40"
+      - series: 'crane_spans_total{job="crane",instance="b",outcome="sent"}'
+        values: "0+9x40"
+    alert_rule_test:
+      - alertname: CraneSpansAreDropped
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: crane, instance: a, severity: warning }
+            exp_annotations:
+              summary: "traces of a are incomplete"
+              description: "The collector is down, too slow, or refuses spans. Runs continue."
+              command: "journalctl --unit crane --grep telemetry.otlp"
+              runbook_url: "docs/operating.md#cranespansaredropped"

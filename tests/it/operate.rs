@@ -2,10 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
 
+mod dashboards;
 mod health;
 pub(crate) mod metrics;
 pub(crate) mod node;
 mod scrape;
+mod top;
 
 use serde_json::{Value, json};
 

@@ -301,6 +301,7 @@ const WATCHERS: &[&str] = &[
     "docker/prometheus/alerts.yml",
     "docker/prometheus/alerts_test.yml",
     "docker/grafana/crane.json",
+    "docker/grafana/agents.json",
 ];
 
 #[test]
@@ -362,11 +363,13 @@ fn metrics_in(text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Every metric there is: those of the document, which another test holds against a node, and those
+/// Every metric there is: those of the documents, which other tests hold against a node, and those
 /// that only a cluster has.
 fn known_metrics() -> BTreeSet<String> {
     let read = |path: &str| std::fs::read_to_string(repository(path)).unwrap();
-    let document = read("docs/operating.md");
+    let document = ["docs/operating.md", "docs/models.md", "docs/traces.md"]
+        .map(read)
+        .concat();
     let rows = document.lines().filter_map(|line| line.strip_prefix("| `"));
     let mut names = metrics_in(&read("cluster/src/metrics.rs"));
     names.extend(rows.filter_map(|row| Some(row.split_once('`')?.0.to_owned())));

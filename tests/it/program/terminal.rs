@@ -9,6 +9,7 @@ use std::thread;
 
 use rustix::fs::{Mode, OFlags, open};
 use rustix::pty::{self, OpenptFlags};
+use rustix::termios::{Winsize, tcsetwinsize};
 
 use super::process::eventually;
 
@@ -32,13 +33,34 @@ pub(crate) struct Terminal {
 
 impl Terminal {
     /// Starts the program on a terminal of its own; its output goes elsewhere.
-    pub(crate) fn start(mut command: Command) -> (Self, Child) {
+    pub(crate) fn start(command: Command) -> (Self, Child) {
+        Self::spawn(command, sides(), Stdio::piped())
+    }
+
+    /// Starts the program with its output on a terminal of 80 by 24 characters.
+    pub(crate) fn full_screen(command: Command) -> (Self, Child) {
         let (keyboard, process) = sides();
+        let size = Winsize {
+            ws_row: 24,
+            ws_col: 80,
+            ws_xpixel: 0,
+            ws_ypixel: 0,
+        };
+        tcsetwinsize(&process, size).unwrap();
+        let output = process.try_clone().unwrap().into();
+        Self::spawn(command, (keyboard, process), output)
+    }
+
+    fn spawn(
+        mut command: Command,
+        (keyboard, process): (OwnedFd, OwnedFd),
+        output: Stdio,
+    ) -> (Self, Child) {
         let child = command
             .env("TERM", "xterm")
             .stdin(process.try_clone().unwrap())
             .stderr(process)
-            .stdout(Stdio::piped())
+            .stdout(output)
             .spawn()
             .unwrap();
         let keyboard = File::from(keyboard);
@@ -66,6 +88,11 @@ impl Terminal {
             }
             found.is_some()
         });
+    }
+
+    /// Types these keys.
+    pub(crate) fn press(&mut self, keys: &str) {
+        write!(self.keyboard, "{keys}").unwrap();
     }
 
     /// Types a line.

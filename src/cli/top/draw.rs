@@ -1,0 +1,221 @@
+//! Draws the screen of `crane top`. Strings from runs and nodes lose their control characters here.
+
+use crane_api_types::{Member, RunSummary, StatsPoint};
+use crane_core::breaker::State;
+use crane_core::{RunStatus, Timestamp};
+use ratatui::buffer::{Buffer, Cell};
+use ratatui::layout::Constraint::{Fill, Length};
+use ratatui::layout::{Layout, Rect};
+use ratatui::style::Style;
+use ratatui::text::{Line, Text};
+use ratatui::widgets::{Row, StatefulWidget, Table, TableState, Widget};
+
+use super::overview::Overview;
+use super::state::TopState;
+use crate::output::{self, one_line};
+
+/// The size of the screen without a terminal.
+const PAGE: Rect = Rect::new(0, 0, 160, 100);
+/// More characters than a line of a screen has.
+const LINE: usize = 500;
+
+/// The overview as plain text.
+pub(super) fn text(state: &TopState) -> String {
+    let mut buffer = Buffer::empty(PAGE);
+    overview(&state.overview, None, PAGE, &mut buffer);
+    let line = |cells: &[Cell]| {
+        cells
+            .iter()
+            .map(Cell::symbol)
+            .collect::<String>()
+            .trim_end()
+            .to_owned()
+    };
+    let lines: Vec<String> = buffer.content.chunks(PAGE.width.into()).map(line).collect();
+    lines.join("\n").trim_end().to_owned()
+}
+
+pub(super) fn screen(state: &TopState, buffer: &mut Buffer) {
+    let [body, bottom] = Layout::vertical([Fill(1), Length(1)]).areas(buffer.area);
+    overview(&state.overview, Some(state.selected), body, buffer);
+    let footer = match (state.question, &state.outage, &state.notice) {
+        (Some((change, id)), ..) => format!("{} run {id}? y/n", change.verb()),
+        (_, Some(outage), _) => format!("OUT OF DATE: {outage}"),
+        (.., Some(notice)) => notice.clone(),
+        _ => "↑↓ select   Enter follow   c cancel   r retry   q quit".to_owned(),
+    };
+    Line::styled(
+        one_line(&footer, LINE),
+        red_if(state.outage.is_some()).bold(),
+    )
+    .render(bottom, buffer);
+}
+
+fn overview(overview: &Overview, selected: Option<usize>, area: Rect, buffer: &mut Buffer) {
+    let (figures, members) = (figures(overview), &overview.cluster.members);
+    let height = |lines: usize| {
+        Length(
+            u16::try_from(lines + 1)
+                .unwrap_or(u16::MAX)
+                .min(area.height / 3),
+        )
+    };
+    let [top, middle, rest] =
+        Layout::vertical([height(figures.len()), height(members.len() + 1), Fill(1)]).areas(area);
+    Text::from(figures).render(top, buffer);
+
+    let bold = Style::new().bold();
+    let nodes = Table::new(members.iter().map(node_row), [20, 24, 7, 7, 7])
+        .header(Row::new(["NODE", "STATE", "SHARDS", "RUNS", "QUEUED"]).style(bold));
+    Widget::render(nodes, middle, buffer);
+
+    if overview.runs.is_empty() {
+        return "no active or failed runs".render(rest, buffer);
+    }
+    let id = if area.width < 120 { 13 } else { 36 };
+    let rows = overview.runs.iter().map(|run| run_row(run, overview.at));
+    let runs = Table::new(rows, [Length(id), Length(8), Length(9), Fill(1), Fill(2)])
+        .header(Row::new(["RUN", "STATUS", "AGE", "GOAL", "DETAIL"]).style(bold))
+        .row_highlight_style(Style::new().reversed());
+    StatefulWidget::render(
+        runs,
+        rest,
+        buffer,
+        &mut TableState::new().with_selected(selected),
+    );
+}
+
+fn figures(overview: &Overview) -> Vec<Line<'static>> {
+    let line = |title: &str, parts: Vec<String>, is_trouble: bool| {
+        let text = if parts.is_empty() {
+            "none".to_owned()
+        } else {
+            parts.join(", ")
+        };
+        Line::styled(
+            one_line(&format!("{title:9}{text}"), LINE),
+            red_if(is_trouble && !parts.is_empty()),
+        )
+    };
+    let counts = overview
+        .counts
+        .iter()
+        .map(|(status, count)| format!("{count} {}", status.as_str()));
+    let node = &overview.supervision.node;
+    let restarted = overview
+        .supervision
+        .kinds
+        .iter()
+        .filter(|kind| kind.restarts > 0);
+    let restarts =
+        restarted.map(|kind| format!("{} of {} actors on {node}", kind.restarts, kind.kind));
+    let mut lines = vec![
+        line("Runs", counts.collect(), false),
+        line("A minute", rates(&overview.stats.points), false),
+        line("Cut off", breakers(overview), true),
+        line("Restarts", restarts.collect(), true),
+    ];
+    if let unowned @ 1.. = overview.cluster.unowned {
+        lines.push(line(
+            "Shards",
+            vec![format!("{unowned} without an owner")],
+            true,
+        ));
+    }
+    lines
+}
+
+fn rates(points: &[StatsPoint]) -> Vec<String> {
+    let sum = |figure: fn(&StatsPoint) -> u64| points.iter().map(figure).sum::<u64>();
+    vec![
+        format!("{} accepted", sum(|point| point.accepted)),
+        format!("{} completed", sum(|point| point.completed)),
+        format!("{} failed", sum(|point| point.failed)),
+        output::counted(sum(|point| point.tokens), "token"),
+        format!(
+            "${:.2}",
+            points.iter().map(|point| point.cost_usd).sum::<f64>()
+        ),
+    ]
+}
+
+/// The breakers that are not closed: those of this node's tools, and the open ones that members report.
+fn breakers(overview: &Overview) -> Vec<String> {
+    let mut found = Vec::new();
+    for member in &overview.cluster.members {
+        found.extend(
+            member
+                .open_breakers
+                .iter()
+                .map(|name| format!("{name} (open on {})", member.node)),
+        );
+    }
+    for tool in &overview.tools {
+        let origins = tool
+            .origins
+            .iter()
+            .map(|origin| (&origin.origin, origin.breaker.state));
+        for (name, state) in origins.chain([(&tool.name, tool.breaker.state)]) {
+            if state != State::Closed {
+                found.push(format!(
+                    "{name} ({} on {})",
+                    state.as_str(),
+                    overview.cluster.node
+                ));
+            }
+        }
+    }
+    found.sort();
+    found.dedup();
+    found
+}
+
+fn node_row(member: &Member) -> Row<'static> {
+    let phase = if member.store_ok {
+        &member.phase
+    } else {
+        "store fails"
+    };
+    let cells = [
+        member.node.clone(),
+        format!("{}, {phase}", member.state),
+        member.shards.to_string(),
+        member.load.runs.to_string(),
+        member.load.queued.to_string(),
+    ];
+    row(cells, member.state != "alive" || !member.store_ok)
+}
+
+fn run_row(run: &RunSummary, now: Timestamp) -> Row<'static> {
+    let detail = match (&run.error, &run.waiting_for) {
+        (Some(error), _) => error.clone(),
+        (None, Some(wait)) => match wait.text.as_ref().or(wait.tool.as_ref()) {
+            Some(subject) => format!("{}: {subject}", wait.kind),
+            None => wait.kind.clone(),
+        },
+        (None, None) => format!(
+            "steps: {} completed, {} running",
+            run.steps.completed, run.steps.running
+        ),
+    };
+    let age = output::duration(now.since(run.created_at));
+    let cells = [
+        run.run_id.to_string(),
+        run.status.as_str().to_owned(),
+        age,
+        run.goal.clone(),
+        detail,
+    ];
+    row(cells, run.status == RunStatus::Failed)
+}
+
+fn row(cells: [String; 5], is_trouble: bool) -> Row<'static> {
+    Row::new(cells.map(|cell| one_line(&cell, LINE))).style(red_if(is_trouble))
+}
+
+fn red_if(is_trouble: bool) -> Style {
+    match is_trouble && output::is_colored() {
+        true => Style::new().red(),
+        false => Style::new(),
+    }
+}

@@ -1,0 +1,150 @@
+//! The dashboard and the alerts for agents, evaluated by Prometheus' engine on scrapes of a node at work.
+
+use std::collections::BTreeMap;
+
+use crane_models::Wire;
+use crane_models::testing::{FakeProvider, ProviderFault, Scripted};
+use serde_json::{Value, json};
+
+use super::node::program;
+use crate::program::process::eventually;
+use crate::program::serving::Serving;
+use crate::program::{Home, Server, repository};
+
+/// The samples of a node by series, with the labels that Prometheus adds.
+fn scrape(node: &Serving) -> BTreeMap<String, f64> {
+    let text = node.ask("GET", "/metrics", "", b"").text();
+    let sample = |line: &str| {
+        let (series, value) = line.rsplit_once(' ').unwrap();
+        let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
+        (
+            format!("{name}{{job=\"crane\",instance=\"a\",{labels}"),
+            value.parse().unwrap(),
+        )
+    };
+    text.lines()
+        .filter(|line| line.starts_with("crane_"))
+        .map(sample)
+        .collect()
+}
+
+/// The samples of a node that has had each kind of trouble once.
+fn troubled_node(home: &Home) -> BTreeMap<String, f64> {
+    let provider = FakeProvider::start(|asked| match asked.prompt() {
+        "poor" => Scripted::fault(ProviderFault::OutOfMoney),
+        "down" => Scripted::fault(ProviderFault::Overloaded),
+        "busy" => Scripted::fault(ProviderFault::Limited(1)),
+        _ => Scripted::call("echo", "{}").tokens(1_000, 1_000),
+    });
+    let (models, collector) = (["dear", "poor", "down", "busy"], Server::start());
+    let model =
+        |name| provider.toml(name, Wire::OpenAi) + "price = { input = 500, output = 500 }\n";
+    home.file(
+        "crane.toml",
+        format!(
+            "{}[telemetry]\notlp = \"{}\"\n",
+            models.map(model).concat(),
+            collector.url
+        ),
+    );
+    let node = Serving::start(home);
+    let submit = |step: Value| node.submit(&json!({"plan": {"steps": [step]}}));
+    for name in models {
+        let input = json!({"model": name, "prompt": name, "tools": ["echo"]});
+        submit(json!({"id": "a", "tool": "agent", "input": input, "budget": {"model_calls": 1}}));
+    }
+    collector.request().answer("400 Bad Request", "");
+    submit(json!({"id": "a", "wait": {"approval": "Yes?"}}));
+    let declaration = br#"{"description": "Slow.", "input_schema": {"type": "object"}}"#;
+    node.ask(
+        "PUT",
+        "/api/v1/tools/slow",
+        "content-type: application/json\r\n",
+        declaration,
+    );
+    submit(
+        json!({"id": "a", "tool": "slow", "input": {}, "for_each": [1, 2, 3], "max_parallel": 3}),
+    );
+    // One task is completed, one is held, and one waits.
+    let mut question = json!({"session": "s", "tools": ["slow"], "slots": 1, "wait": "30s"});
+    let task = node.post("/work", &question).json()["tasks"][0]["task"].take();
+    question["results"] = json!([{"task": task, "output": 1}]);
+    node.post("/work", &question);
+    for part in [
+        "\"out_of_money",
+        "\"overloaded",
+        "\"limited",
+        "\"dropped",
+        "cost_usd",
+        "budget_exhausted",
+        "wait_oldest",
+        "tasks_oldest",
+    ] {
+        eventually(part, || {
+            scrape(&node)
+                .iter()
+                .any(|(series, value)| series.contains(part) && *value > 0.0)
+        });
+    }
+    scrape(&node)
+}
+
+/// Half an hour in which all of that happens every minute, and what waits gets an hour older.
+fn continued((series, value): (String, f64)) -> Value {
+    let growth = if series.contains("_total{") || series.contains("_bucket{") {
+        value
+    } else if series.contains("oldest_seconds") && value > 0.0 {
+        3_600.0
+    } else {
+        0.0
+    };
+    json!({"series": series, "values": format!("{value}+{growth}x30")})
+}
+
+#[test]
+fn every_panel_has_data_and_every_alert_fires() {
+    let Some(mut promtool) = program("promtool") else {
+        return;
+    };
+    let read = |path: &str| std::fs::read_to_string(repository(path)).unwrap();
+    let dashboard = read("docker/grafana/agents.json")
+        .replace("$job", "crane")
+        .replace("$instance", ".*")
+        .replace("$__rate_interval", "5m");
+    let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
+    let targets = dashboard["panels"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter_map(|panel| panel["targets"].as_array());
+    let mut queries: Vec<String> = targets
+        .flatten()
+        .map(|target| target["expr"].as_str().unwrap().to_owned())
+        .collect();
+    let rules = read("docker/prometheus/alerts.yml");
+    let group = rules
+        .split("- name: ")
+        .find(|group| group.starts_with("crane-agents"))
+        .unwrap();
+    let alerts = group
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("- alert: "));
+    queries
+        .extend(alerts.map(|name| format!("ALERTS{{alertname=\"{name}\",alertstate=\"firing\"}}")));
+    assert!(queries.len() >= 30, "{queries:?}");
+
+    let home = Home::new();
+    let has_numbers = |query| json!({"expr": format!("group(({query}) >= 0)"), "eval_time": "30m", "exp_samples": [{"labels": "{}", "value": 1}]});
+    let tests = json!({"rule_files": [repository("docker/prometheus/alerts.yml")], "tests": [{
+        "interval": "1m",
+        "input_series": Vec::from_iter(troubled_node(&home).into_iter().map(continued)),
+        "promql_expr_test": Vec::from_iter(queries.iter().map(has_numbers)),
+    }]});
+    home.file("live.json", tests.to_string());
+    let output = promtool
+        .args(["test", "rules"])
+        .arg(home.path("live.json"))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
