@@ -5,7 +5,7 @@
 //!   prefer model   cache ──> models, with repairs ── no plan ──> rules
 //! ```
 //!
-//! "Rules" is the node's [`crate::planner::Planner`]. Only the plan is journaled: after a crash the prompt is planned again.
+//! "Rules" is the node's [`crate::planner::Planner`]. Only costs and the plan are journaled: after a crash the prompt is planned again.
 
 mod answer;
 mod dialog;
@@ -13,9 +13,11 @@ mod question;
 
 use std::sync::Arc;
 
+use crane_core::Plan;
 use crane_core::event::Accepted;
-use crane_core::run::StartStep;
-use crane_core::{Plan, Run};
+use crane_core::run::PlannerCall;
+use crane_core::tool::ToolError;
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::metrics::planner::PlanSource;
@@ -27,6 +29,10 @@ use dialog::Dialog;
 
 /// A checked plan, or why the prompt has none.
 pub(crate) type Planned = Result<Arc<Plan>, NoPlan>;
+
+/// Records a call in the run that pays for it; fails if it does not fit into the budget.
+pub(crate) type Payer<'a> =
+    &'a (dyn Fn(PlannerCall) -> BoxFuture<'static, Result<(), ToolError>> + Sync);
 
 /// The outcome for a prompt, if it is known without a network.
 pub(crate) async fn plan_at_once(services: &Services, prompt: &str) -> Option<Planned> {
@@ -41,7 +47,12 @@ pub(crate) async fn plan_at_once(services: &Services, prompt: &str) -> Option<Pl
 }
 
 /// Makes the plan of a run that was submitted as a prompt. The future may be dropped at any await.
-pub(crate) async fn plan(services: &Services, term: Option<&ShardTerm>, run: &Accepted) -> Planned {
+pub(crate) async fn plan(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    run: &Accepted,
+    payer: Option<Payer<'_>>,
+) -> Planned {
     let begun = Instant::now();
     let of_rules = by_rules(services, run.prompt.as_deref().unwrap_or_default()).await;
     let planner = services.model_planner.as_ref();
@@ -53,6 +64,7 @@ pub(crate) async fn plan(services: &Services, term: Option<&ShardTerm>, run: &Ac
         term,
         planner,
         run,
+        payer,
         has_other_plan: of_rules.is_ok(),
     };
     let (planned, source) = match Box::pin(dialog.plan()).await {
@@ -69,13 +81,6 @@ pub(crate) async fn plan(services: &Services, term: Option<&ShardTerm>, run: &Ac
 /// The outcome as a run takes it.
 pub(crate) fn for_run(planned: Planned) -> Result<Arc<Plan>, Arc<str>> {
     planned.map_err(|reason| reason.to_string().into())
-}
-
-/// A plan that no person wrote gets no links, as it gets no secrets: it could approve its own steps with them.
-pub(crate) fn withhold_links(run: &Run, start: &mut StartStep) {
-    if run.accepted.as_ref().is_some_and(|run| run.plan.is_none()) {
-        start.links.clear();
-    }
 }
 
 async fn by_rules(services: &Services, prompt: &str) -> Planned {

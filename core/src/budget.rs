@@ -10,6 +10,9 @@ use crate::money::Usd;
 use crate::names::named;
 use crate::plan::{Finding, nearest, parse_duration};
 
+/// How the error of a call begins that does not fit.
+pub const EXHAUSTED: &str = "budget exhausted";
+
 /// What a budget limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BudgetKind {

@@ -289,7 +289,7 @@ pub enum Event {
         #[serde(default, rename = "_key")]
         key: Option<u128>,
     },
-    /// The attempt that has just started calls a model, and its cost is reserved.
+    /// The attempt that has just started, or the planner, calls a model, and its cost is reserved.
     ModelCalled(Box<Reservation>),
     /// That call has ended.
     ModelSettled(Box<Settlement>),

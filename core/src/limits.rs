@@ -63,7 +63,9 @@ pub const MODEL_PROMPT_CHARS: usize = 100_000;
 pub const PLAN_REPAIRS: usize = 2;
 /// How often the planner asks a model that fails for one answer, if the rules have no plan.
 pub const PLANNER_ATTEMPTS: u32 = 3;
-/// Longest pause that the planner makes for a provider.
+/// Longest pause that the planner makes for a provider while its run is pending.
+pub const PLANNER_RUN_PAUSE: Duration = Duration::from_secs(600);
+/// The same while a caller waits for the plan alone.
 pub const PLANNER_PAUSE: Duration = Duration::from_secs(20);
 /// Most tokens of a plan, if its model has no `max_output`.
 pub const PLANNER_OUTPUT_TOKENS: u64 = 4_096;

@@ -40,6 +40,7 @@ mod open_waits;
 pub mod order;
 mod part;
 mod payloads;
+mod planning;
 pub mod read;
 mod recover;
 mod reopen;
@@ -58,7 +59,7 @@ pub mod view;
 mod workers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 pub use agent::state::ModelUse;
 pub use budget::ledger::Spent;
@@ -66,8 +67,8 @@ pub use check::FoldError;
 pub use hold::Hold;
 pub use link::{LINK, LinkPlace, LinkRef, LinkTarget};
 pub use messages::{
-    Decision, Effect, Input, Outcome, Rejected, RetryOptions, Signal, SignalKind, SignalTo,
-    StartStep, Submission, Turn,
+    Decision, Effect, Input, Outcome, PlannerCall, Rejected, RetryOptions, Signal, SignalKind,
+    SignalTo, StartStep, Submission, Turn,
 };
 pub use open_waits::OpenWaits;
 pub use recover::resume;
@@ -143,6 +144,8 @@ pub struct Run {
     agents: Agents,
     /// The tools and models of its node, during a turn.
     catalog: TurnCatalog,
+    /// Its input over the defaults of a plan that a planner has made, once an expression has read it.
+    planned_input: OnceLock<Json>,
     /// What was sent to it.
     signals: Signals,
     /// Its values that are stored apart.
@@ -199,6 +202,7 @@ impl Run {
             ledger: Ledger::default(),
             agents: Agents::default(),
             catalog: TurnCatalog::default(),
+            planned_input: OnceLock::new(),
             signals: Signals::default(),
             payloads: Payloads::default(),
             promised: 0,

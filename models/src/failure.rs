@@ -199,5 +199,5 @@ fn retry_delay(error: &Value) -> Option<Duration> {
 
 fn pause(seconds: f64) -> Option<Duration> {
     (seconds >= 0.0)
-        .then(|| Duration::from_secs_f64(seconds.min(limits::HTTP_RETRY_AFTER.as_secs_f64())))
+        .then(|| Duration::from_secs_f64(seconds.min(limits::MODEL_RETRY_AFTER.as_secs_f64())))
 }

@@ -295,3 +295,43 @@ fn refuses_settings_without_a_model() {
         assert!(ended.stderr.contains(error), "{ended:?}");
     }
 }
+
+#[test]
+fn the_budget_of_the_run_pays_for_its_planning() {
+    let provider = FakeProvider::start(|asked| {
+        Scripted::text(if asked.number == 0 { INVALID } else { PLAN }).tokens(90, 10)
+    });
+    let (_home, node) = serve(&provider, "[budgets.default]\nmodel_calls = 1");
+    let failed = run(&node, "the answer");
+    assert_eq!(
+        json!([
+            failed["reason"],
+            failed["spent"]["tokens"],
+            provider.count()
+        ]),
+        json!(["budget_exhausted", 100, 1])
+    );
+    let path = format!("/runs/{}", failed["run_id"].as_str().unwrap());
+    node.post(
+        &format!("{path}/retry"),
+        &json!({"budget": {"model_calls": 1}}),
+    );
+    eventually("it has a result", || {
+        node.get(&path).json()["result"] == 42.0
+    });
+    assert_eq!(node.get(&path).json()["spent"]["usd"], 0.0002);
+}
+
+#[test]
+fn the_example_saves_draws_and_runs_a_plan() {
+    let provider =
+        FakeProvider::start(|_| Scripted::text(format!("Given {{\"a\":1}}, the plan is {PLAN}")));
+    let home = home(&provider, "");
+    let mut script = assert_cmd::Command::new(crate::program::repository("examples/prompt.sh"));
+    script
+        .current_dir(home.path(""))
+        .env_clear()
+        .env("CRANE", env!("CARGO_BIN_EXE_crane"));
+    let ended = crate::program::end(script);
+    assert!(ended.stdout.ends_with("42.0\n"), "{ended:?}");
+}

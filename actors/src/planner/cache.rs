@@ -17,6 +17,14 @@ impl PromptCache {
         (made.elapsed() < limits::PROMPT_CACHE_TIME).then(|| plan.clone())
     }
 
+    /// A run of this plan has failed, so the next prompt gets a new one.
+    pub(crate) fn forget(&self, plan: &Json) {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .retain(|(.., kept)| kept != plan);
+    }
+
     pub(crate) fn put(&self, key: u128, plan: &Json) {
         if plan.size() > limits::PROMPT_CACHE_PLAN_BYTES {
             return;

@@ -67,18 +67,22 @@ fn candidates(answer: &str) -> Vec<&str> {
     let is_list = answer.trim_start().starts_with(['[', '-']);
     found.extend(is_list.then_some(answer));
     // In YAML, an object is only a part of the plan.
-    found.extend(first_object(answer).filter(|_| yaml.is_none()));
+    found.extend(objects(answer).take(FENCES).filter(|_| yaml.is_none()));
     found.push(answer);
     found
 }
 
-/// Only the first: a later one may be a part of a broken plan.
-fn first_object(text: &str) -> Option<&str> {
-    let mut starts = text.match_indices('{').map(|(at, _)| &text[at..]);
-    let text = starts.find(|text| text[1..].trim_start().starts_with('"'))?;
-    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    values.next()?.ok()?;
-    Some(&text[..values.byte_offset()])
+/// The objects up to the first that is broken: a later one may be a part of that.
+fn objects(mut rest: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let mut starts = rest.match_indices('{').map(|(at, _)| &rest[at..]);
+        let text = starts.find(|text| text[1..].trim_start().starts_with('"'))?;
+        let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+        values.next()?.ok()?;
+        let (object, behind) = text.split_at(values.byte_offset());
+        rest = behind;
+        Some(object)
+    })
 }
 
 fn proposal(document: Value) -> Option<Proposal> {

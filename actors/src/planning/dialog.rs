@@ -3,17 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::event::Accepted;
+use crane_core::budget::EXHAUSTED;
+use crane_core::event::{Accepted, Purpose, Reservation, Settlement};
 use crane_core::model::{
     Completion, Message, ModelCall, ModelRequest, Reply, StopReason, TokenUsage,
 };
-use crane_core::plan::Finding;
+use crane_core::run::PlannerCall;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Json, Plan, limits};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::answer::{self, Proposal};
-use super::question;
+use super::{Payer, question};
 use crate::metrics::planner::PlanSource;
 use crate::models::{self, Calling};
 use crate::planner::{ModelPlanner, NoPlan};
@@ -24,8 +25,6 @@ use crate::tools::entry::WaitLimit;
 
 /// Fewer than most text has, so that a reservation is rather too large.
 const BYTES_PER_TOKEN: usize = 3;
-/// The name of a plan with defaults, and of the step that carries it out.
-const INNER: &str = "planned";
 
 /// The planning of one prompt by models.
 pub(super) struct Dialog<'a> {
@@ -33,6 +32,8 @@ pub(super) struct Dialog<'a> {
     pub(super) term: Option<&'a ShardTerm>,
     pub(super) planner: &'a ModelPlanner,
     pub(super) run: &'a Accepted,
+    /// `None` if only the plan is wanted.
+    pub(super) payer: Option<Payer<'a>>,
     /// Whether the rules have a plan; then a model that fails is not asked again.
     pub(super) has_other_plan: bool,
 }
@@ -73,7 +74,7 @@ impl Dialog<'_> {
                 StopReason::Refusal => Ok(Proposal::Impossible("it refuses to answer".to_owned())),
             };
             problem = match proposal {
-                Ok(Proposal::Plan(source)) => match self.check(source) {
+                Ok(Proposal::Plan(source)) => match self.services.check_plan(&source) {
                     Ok(plan) => return Ok(plan),
                     Err(findings) => summary(&findings),
                 },
@@ -102,44 +103,30 @@ impl Dialog<'_> {
         Err(NoPlan::Invalid(reason(&what, &problem)))
     }
 
-    /// The input of a run is recorded before its plan exists. So a plan whose own `input` adds values becomes a plan
-    /// inside of a plan, where defaults apply.
-    fn check(&self, mut source: Value) -> Result<Arc<Plan>, Vec<Finding>> {
-        let plan = self.services.check_plan(&source)?;
-        let given = self.run.input.to_value();
-        let mut defaults = plan.input.as_object().into_iter().flatten();
-        let has_own = defaults.any(|(name, _)| given.get(name).is_none());
-        let Some(fields) = source.as_object_mut().filter(|_| has_own) else {
-            return Ok(plan);
-        };
-        let moved = ["input", "steps", "output"].map(|name| fields.shift_remove_entry(name));
-        let mut inner: Value = moved.into_iter().flatten().collect();
-        let mut passed = Map::new();
-        for (name, _) in given.as_object().into_iter().flatten() {
-            inner["input"][name] = Value::Null;
-            passed.insert(name.clone(), format!("${{input[{}]}}", json!(name)).into());
-        }
-        source["plans"][INNER] = inner;
-        source["steps"] = json!([{ "id": INNER, "plan": INNER, "input": passed }]);
-        self.services.check_plan(&source)
-    }
-
     /// One answer. `models` is a queue: one that fails goes to its end, or leaves it if it would fail again.
     async fn ask(
         &self,
         models: &mut Vec<Arc<str>>,
         request: &ModelRequest,
     ) -> Result<Completion, NoPlan> {
+        let longest = self
+            .payer
+            .map_or(limits::PLANNER_PAUSE, |_| limits::PLANNER_RUN_PAUSE);
         let mut errors = Vec::new();
         for attempt in 1..=limits::PLANNER_ATTEMPTS {
-            let mut pause = limits::PLANNER_PAUSE;
+            let mut pause = longest;
             for left in (0..models.len()).rev() {
                 let error = match self.call(&models[0], request, left > 0).await {
                     Ok(completion) => return Ok(completion),
+                    Err(error) if error.message.starts_with(EXHAUSTED) => {
+                        return Err(NoPlan::Unanswered(error.to_string()));
+                    }
                     Err(error) => error,
                 };
                 let model = models.remove(0);
-                if let Some(wanted) = pause_after(&error, attempt) {
+                if let Some(wanted) =
+                    pause_after(&error, attempt).filter(|wanted| *wanted <= longest)
+                {
                     pause = pause.min(wanted);
                     models.push(model);
                 }
@@ -186,6 +173,25 @@ impl Dialog<'_> {
             },
             has_fallback,
         };
+        self.send(&call).await
+    }
+
+    /// Sends a request between its reservation and its settlement.
+    async fn send(&self, call: &ModelCall) -> Result<Completion, ToolError> {
+        let price = self
+            .services
+            .tools
+            .model(&call.model)
+            .and_then(|entry| entry.settings.spec.price);
+        self.record(PlannerCall::Begins(Box::new(Reservation {
+            model: call.model.clone(),
+            purpose: Purpose::Plan,
+            request_bytes: call.request.bytes() as u64,
+            reserved_tokens: call.estimate.total(),
+            reserved_usd: price.map(|price| price.of(&call.estimate)),
+            ..Reservation::default()
+        })))
+        .await?;
         let how = Calling {
             origin: None,
             labels: &self.run.labels,
@@ -193,7 +199,22 @@ impl Dialog<'_> {
             timeout: None,
             wait_limit: WaitLimit::TRY,
         };
-        let called = models::call(self.services, self.term, &call, how, &mut |_| ()).await;
+        let called = models::call(self.services, self.term, call, how, &mut |_| ()).await;
+        let end = match &called.result {
+            Ok(Completion { usage, stop, .. }) => Settlement {
+                is_billed: true,
+                usage: *usage,
+                cost_usd: price.zip(*usage).map(|(price, usage)| price.of(&usage)),
+                stop: Some(*stop),
+                ..Settlement::default()
+            },
+            Err(failure) => Settlement {
+                is_billed: failure.is_billed,
+                failure: Some(failure.error.kind),
+                ..Settlement::default()
+            },
+        };
+        self.record(PlannerCall::Ends(Box::new(end))).await?;
         let completion = called.result.map_err(|failure| failure.error)?;
         self.services
             .metrics
@@ -201,15 +222,22 @@ impl Dialog<'_> {
             .used(completion.usage.unwrap_or_default().total());
         Ok(completion)
     }
+
+    async fn record(&self, call: PlannerCall) -> Result<(), ToolError> {
+        match self.payer {
+            Some(payer) => payer(call).await,
+            None => Ok(()),
+        }
+    }
 }
 
-/// When a model may be asked again after this error; `None` for never, or too late.
+/// When a model may be asked again after this error; `None` for never.
 fn pause_after(error: &ToolError, attempt: u32) -> Option<Duration> {
     let passes = error.kind.is_retryable() || error.kind == ErrorKind::Unavailable;
     let pause = error
         .retry_after
         .unwrap_or(Duration::from_secs(attempt.into()));
-    (passes && pause <= limits::PLANNER_PAUSE).then_some(pause)
+    passes.then_some(pause)
 }
 
 /// The error of a run without a plan; its beginning is the same for all planners.

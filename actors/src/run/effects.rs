@@ -2,18 +2,21 @@
 
 use crane_core::event::Event;
 use crane_core::plan::Step;
-use crane_core::run::{Effect, Input, Outcome, StartStep};
+use crane_core::run::{Effect, Input, Outcome, PlannerCall, Rejected, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Record, StepIndex};
+use futures_util::future::BoxFuture;
 use ractor::ActorProcessingErr;
 use tokio::sync::oneshot;
 
 use super::{RunMsg, RunState, Running};
 use crate::background::background;
+use crate::error::ChangeError;
+use crate::mailbox::Mailbox;
 use crate::metrics::StepCounts;
 use crate::metrics::count::Count;
 use crate::planning;
-use crate::queued::Queued;
+use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
 use crate::step::{StepWorker, Work};
 use crate::tool::Followers;
@@ -48,8 +51,7 @@ impl RunState {
         Ok(())
     }
 
-    async fn start_step(&mut self, mut start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
-        planning::withhold_links(&self.run, &mut start);
+    async fn start_step(&mut self, start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
         let tool = self.services.tools.get(start.tool.as_str());
         let declared = match self.services.board.tool(&start.tool) {
             None if tool.is_none() => Box::pin(self.stored_tool(&start.tool)).await,
@@ -156,10 +158,11 @@ impl RunState {
         let (wanted, unwanted) = oneshot::channel();
         self.planning = Some(wanted);
         background(async move {
+            let payer = |call| record_call(&me, call);
             let planned = tokio::select! {
                 biased;
                 _ = unwanted => return,
-                planned = planning::plan(&services, term.as_deref(), &run) => planning::for_run(planned),
+                planned = planning::plan(&services, term.as_deref(), &run, Some(&payer)) => planning::for_run(planned),
             };
             me.send(RunMsg::Input(Queued::silent(Input::Planned(planned))));
         });
@@ -178,6 +181,9 @@ impl RunState {
 
     fn count(&self, record: &Record) {
         let Some((step, attempt)) = record.step else {
+            if let (Event::RunFailed { .. }, Some(plan)) = (&record.event, &self.run.plan) {
+                self.services.prompts.forget(&plan.source);
+            }
             if record.event.is_terminal() {
                 self.log_end();
             }
@@ -238,4 +244,27 @@ impl RunState {
     fn trace_id(&self) -> Option<&str> {
         self.run.accepted.as_ref()?.trace_id.as_deref()
     }
+}
+
+/// Has the run record a call of its planner.
+fn record_call(
+    run: &Mailbox<RunMsg>,
+    call: PlannerCall,
+) -> BoxFuture<'static, Result<(), ToolError>> {
+    let (reply, recorded) = oneshot::channel();
+    run.send(RunMsg::Input(Queued {
+        input: Input::Planning(call),
+        by: None,
+        reply: Reply::Durable(reply),
+    }));
+    Box::pin(async {
+        match recorded.await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(ChangeError::Rejected(Rejected::TooLarge(problem)))) => {
+                Err(ToolError::new(ErrorKind::Budget, problem))
+            }
+            // The run has ended or moved, and its planning is about to be dropped.
+            Ok(Err(_)) | Err(_) => std::future::pending().await,
+        }
+    })
 }

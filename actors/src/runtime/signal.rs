@@ -50,6 +50,11 @@ fn check_edit(run: &Run, signal: &Signal, tools: &ToolSet) -> Vec<Finding> {
                 .map(|finding| (format!("/{}", finding.path), finding.message))
                 .collect()
         }
+        Some((Some(Hold::Approval), None)) => {
+            let schema =
+                step.and_then(|step| run.plan.as_ref()?.edit_schema(run.definition(step)?));
+            schema.map_or_else(Vec::new, |schema| tools.check_data(&schema, input))
+        }
         Some(_) => Vec::new(),
     };
     let finding = |(pointer, message): (String, String)| Finding {

@@ -116,7 +116,7 @@ impl Runtime {
         let submission = submit::check(&self.services, request, None)?;
         Ok(match submission.plan {
             Some(plan) => Ok(plan),
-            None => planning::plan(&self.services, None, &submission.accepted).await,
+            None => planning::plan(&self.services, None, &submission.accepted, None).await,
         })
     }
 

@@ -139,8 +139,7 @@ impl Sweeper {
             while self.services.board.lock().task(id).is_some() && !self.services.is_stopping() {
                 let missing = match run.running_attempt(id.step) {
                     Ok(None) => break,
-                    Ok(Some(mut start)) => {
-                        crate::planning::withhold_links(&run, &mut start);
+                    Ok(Some(start)) => {
                         let mut content = content_of(&run, &start);
                         let filled = match start.secrets.is_empty() && start.links.is_empty() {
                             true => Ok(()),

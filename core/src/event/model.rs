@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::budget::Amounts;
 use crate::ids::ToolName;
 use crate::json::Json;
 use crate::model::{StopReason, TokenUsage};
@@ -33,6 +34,8 @@ pub enum Purpose {
     LastAnswer,
     /// A summary that replaces the conversation so far.
     Summary,
+    /// The plan of a prompt.
+    Plan,
 }
 
 /// A request to a model, without the conversation: that follows from the other events.
@@ -75,4 +78,22 @@ pub struct Settlement {
     pub not_before: Option<Timestamp>,
     /// An answer that the model is asked to repair: `{text, problem}`.
     pub rejected: Option<Json>,
+}
+
+impl Reservation {
+    /// What it takes of a budget.
+    pub(crate) fn amounts(&self) -> Amounts {
+        Amounts::of_call(self.reserved_tokens, self.reserved_usd)
+    }
+}
+
+impl Settlement {
+    /// What a request with this reservation costs in the end.
+    pub(crate) fn cost(&self, reserved: Amounts) -> Amounts {
+        match self.usage {
+            Some(usage) => Amounts::of_call(usage.total(), self.cost_usd),
+            None if self.is_billed => reserved,
+            None => Amounts::default(),
+        }
+    }
 }

@@ -32,3 +32,5 @@ pub const MODEL_PAUSES: u32 = 10;
 pub const CONTINUED_STEPS: usize = 1_000;
 /// Bytes of such a conversation, after which older steps are left out.
 pub const CONTINUED_BYTES: usize = 16 << 20;
+/// Longest pause that the provider of a model can ask for.
+pub const MODEL_RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(24 * 3600);

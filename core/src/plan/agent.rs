@@ -69,6 +69,25 @@ pub(crate) fn entries(input: &Value) -> &[Value] {
     input["tools"].as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Refuses an example in place of a schema, such as `{team: string}`: it would allow every answer.
+fn check_keywords(schema: &Value) -> Result<(), String> {
+    let keywords = [
+        "type",
+        "properties",
+        "required",
+        "items",
+        "enum",
+        "const",
+        "anyOf",
+        "oneOf",
+        "allOf",
+        "$ref",
+    ];
+    let is_schema = *schema == json!({}) || keywords.iter().any(|word| schema.get(word).is_some());
+    let problem = "has no \"type\"; write a JSON Schema such as {type: object, properties: {team: {type: string}}}";
+    is_schema.then_some(()).ok_or_else(|| problem.to_owned())
+}
+
 impl AgentBodies {
     /// The plan of this name that the agent may call.
     pub(crate) fn plan<'p>(&self, plan: &'p Plan, name: &str) -> Option<&'p NamedPlan> {
@@ -119,6 +138,15 @@ impl Plan {
             BodyKind::Plan(called) => Some(called),
             _ => None,
         }
+    }
+
+    /// JSON Schema of what a person may give the plan that a step carries out: a slip in a name would let its default
+    /// stand.
+    pub fn edit_schema(&self, step: &Step) -> Option<Value> {
+        let called = self.called_by(step)?;
+        let mut schema = called.input_schema();
+        schema["additionalProperties"] = json!(!called.declares_input);
+        Some(schema)
     }
 
     /// The budget of a step, within that of the plan that it carries out.
@@ -232,6 +260,7 @@ impl Plan {
         }
         if input["schema"].is_object() && !holds_template(&input["schema"]) {
             check("schema", catalog.check_schema(&input["schema"]));
+            check("schema", check_keywords(&input["schema"]));
         }
         if let Some(agent) = self.agent(step) {
             let grantable = Grantable {

@@ -215,9 +215,25 @@ impl Run {
         }
     }
 
+    /// The budget of a run that has not started. A planner can lower the node's default, and only a person can raise it.
+    pub(super) fn starting_budget(&self, plan: Option<&Plan>, limits: &Limits) -> Budget {
+        let given = self
+            .ledger
+            .changed
+            .get(&None)
+            .unwrap_or(&limits.default_budget);
+        let planned = plan.and_then(|plan| plan.budget).unwrap_or_default();
+        let budget = if self.is_written() {
+            planned.or(given)
+        } else {
+            planned.within(given)
+        };
+        budget.within(&limits.max_budget)
+    }
+
     /// The record of what the node adds to the budget in the plan, if the run has not started before.
     pub(super) fn first_budget(&self, plan: &Plan, limits: &Limits) -> Option<Fact> {
-        let budget = plan.run_budget(limits);
+        let budget = self.starting_budget(Some(plan), limits);
         let is_new = self.started_at.is_none()
             && !budget.is_unlimited()
             && (Some(budget) != plan.budget || !limits.max_budget.is_unlimited());
@@ -241,7 +257,7 @@ impl Run {
         let mut facts = Vec::new();
         for owner in self.ledger.exhausted_steps().map(Some).chain([None]) {
             let budget = match (self.started_at, &self.plan) {
-                (None, Some(plan)) => plan.run_budget(limits),
+                (None, plan) => self.starting_budget(plan.as_deref(), limits),
                 _ => self.budget(owner).unwrap_or_default(),
             };
             let raised = budget.plus(more);

@@ -113,7 +113,9 @@ impl Run {
         let quiet = self.part(PartIndex(0)).active == 0;
         match event {
             Event::RunAccepted(_) => self.phase == Phase::Empty,
-            Event::RunPlanned { .. } => self.phase == Phase::Pending && self.plan.is_none(),
+            Event::RunPlanned { .. } | Event::ModelCalled(_) | Event::ModelSettled(_) => {
+                self.phase == Phase::Pending && self.plan.is_none()
+            }
             Event::RunStarted => self.phase == Phase::Pending && self.plan.is_some(),
             Event::RunCancelRequested => open || self.phase == Phase::Pending,
             Event::RunReopened { round } => {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::Phase::{Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running};
 use super::Run;
 use super::messages::{Decision, Effect, Input, Rejected, RetryOptions, Submission};
+use crate::budget::EXHAUSTED;
 use crate::event::{Event, FailureReason};
 use crate::limits::Limits;
 use crate::plan::Plan;
@@ -65,7 +66,8 @@ impl Run {
                 self.moved(input, decision)?
             }
 
-            // It looks at each phase.
+            // These look at each phase.
+            (_, Input::Planning(call)) => self.planner_call(call, limits, decision)?,
             (_, Input::Signal(signal)) => self.arrived(*signal, limits, decision)?,
 
             // A timer may fire after what it was set for is gone; that is nobody's mistake.
@@ -133,7 +135,11 @@ impl Run {
                 }
             }
             Err(error) => decision.note(Event::RunFailed {
-                reason: FailureReason::Planning,
+                reason: if error.starts_with(EXHAUSTED) {
+                    FailureReason::Budget
+                } else {
+                    FailureReason::Planning
+                },
                 error,
             }),
         }

@@ -1,10 +1,8 @@
 //! The one place where a run meets the expressions of its plan.
 
-use std::sync::Arc;
-
 use super::Run;
+use super::follow::with_defaults;
 use super::scope::Inside;
-use crate::event::Accepted;
 use crate::expr::{Condition, ExprError, Scope, SecretRef, Template};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
@@ -104,11 +102,34 @@ impl Run {
         Err(ToolError::new(ErrorKind::Limit, problem))
     }
 
+    /// Whether the run came with its plan, and not as a prompt.
+    pub(super) fn is_written(&self) -> bool {
+        self.accepted
+            .as_ref()
+            .is_some_and(|accepted| accepted.plan.is_some())
+    }
+
+    /// The input of the run. That of a prompt was recorded before there was a plan with defaults.
+    pub(super) fn whole_input(&self) -> Option<&Json> {
+        let given = self.payloads.value(&self.accepted.as_ref()?.input)?;
+        Some(
+            match self
+                .plan
+                .as_ref()
+                .filter(|plan| plan.declares_input && !self.is_written())
+            {
+                Some(plan) => self
+                    .planned_input
+                    .get_or_init(|| with_defaults(&plan.input, given)),
+                None => given,
+            },
+        )
+    }
+
     /// The references to secrets in the resolved input of a step. Only text of a person refers to
     /// secrets: a plan that a planner made of a prompt has none.
     pub(super) fn secrets(&self, step: StepIndex, input: &Json) -> Vec<SecretRef> {
-        let is_written = |accepted: &Arc<Accepted>| accepted.plan.is_some();
-        if !self.accepted.as_ref().is_some_and(is_written) {
+        if !self.is_written() {
             return Vec::new();
         }
         match self.definition(step) {

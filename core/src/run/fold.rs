@@ -182,6 +182,8 @@ impl Run {
         let at = record.at;
         match &record.event {
             Event::RunAccepted(accepted) => self.accept(accepted, at),
+            Event::ModelCalled(request) => self.reserve_planning(request),
+            Event::ModelSettled(end) => self.settle_planning(end),
             Event::RunPlanned { plan } => self.adopt_plan(plan),
             Event::RunStarted => {
                 self.phase = Phase::Running;

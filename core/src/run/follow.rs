@@ -18,7 +18,7 @@ use crate::expr::items;
 use crate::ids::{Attempt, BodyIndex, StepIndex};
 use crate::json::{Json, kind};
 use crate::limits::Limits;
-use crate::plan::{Action, BodyKind, NamedPlan, Repeat, Step};
+use crate::plan::{Action, BodyKind, Repeat, Step};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -129,7 +129,7 @@ impl Run {
         };
         Ok(match self.plan.as_ref().map(|plan| &plan.body(body).kind) {
             Some(BodyKind::Plan(called)) if definition.repeat.is_none() => {
-                input.map(|input| input_of_plan(called, &input))
+                input.map(|input| with_defaults(&called.input, &input))
             }
             _ => input,
         })
@@ -369,9 +369,9 @@ impl Run {
     }
 }
 
-/// The input of another plan: what the step that carries it out gives, over the plan's own.
-pub(super) fn input_of_plan(called: &NamedPlan, given: &Json) -> Json {
-    let mut merged = called.input.as_object().cloned().unwrap_or_default();
+/// The input of a plan: what it is given, over its own.
+pub(super) fn with_defaults(defaults: &Value, given: &Json) -> Json {
+    let mut merged = defaults.as_object().cloned().unwrap_or_default();
     if let Value::Object(given) = given.to_value() {
         merged.extend::<Map<String, Value>>(given);
     }

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::follow::input_of_plan;
+use super::follow::with_defaults;
 use super::messages::Rejected;
 use super::scope::Inside;
 use super::signal::WAITS_LISTED;
@@ -199,7 +199,8 @@ impl Run {
     /// The placeholders of links in the resolved input of a step, in order.
     pub(super) fn links(&self, step: StepIndex, input: &Json) -> Vec<LinkRef> {
         // Few inputs have any, and a search is much faster than an evaluation.
-        if !input.as_str().contains(LINK) {
+        // A planner's plan gets none: it could approve its own steps with them.
+        if !input.as_str().contains(LINK) || !self.is_written() {
             return Vec::new();
         }
         let Some(definition) = self.definition(step) else {
@@ -235,7 +236,7 @@ impl Run {
                 let has_links = input.as_str().contains(LINK) && self.graph.call(parent).is_none();
                 let template = &self.definition(parent).filter(|_| has_links)?.input;
                 let given = self.marked(parent, template)?;
-                return Some(input_of_plan(called, &given));
+                return Some(with_defaults(&called.input, &given));
             }
             part = self.graph.part_of(parent);
         }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::RunStatus;
 use super::link::{LinkRef, LinkTarget};
 use crate::budget::Budget;
-use crate::event::{Accepted, Fact, Record, TaskLease, WaitKind};
+use crate::event::{Accepted, Fact, Record, Reservation, Settlement, TaskLease, WaitKind};
 use crate::expr::SecretRef;
 use crate::ids::{Address, Attempt, Round, StepIndex, ToolName};
 use crate::json::Json;
@@ -29,6 +29,8 @@ pub enum Input {
     Submit(Box<Submission>),
     /// The planner is done with the run's prompt.
     Planned(Result<Arc<Plan>, Arc<str>>),
+    /// The planner calls a model.
+    Planning(PlannerCall),
     /// The run got a slot.
     Start,
     /// An attempt ended.
@@ -83,6 +85,15 @@ pub enum Input {
     },
     /// The supervisor gives the run up: its actor failed too often.
     Poison(Arc<str>),
+}
+
+/// A request of the planner to a model.
+#[derive(Clone, Debug)]
+pub enum PlannerCall {
+    /// It is sent once this is durable.
+    Begins(Box<Reservation>),
+    /// It has ended.
+    Ends(Box<Settlement>),
 }
 
 /// What the user knows about steps that may have had their effect.

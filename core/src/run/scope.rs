@@ -88,10 +88,9 @@ impl ScopeSource for Inside<'_> {
 
     fn input(&self) -> &Json {
         let mut part = self.part;
-        let of_run = || self.run.accepted.as_ref().map(|accepted| &accepted.input);
         let input = loop {
             let Some(parent) = self.run.graph.part(part).and_then(|part| part.parent) else {
-                break of_run();
+                break self.run.whole_input();
             };
             let plan = self.run.plan.as_deref();
             let body = plan.and_then(|plan| self.run.graph.steps_of(plan, part));

@@ -165,6 +165,7 @@ impl Run {
             | Input::StepTaken { .. }
             | Input::StepQueued { .. }
             | Input::Signal(_)
+            | Input::Planning(_)
             | Input::Loaded(_)
             | Input::Recalled(..)
             | Input::TimerFired

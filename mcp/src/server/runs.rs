@@ -89,20 +89,29 @@ async fn wait(api: &dyn CraneApi, mut run: Value, limit: Duration) -> Reply {
     match run["status"].as_str() {
         Some("failed" | "cancelled") => return Err(brief),
         Some("completed") => brief["result"] = run["result"].take(),
-        Some("waiting") => brief["waits"] = waits_of(api, &run).await.unwrap_or_default().into(),
+        Some("waiting" | "running") => {
+            brief["waits"] = waits_of(api, &run).await.unwrap_or_default().into()
+        }
         Some(_) | None => {}
     }
     Ok(brief)
 }
 
 fn is_settled(run: &Value) -> bool {
+    let asks = |of: &Value| {
+        let wait = &of["waiting_for"];
+        matches!(wait["kind"].as_str(), Some("approval" | "ask" | "budget"))
+            && wait["text"].is_string()
+    };
     matches!(
         run["status"].as_str(),
         Some("completed" | "failed" | "cancelled")
-    ) || matches!(
-        run["waiting_for"]["kind"].as_str(),
-        Some("approval" | "ask")
-    )
+    ) || run["execution_log"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .chain([run])
+        .any(asks)
 }
 
 async fn waits_of(api: &dyn CraneApi, run: &Value) -> Reply<Vec<Value>> {
@@ -123,7 +132,7 @@ async fn answer(api: &dyn CraneApi, arguments: &Value) -> Reply {
         (format!("signals/{}", escape(signal)), answer)
     } else {
         let (verb, body) = match (approved, answer) {
-            (Some(true), None) => ("approve", pick(arguments, &["comment"])),
+            (Some(true), None) => ("approve", pick(arguments, &["comment", "input"])),
             (Some(false), None) => ("reject", pick(arguments, &["comment"])),
             (None, Some(answer)) => ("answer", answer),
             (None, None) | (Some(_), Some(_)) => {

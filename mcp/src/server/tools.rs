@@ -99,6 +99,7 @@ impl Builtin {
                 "answer": { "description": "The answer, or the data of the signal: any JSON that fits the schema of the wait" },
                 "approved": field("boolean", "The decision of the user about an approval"),
                 "comment": field("string", "A comment on that decision"),
+                "input": field("object", "Other arguments for the approved call of an agent"),
                 "signal": field("string", "The name of a signal, in place of step"),
             }),
             Self::ListWaits => json!({

@@ -161,7 +161,7 @@ fn reads_a_pause_in_all_its_forms() {
             "",
             Some(9_000),
         ),
-        ("retry-after", "inf", "", Some(600_000)),
+        ("retry-after", "inf", "", Some(86_400_000)),
         ("retry-after", "NaN", "", None),
         ("retry-after", "-1", gemini, Some(3_000)),
     ] {

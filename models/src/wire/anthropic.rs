@@ -94,6 +94,10 @@ pub(super) fn read(draft: &mut Draft, event: &Value) -> Result<(), ModelFailure>
         }
         "message_delta" => {
             add_usage(draft, &event["usage"]);
+            // The count at the start of the message is not that of its output.
+            draft
+                .usage
+                .take_if(|usage| event["usage"].is_null() && usage.output <= 1);
             if let Some(reason) = delta["stop_reason"].as_str() {
                 draft.stop = Some(stop(reason)?);
             }

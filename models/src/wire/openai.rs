@@ -89,7 +89,7 @@ pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure>
         });
     }
     let choice = &chunk["choices"][0];
-    let is_whole = choice.get("delta").is_none() && choice["message"].is_object();
+    let is_whole = choice["delta"].is_null() && choice["message"].is_object();
     let delta = &choice[if is_whole { "message" } else { "delta" }];
     draft.text.push_str(&text_of(&delta["content"]));
     draft.text.push_str(string(&delta["refusal"]));

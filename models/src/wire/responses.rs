@@ -100,6 +100,13 @@ pub(super) fn read(draft: &mut Draft, event: &Value) -> Result<(), ModelFailure>
         "response.completed" | "response.incomplete" => end(draft, &event["response"]),
         "response.failed" => return Err(failure::of_event(&event["response"]["error"])),
         "error" => return Err(failure::of_event(event)),
+        "" if matches!(
+            string(&event["status"]),
+            "failed" | "cancelled" | "queued" | "in_progress"
+        ) =>
+        {
+            return Err(failure::of_event(event));
+        }
         "" if event["output"].is_array() => end(draft, event),
         _ => {}
     }

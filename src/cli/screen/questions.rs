@@ -157,7 +157,7 @@ impl Open {
 impl Questions {
     /// Adds what a run waits for that was loaded.
     pub(super) fn resumes(&self, run: &Run) {
-        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        let steps = run.open_waits().map(|(step, _)| step);
         self.0.send_modify(|open| {
             for question in steps.filter_map(|step| Question::of(run, step)) {
                 open.add(question);

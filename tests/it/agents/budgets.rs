@@ -32,6 +32,13 @@ fn the_default_holds_until_a_retry_adds_to_it() {
     );
     agency.once(&id, "completed");
     assert_eq!(agency.provider.count(), 3);
+    assert!(
+        agency
+            .node
+            .ask("GET", "/metrics", "", b"")
+            .text()
+            .contains(r#"budget_exhausted_total{kind="model_calls"} 1"#)
+    );
     plan["budget"] = json!({"usd": 0.6});
     agency
         .node

@@ -17,6 +17,16 @@ fn only_the_lost_model_call_is_made_again() {
         agency.provider.wait_for(2);
         let agency = agency.crash();
         let spent = &agency.once(&id, "completed")["spent"];
+        assert!(
+            spent["tokens"].as_u64().unwrap()
+                > agency
+                    .provider
+                    .requests()
+                    .iter()
+                    .map(|asked| asked.tokens())
+                    .sum::<u64>()
+                    + 4_000
+        );
         let requests = agency.provider.requests();
         assert_eq!((requests.len(), &requests[1].body), (3, &requests[2].body));
         assert_eq!(
@@ -153,4 +163,32 @@ fn a_shortened_conversation_stays_short() {
     agency.node.delete(&format!("/runs/{id}"));
     let agency = agency.crash();
     assert_eq!(agency.once(&id, "cancelled")["spent"]["model_calls"], 4);
+}
+
+#[test]
+fn a_saved_answer_and_an_empty_account_are_remembered() {
+    for (empty, wire) in Wire::ALL.into_iter().zip(Wire::ALL.into_iter().rev()) {
+        let agency = Agency::start(move |asked| match asked.number {
+            _ if asked.wire == empty => Scripted::fault(ProviderFault::OutOfMoney),
+            1 => Scripted::fault(ProviderFault::Overloaded),
+            2 => sum(),
+            _ => Scripted::text("done"),
+        });
+        // The open breaker keeps the run between the answer and its tool.
+        assert_eq!(
+            agency.home.crane("tools open calculator --data d").code,
+            Some(0)
+        );
+        let id = agency.submit(&agent(
+            wire,
+            &json!({"model": [empty.as_str(), wire.as_str()]}),
+        ));
+        eventually("the answer is saved", || {
+            agency.get(&id, "/steps")[0]["id"] == "a.1.1"
+        });
+        let agency = agency.crash();
+        agency.home.crane("tools reset calculator --data d");
+        assert_eq!(agency.once(&id, "completed")["spent"]["tool_calls"], 1);
+        assert_eq!(agency.provider.count(), 4);
+    }
 }

@@ -65,6 +65,11 @@ fn support_refunds_after_an_approval() {
     let mut running = home.start(&run("support.yaml"));
     running.wait_for("crane runs approve");
     let id = home.crane("runs list -o ids").stdout;
+    let slip = home.crane(&format!(
+        "runs approve {id} --input {}",
+        json!({"amout": 20})
+    ));
+    assert!(slip.stderr.contains("amout"), "{slip:?}");
     assert_eq!(home.crane(&format!("runs approve {id}")).code, Some(0));
     let ended = running.end();
     assert!(

@@ -132,6 +132,12 @@ impl EndedCall<'_> {
                     "the answer is longer than the budget had room for",
                 ))
             }
+            StopReason::Length if text.trim().is_empty() && completion.reply.calls.is_empty() => {
+                Err(ToolError::permanent(format!(
+                    "model {} has used all its output before it began to answer; raise max_output",
+                    request.model
+                )))
+            }
             StopReason::Length | StopReason::End => {
                 self.output(completion).map_err(|mut problem| {
                     if completion.stop == StopReason::Length {

@@ -110,7 +110,7 @@ impl Run {
         state.is_open = true;
         state.input_tokens = None;
         state.used.model = request.model.clone();
-        let reserved = Amounts::of_call(request.reserved_tokens, request.reserved_usd);
+        let reserved = request.amounts();
         self.charge(step, at, |account| {
             account.reserved = account.reserved.plus(reserved)
         });
@@ -144,12 +144,8 @@ impl Run {
                 .map(|(a, b)| Usd(a.0.saturating_add(b.0)));
             used.usage = Some(used.usage.unwrap_or_default().plus(usage));
         }
-        let reserved = Amounts::of_call(request.reserved_tokens, request.reserved_usd);
-        let cost = match end.usage {
-            Some(usage) => Amounts::of_call(usage.total(), end.cost_usd),
-            None if end.is_billed => reserved,
-            None => Amounts::default(),
-        };
+        let reserved = request.amounts();
+        let cost = end.cost(reserved);
         let is_unpriced = end.is_billed && request.reserved_usd.is_none();
         self.charge(step, at, |account| {
             account.reserved = account.reserved.minus(reserved);

@@ -77,13 +77,15 @@ pub(crate) struct Ledger {
     run: Account,
     steps: BTreeMap<StepIndex, Account>,
     /// Budgets that differ from those in the plan.
-    changed: BTreeMap<BudgetOwner, Budget>,
+    pub(crate) changed: BTreeMap<BudgetOwner, Budget>,
     /// When budgets run out of time.
     deadlines: BTreeSet<(Timestamp, BudgetOwner)>,
     /// What each agent keeps for its last answer.
     pub(crate) kept: BTreeMap<StepIndex, Amounts>,
     /// The time after which the run fails with any `on_exhausted`, in microseconds.
     pub(crate) max_time: Option<u64>,
+    /// The reservation of the planner's last call.
+    pub(crate) planning: Amounts,
     /// What the next event asks a person.
     pub(crate) question: Option<Hold>,
     /// Steps that fail for a budget further out: neither `on_error` nor `tolerate` allows for that.
@@ -97,7 +99,7 @@ impl Ledger {
         })
     }
 
-    fn account_mut(&mut self, owner: BudgetOwner) -> &mut Account {
+    pub(crate) fn account_mut(&mut self, owner: BudgetOwner) -> &mut Account {
         match owner {
             Some(step) => self.steps.entry(step).or_default(),
             None => &mut self.run,
