@@ -86,7 +86,16 @@ fn every_tool_is_declared_once_with_a_valid_schema() {
     let names: Vec<_> = tools.iter().map(|tool| tool.spec().name).collect();
     assert_eq!(
         names.iter().map(|name| name.as_str()).collect::<Vec<_>>(),
-        ["calculator", "echo", "fail", "http", "sleep", "todo_store"]
+        [
+            "agent",
+            "calculator",
+            "echo",
+            "fail",
+            "http",
+            "llm",
+            "sleep",
+            "todo_store"
+        ]
     );
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len());
     for tool in tools {

@@ -54,7 +54,7 @@ fn tools_of_a_server_are_tried_and_forced() {
     for verb in ["show no/such", "open no/such", "call no/such --input {}"] {
         let ended = home.crane(&format!("tools {verb} {server}"));
         assert_eq!(ended.code, Some(1), "{ended:?}");
-        let expected = "unknown tool \"no/such\"; the tools are calculator, echo";
+        let expected = "unknown tool \"no/such\"; the tools are agent, calculator";
         assert!(ended.stderr.contains(expected), "{ended:?}");
     }
 }

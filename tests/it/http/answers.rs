@@ -165,7 +165,16 @@ fn tools_are_listed_tried_and_forced() {
         .collect();
     assert_eq!(
         names,
-        ["calculator", "echo", "fail", "http", "sleep", "todo_store"]
+        [
+            "agent",
+            "calculator",
+            "echo",
+            "fail",
+            "http",
+            "llm",
+            "sleep",
+            "todo_store"
+        ]
     );
     assert!(tools[0]["input_schema"]["properties"].is_object());
     let tried = node.send(
