@@ -128,7 +128,18 @@ impl Run {
         decision.note(match action {
             OnExhausted::Ask => {
                 let raised = short.kind.describe(raised.unwrap_or_default());
-                wait(Some(format!("{problem}. Raise it to {raised}?").into()))
+                let budget = self.budget(owner).unwrap_or_default();
+                let has_others = BudgetKind::ALL
+                    .into_iter()
+                    .any(|kind| kind != short.kind && budget.limit(kind).is_some());
+                let others = if has_others {
+                    ", and the other limits likewise"
+                } else {
+                    ""
+                };
+                wait(Some(
+                    format!("{problem}. Raise it to {raised}{others}?").into(),
+                ))
             }
             OnExhausted::Fail | OnExhausted::Finish => {
                 self.failure(step, ToolError::new(ErrorKind::Budget, problem))
