@@ -51,7 +51,7 @@ impl Client {
     /// escaped and with its query; `key` is an idempotency key.
     ///
     /// # Errors
-    /// When there is no response.
+    /// When the server does not respond.
     pub async fn relay(
         &self,
         method: reqwest::Method,

@@ -183,9 +183,7 @@ impl StatsLog {
                 Event::RunFailed { .. } => totals.failed += 1,
                 Event::RunCancelled => totals.cancelled += 1,
                 Event::ModelSettled(end) => totals.add(&Totals {
-                    tokens: end
-                        .usage
-                        .map_or(0, |usage| usage.input.saturating_add(usage.output)),
+                    tokens: end.usage.map_or(0, |usage| usage.total()),
                     cost: end.cost_usd.map_or(0, |cost| cost.0),
                     ..Totals::default()
                 }),

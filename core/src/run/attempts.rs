@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::report::bounded;
+use super::follow::failed;
 use super::{Run, StepState};
 use crate::event::{Event, Fact};
 use crate::ids::{Attempt, StepIndex};
@@ -80,23 +80,19 @@ impl Run {
         Some(&written.or(self.definition(step))?.retry)
     }
 
+    /// The step's last attempt; 0 before its first.
+    pub(super) fn last_attempt(&self, step: StepIndex) -> Attempt {
+        self.step(step).map_or(Attempt(0), |state| state.attempt)
+    }
+
     /// This event of the step's last attempt.
     pub(super) fn about(&self, step: StepIndex, event: Event) -> Fact {
-        event.of(
-            step,
-            self.step(step).map_or(Attempt(0), |state| state.attempt),
-        )
+        event.of(step, self.last_attempt(step))
     }
 
     /// The failure of a step of which no attempt runs.
     pub(super) fn failure(&self, step: StepIndex, error: ToolError) -> Fact {
-        self.about(
-            step,
-            Event::StepFailed {
-                error: bounded(error),
-                duration_us: 0,
-            },
-        )
+        failed(step, self.last_attempt(step), error)
     }
 
     /// How long to wait for the next attempt; `None` when no attempt follows.

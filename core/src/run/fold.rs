@@ -172,7 +172,7 @@ impl Run {
                 self.change(step, |state| state.ask(attempt, text.as_ref(), *until, at));
             }
             Event::StepRepeats { at: next } => self.repeat(step, at, *next),
-            // `may_follow` lets no other event get here.
+            // `may_follow_step` lets no other event get here.
             _ => {}
         }
     }

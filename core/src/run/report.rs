@@ -99,7 +99,7 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), ToolError> {
-        let attempt = self.step(step).map_or(Attempt(0), |state| state.attempt);
+        let attempt = self.last_attempt(step);
         let too_long = over_payload("output", &output, limits);
         // What is too long to be kept is not looked into either.
         if too_long.is_none()

@@ -112,10 +112,7 @@ impl Run {
         decision: &mut Decision,
         adjust: impl FnOnce(&mut StartStep),
     ) {
-        let attempt = self
-            .step(step)
-            .map_or(Attempt(0), |state| state.attempt)
-            .next();
+        let attempt = self.last_attempt(step).next();
         if let Some(mut start) = self.start_of(step, attempt, input.clone()) {
             adjust(&mut start);
             decision.effects.push(Effect::StartStep(start));
