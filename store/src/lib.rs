@@ -33,6 +33,7 @@ pub mod faults;
 mod faults;
 pub mod history;
 pub mod leases;
+mod lifecycle;
 mod lineage;
 pub mod memory;
 pub mod metrics;

@@ -1,4 +1,4 @@
-//! A node's disk that can lose its power: ext4 in an image file. A copy of the image has what was
+//! A node's disk that can stall or lose its power: ext4 in an image file. A copy of the image has what was
 //! written to the device, and nothing that was only in the file system's cache.
 //!
 //! A volatile cache inside a real device is not modelled.
@@ -46,6 +46,12 @@ impl Disk {
         self.mount.join("unsynced")
     }
 
+    /// Makes all writes wait, until the result is dropped.
+    pub(crate) fn stall(&self) -> Stall {
+        run("fsfreeze", &["--freeze", text(&self.mount)]);
+        Stall(self.mount.clone())
+    }
+
     /// Keeps what is on the device now. The node must be paused.
     pub(crate) fn cut_power(&self) {
         fs::write(self.unsynced(), "lost").unwrap();
@@ -61,6 +67,15 @@ impl Disk {
         // The negative control.
         let unsynced = fs::read(self.unsynced()).unwrap_or_default();
         assert!(unsynced.is_empty(), "a write without a sync has survived");
+    }
+}
+
+/// A file system whose writes wait. A process that waits for it cannot even be killed.
+pub(crate) struct Stall(PathBuf);
+
+impl Drop for Stall {
+    fn drop(&mut self) {
+        try_run("fsfreeze", &["--unfreeze", text(&self.0)]);
     }
 }
 

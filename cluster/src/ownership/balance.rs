@@ -14,7 +14,7 @@ use super::protocol::{Action, Elapsed, Owner, Phase};
 const EVERY: Duration = Duration::from_millis(250);
 /// After that it may ask for more.
 const SECOND: Duration = Duration::from_secs(1);
-/// It asks for this part of what it lacks in a second, and for one at least.
+/// It asks for this part of its missing shards in a second, and for one at least.
 const PART: usize = 5;
 
 /// At what pace a node asks.
@@ -22,6 +22,8 @@ const PART: usize = 5;
 pub(super) struct State {
     /// When it asks next.
     due: Elapsed,
+    /// Shards a second. It does not fall as shards arrive, or the last few would take as long as all others.
+    rate: usize,
     /// Shards that it may still ask for in this second.
     left: usize,
     /// When the next second begins.
@@ -51,9 +53,13 @@ impl Machine {
                 deficit += 1;
             }
         }
+        self.balance.rate = match deficit {
+            0 => 0,
+            _ => self.balance.rate.max(deficit / PART),
+        };
         if self.now >= self.balance.refill {
             self.balance.refill = self.now.after(SECOND);
-            self.balance.left = (deficit / PART).max(1);
+            self.balance.left = self.balance.rate.max(1);
         }
         let mut left = lacking.len();
         let at_once = self.config.transfers * left;

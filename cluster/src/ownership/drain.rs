@@ -85,7 +85,7 @@ impl Machine {
             return;
         }
         let since = *self.drain.empty_since.get_or_insert(self.now);
-        let forwards = self.drain.handed_any && self.peers.any_alive();
+        let forwards = self.drain.handed_any && self.peers.any_staying();
         let lingered = !forwards || self.now.since(since) >= self.config.linger;
         let idle = !self.busy.contains(&Call::Hand) && self.now >= self.drain.retry_at;
         if lingered && idle {

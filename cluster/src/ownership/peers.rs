@@ -119,9 +119,12 @@ impl Peers {
         self.known.keys().filter_map(|node| self.life_of(node))
     }
 
-    pub(super) fn any_alive(&self) -> bool {
+    /// Whether some other node is alive and not about to stop.
+    pub(super) fn any_staying(&self) -> bool {
         let mut known = self.known.values();
-        known.any(|known| known.liveness == Liveness::Alive)
+        known.any(|known| {
+            known.liveness == Liveness::Alive && matches!(known.phase, Phase::Joining | Phase::Up)
+        })
     }
 }
 

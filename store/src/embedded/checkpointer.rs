@@ -17,6 +17,7 @@ mod rows;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crane_core::RunId;
 use tokio::sync::oneshot;
@@ -29,6 +30,7 @@ use super::snapshots::{Cursor, Snapshots};
 use super::work::{Backlog, PASSIVE_RUNS};
 use super::{Shared, lock};
 use crate::Error;
+use crate::clock::boot_time;
 use crate::history::History;
 use crate::metrics::Trouble;
 
@@ -45,6 +47,8 @@ pub(crate) struct Settings {
     pub(crate) keep_segments: usize,
     /// Bytes of history after which retention looks again.
     pub(crate) retire_every: u64,
+    /// The time after which it looks again although history has not grown.
+    pub(crate) retire_interval: Duration,
 }
 
 /// What the checkpointer takes over when a store is opened.
@@ -98,8 +102,15 @@ impl Checkpointer {
     /// Works until the store is closed or dropped.
     pub(crate) fn run(&mut self) -> Result<(), Error> {
         let (shared, mut paused) = (Arc::clone(&self.shared), false);
+        let mut retire_at = boot_time() + self.settings.retire_interval;
         loop {
-            self.shared.work.wait(paused);
+            self.shared
+                .work
+                .wait(paused, retire_at.saturating_sub(boot_time()));
+            if boot_time() >= retire_at {
+                retire_at = boot_time() + self.settings.retire_interval;
+                self.backlog.retire = true;
+            }
             let turn = shared.behind.as_ref().map(|behind| lock(&behind.turn));
             // Before the backlog is taken: all of a segment before this one is in the backlog then.
             let active = self.shared.segments.active();

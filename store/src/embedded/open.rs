@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use crane_core::{Epoch, RunId, limits};
-use tokio::sync::watch;
 
 use super::behind::Behind;
 use super::checkpointer::{Parts, Settings};
@@ -16,7 +16,7 @@ use super::live::LiveTable;
 use super::payloads::PayloadFiles;
 use super::recovery::{self, Recovered};
 use super::segments::Segments;
-use super::shared::{ClockHolder, Phase, Rows, Shared};
+use super::shared::{ClockHolder, Rows, Shared};
 use super::store::EmbeddedStore;
 use super::{Mutex, Options, RwLock, copy, horizon, readers, record, threads};
 use crate::Error;
@@ -170,7 +170,7 @@ fn assemble(
         history_dir: layout.history(),
         export_dir: layout.export(),
         layout: Mutex::new(Some(layout)),
-        phase: watch::Sender::new(Phase::Open),
+        lifecycle: Default::default(),
     };
     shared.work.add(|backlog| {
         backlog.released = unknown;
@@ -212,6 +212,8 @@ impl Settings {
                 .unwrap_or(usize::MAX)
                 .max(options.spare_segments),
             retire_every: u64::from(options.history_segment_bytes / 8).max(1),
+            retire_interval: (options.retention.age / 8)
+                .clamp(Duration::from_secs(1), Duration::from_secs(600)),
         }
     }
 }

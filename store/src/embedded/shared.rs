@@ -4,8 +4,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crane_core::{Epoch, Timestamp};
-use futures_core::future::BoxFuture;
-use tokio::sync::watch;
 
 use super::behind::Behind;
 use super::disk::Disk;
@@ -22,33 +20,9 @@ use crate::Error;
 use crate::catalog::Catalog;
 use crate::faults::Faults;
 use crate::history::HistoryReader;
-use crate::metrics::{Metrics, Trouble};
+use crate::lifecycle::Lifecycle;
+use crate::metrics::Metrics;
 use crate::rows::RowData;
-
-/// Where a store is in its life.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
-    /// It works.
-    Open,
-    /// It was closed; everything is durable.
-    Closed,
-    /// It has stopped after an error.
-    Failed(Arc<str>),
-}
-
-impl Phase {
-    /// Resolves with the reason when a store has failed.
-    pub(crate) fn failure(mut phases: watch::Receiver<Self>) -> BoxFuture<'static, Arc<str>> {
-        Box::pin(async move {
-            let failed = phases.wait_for(|phase| matches!(phase, Self::Failed(_)));
-            match failed.await.map(|phase| phase.clone()) {
-                Ok(Self::Failed(reason)) => reason,
-                // Dropped without having failed.
-                Ok(Self::Open | Self::Closed) | Err(_) => std::future::pending().await,
-            }
-        })
-    }
-}
 
 /// The rows of all tables, and up to where they are complete.
 #[derive(Debug)]
@@ -90,7 +64,7 @@ pub(crate) struct Shared {
     pub(crate) export_dir: PathBuf,
     /// The directory's lock; given back on closing.
     pub(crate) layout: Mutex<Option<Layout>>,
-    pub(crate) phase: watch::Sender<Phase>,
+    pub(crate) lifecycle: Lifecycle,
 }
 
 /// A clock that can be in a struct that is `Debug`.
@@ -126,15 +100,7 @@ impl Shared {
 
     /// Stops the store for good, because of `reason`; the first reason stays.
     pub(crate) fn fail(&self, reason: &str) {
-        let first = self.phase.send_if_modified(|phase| {
-            let is_open = *phase == Phase::Open;
-            if is_open {
-                *phase = Phase::Failed(reason.into());
-            }
-            is_open
-        });
-        if first {
-            crate::metrics::error(Trouble::Fatal);
+        if self.lifecycle.fail(reason) {
             if self.faults.crashed() {
                 tracing::debug!(reason, "the store was made to die");
             } else {
@@ -147,18 +113,12 @@ impl Shared {
 
     /// Fails when the store has failed.
     pub(crate) fn still_open(&self) -> Result<(), Error> {
-        match &*self.phase.borrow() {
-            Phase::Failed(reason) => Err(Error::Fatal(Arc::clone(reason))),
-            Phase::Open | Phase::Closed => Ok(()),
-        }
+        self.lifecycle.check()
     }
 
     /// The error of writes after the store has stopped.
     pub(crate) fn stopped(&self) -> Error {
-        match &*self.phase.borrow() {
-            Phase::Failed(reason) => Error::Fatal(Arc::clone(reason)),
-            Phase::Open | Phase::Closed => Error::Fatal("it was closed".into()),
-        }
+        self.lifecycle.stopped()
     }
 
     /// What a fault means where no file is involved.

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use super::queue::{Job, Task, Waiter};
 use super::readers::{self, Request};
-use super::shared::{Phase, Shared};
+use super::shared::Shared;
 use super::{backup, lock, read};
 use crate::{
     Ack, Backup, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary,
@@ -29,18 +29,6 @@ use crate::{
 pub struct EmbeddedStore {
     pub(super) shared: Arc<Shared>,
     pub(super) threads: Vec<JoinHandle<()>>,
-}
-
-impl EmbeddedStore {
-    /// A phase that satisfies `wanted`, once there is one.
-    async fn phase(&self, wanted: impl FnMut(&Phase) -> bool) -> Phase {
-        let mut phases = self.shared.phase.subscribe();
-        // The sender lives in `self.shared`.
-        phases
-            .wait_for(wanted)
-            .await
-            .map_or(Phase::Closed, |phase| phase.clone())
-    }
 }
 
 impl Drop for EmbeddedStore {
@@ -183,7 +171,7 @@ impl RunStore for EmbeddedStore {
     }
 
     fn failed(&self) -> BoxFuture<'static, Arc<str>> {
-        Phase::failure(self.shared.phase.subscribe())
+        self.shared.lifecycle.failure()
     }
 
     fn refusing(&self) -> Option<Error> {
@@ -209,11 +197,6 @@ impl RunStore for EmbeddedStore {
             Some(_) => self.shared.work.add(|backlog| backlog.close = true),
             None => self.shared.payloads.intake.close(&self.shared.queue),
         }
-        Box::pin(async move {
-            match self.phase(|phase| *phase != Phase::Open).await {
-                Phase::Failed(reason) => Err(Error::Fatal(reason)),
-                Phase::Open | Phase::Closed => Ok(()),
-            }
-        })
+        Box::pin(self.shared.lifecycle.ended())
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::checkpointer::{Checkpointer, Parts};
 use super::journal::Journal;
 use super::payloads::saver;
-use super::shared::{Phase, Shared};
+use super::shared::Shared;
 use super::writer::Writer;
 use super::{lock, readers};
 
@@ -35,13 +35,7 @@ pub(super) fn checkpointer(shared: &Arc<Shared>, parts: Parts) {
         Ok(Ok(())) => {
             checkpointer.finish();
             *lock(&shared.layout) = None;
-            shared.phase.send_if_modified(|phase| {
-                let is_open = *phase == Phase::Open;
-                if is_open {
-                    *phase = Phase::Closed;
-                }
-                is_open
-            });
+            shared.lifecycle.close();
         }
         Ok(Err(error)) => {
             shared.fail(&format!("a checkpoint failed: {error}"));

@@ -1,5 +1,5 @@
 //! The work of the checkpointer, and when it is woken: only when enough has come together, when a
-//! segment was filled, or when somebody asks. Small leftovers stay in memory; the journal has them.
+//! segment was filled, when somebody asks, or for retention. Small leftovers stay in memory; the journal has them.
 
 use std::sync::{Condvar, PoisonError};
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(crate) struct Backlog {
     pub(crate) copies: Vec<oneshot::Sender<Result<StoreCopy, Error>>>,
     /// A replica has sealed a frame for the journal.
     pub(crate) sealed: bool,
-    /// The horizon has moved.
+    /// Retention should look at history: the horizon has moved, or time has passed.
     pub(crate) retire: bool,
     /// The next journal segment should be prepared.
     pub(crate) prepare: bool,
@@ -111,6 +111,16 @@ struct Inner {
     ended: bool,
 }
 
+impl Inner {
+    fn should_wake(&self) -> bool {
+        match self.sleep {
+            Sleep::Awake => false,
+            Sleep::UntilDue => self.backlog.is_due(),
+            Sleep::UntilUrgent => self.backlog.is_urgent(),
+        }
+    }
+}
+
 /// The backlog between the other threads and the checkpointer.
 #[derive(Debug, Default)]
 pub(crate) struct Work {
@@ -127,11 +137,7 @@ impl Work {
             // Dropping a request ends the wait of its caller.
             inner.backlog = Backlog::default();
         }
-        let wake = match inner.sleep {
-            Sleep::Awake => false,
-            Sleep::UntilDue => inner.backlog.is_due(),
-            Sleep::UntilUrgent => inner.backlog.is_urgent(),
-        };
+        let wake = inner.should_wake();
         if wake {
             inner.sleep = Sleep::Awake;
         }
@@ -141,25 +147,21 @@ impl Work {
         }
     }
 
-    /// Waits until there is enough to do. While `paused` (the disk is full), looks again after a
+    /// Waits until there is enough to do, for `limit` at most. While `paused` (the disk is full), looks again after a
     /// second or when somebody asks.
-    pub(crate) fn wait(&self, paused: bool) {
-        let mut inner = lock(&self.inner);
-        if paused {
-            inner.sleep = Sleep::UntilUrgent;
-            (inner, _) = self
-                .wake
-                .wait_timeout_while(inner, PAUSE, |inner| !inner.backlog.is_urgent())
-                .unwrap_or_else(PoisonError::into_inner);
-        } else {
-            while !inner.backlog.is_due() {
-                inner.sleep = Sleep::UntilDue;
-                inner = self
-                    .wake
-                    .wait(inner)
-                    .unwrap_or_else(PoisonError::into_inner);
-            }
-        }
+    pub(crate) fn wait(&self, paused: bool, limit: Duration) {
+        let (sleep, limit) = match paused {
+            true => (Sleep::UntilUrgent, PAUSE),
+            false => (Sleep::UntilDue, limit),
+        };
+        let continues = |inner: &mut Inner| {
+            inner.sleep = sleep;
+            !inner.should_wake()
+        };
+        let (mut inner, _) = self
+            .wake
+            .wait_timeout_while(lock(&self.inner), limit, continues)
+            .unwrap_or_else(PoisonError::into_inner);
         inner.sleep = Sleep::Awake;
     }
 

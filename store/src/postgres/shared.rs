@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use crane_core::{Timestamp, limits};
-use tokio::sync::watch;
 
 use super::connect::Connector;
 use super::historian::Jobs;
@@ -15,19 +14,9 @@ use super::renewal::RenewalConn;
 use super::{Clock, lock};
 use crate::clock::boot_time;
 use crate::leases::Lease;
+use crate::lifecycle::Lifecycle;
 use crate::metrics::{self, Metrics, Trouble};
 use crate::{Error, Retention};
-
-/// Where a store is in its life.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
-    /// It takes writes.
-    Open,
-    /// It was closed.
-    Closed,
-    /// It has stopped after an error.
-    Failed(Arc<str>),
-}
 
 /// What the writers, the historian and the handle of a store share.
 pub(crate) struct Shared {
@@ -42,7 +31,7 @@ pub(crate) struct Shared {
     pub(crate) clock: Clock,
     pub(crate) retention: Retention,
     pub(crate) fenced: bool,
-    pub(crate) phase: watch::Sender<Phase>,
+    pub(crate) lifecycle: Lifecycle,
     pub(crate) outage: Outage,
 }
 
@@ -60,28 +49,19 @@ impl Shared {
 
     /// Stops the store: the error will not go away, and further writes might do harm.
     pub(crate) fn fail(&self, reason: &str) {
-        self.phase.send_if_modified(|phase| {
-            let is_open = *phase == Phase::Open;
-            if is_open {
-                tracing::error!(reason, "the store has stopped");
-                metrics::error(Trouble::Fatal);
-                *phase = Phase::Failed(reason.into());
-            }
-            is_open
-        });
+        if self.lifecycle.fail(reason) {
+            tracing::error!(reason, "the store has stopped");
+        }
     }
 
     /// What callers get once the store has ended.
     pub(crate) fn stopped(&self) -> Error {
-        match &*self.phase.borrow() {
-            Phase::Failed(reason) => Error::Fatal(Arc::clone(reason)),
-            Phase::Open | Phase::Closed => Error::Fatal("it was closed".into()),
-        }
+        self.lifecycle.stopped()
     }
 
     /// An error unless the store is open.
     pub(crate) fn still_open(&self) -> Result<(), Error> {
-        if *self.phase.borrow() == Phase::Open {
+        if self.lifecycle.is_open() {
             return Ok(());
         }
         Err(self.stopped())

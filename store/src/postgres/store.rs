@@ -10,7 +10,7 @@ use crane_core::limits;
 use futures_core::future::BoxFuture;
 use futures_util::FutureExt;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+
 use tokio::task::JoinHandle;
 
 use super::connect::{Connector, Purpose};
@@ -19,7 +19,7 @@ use super::migrate::{self, MIGRATIONS};
 use super::pool::Pool;
 use super::problem::Problem;
 use super::queue::{Job, Queue, Task, Waiter};
-use super::shared::{Delays, Outage, Phase, Shared};
+use super::shared::{Delays, Outage, Shared};
 use super::writer::Writer;
 use super::{Options, historian, lock, renewal, shards};
 use crate::engine::Engine;
@@ -63,7 +63,7 @@ impl PostgresStore {
             clock: Arc::clone(&options.now),
             retention: options.retention,
             fenced: options.is_fenced(),
-            phase: watch::Sender::new(Phase::Open),
+            lifecycle: Default::default(),
             outage: Outage::default(),
         });
         let opened = Arc::clone(&shared);
@@ -208,12 +208,6 @@ impl Drop for PostgresStore {
             queue.close();
         }
         // Not closed before: as a crash would leave it. The lease runs out.
-        self.shared.phase.send_if_modified(|phase| {
-            let is_open = *phase == Phase::Open;
-            if is_open {
-                *phase = Phase::Closed;
-            }
-            is_open
-        });
+        self.shared.lifecycle.close();
     }
 }

@@ -25,6 +25,9 @@ pub(super) struct NodeFile {
     /// A recovery has begun to change the store, and the log may still be that of the old cluster.
     #[serde(default)]
     pub(super) is_recovering: bool,
+    /// The store is a copy of another member's, and may have commands that the log lacks.
+    #[serde(default)]
+    pub(super) is_ahead: bool,
 }
 
 impl NodeFile {
@@ -45,6 +48,13 @@ impl NodeFile {
             log_dir(root).join("node").display()
         );
         Error::Unsuitable(problem.into())
+    }
+
+    /// Changes the file of the data directory `root`.
+    pub(super) fn update(root: &Path, change: impl FnOnce(&mut Self)) -> Result<(), Error> {
+        let mut file = Self::read(root)?;
+        change(&mut file);
+        file.write(root)
     }
 
     pub(super) fn write(&self, root: &Path) -> Result<(), Error> {

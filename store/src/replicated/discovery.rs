@@ -3,6 +3,7 @@
 //! Two founders would make two clusters that both accept runs. So a node founds a cluster only when all of its seeds
 //! respond, none is a member, and all have the same seeds; then they all choose the same founder.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -83,6 +84,9 @@ pub(super) fn start(shared: &Arc<Shared>) -> Result<Option<Replica<FileDisk, Mac
     };
     let member = replica.identity().member;
     check_name(&replica, options)?;
+    if !file.is_ahead {
+        check_end_of_log(&replica, root)?;
+    }
     file.write(root)?;
     replica
         .machine_mut()
@@ -95,6 +99,22 @@ pub(super) fn start(shared: &Arc<Shared>) -> Result<Option<Replica<FileDisk, Mac
         links::listen(shared);
     }
     Ok(Some(replica))
+}
+
+/// Refuses a log that has lost its end. In the log itself, that looks like a write which a power loss has torn. But a
+/// command is synced before it is applied, so the store shows the difference.
+fn check_end_of_log(replica: &Replica<FileDisk, Machine>, root: &Path) -> Result<(), Error> {
+    let (last, applied) = (replica.status().last_index, replica.machine().index());
+    if applied <= last {
+        return Ok(());
+    }
+    let problem = format!(
+        "the replicated log in {0} is damaged: it ends at entry {last}, but this node has applied entry {applied}. Start the \
+         other members. When they have a leader, move this directory aside, and the node copies their runs. If they \
+         cannot get a majority, run: crane store recover --data {0}",
+        root.display()
+    );
+    Err(Error::Unsuitable(problem.into()))
 }
 
 /// Refuses the directory of another node.

@@ -29,7 +29,7 @@ use super::ownership::Outcome;
 use super::protocol::{Note, RAFT, Report};
 use super::shared::Shared;
 use crate::clock::boot_time;
-use crate::embedded::shared::Phase;
+
 use crate::{Error, RunStore as _};
 use copying::Copying;
 use leader::Leadership;
@@ -58,14 +58,13 @@ pub(super) fn run(shared: &Arc<Shared>) {
             .run(),
         None => Ok(()),
     }));
-    let phase = match outcome {
-        Ok(Ok(())) => Phase::Closed,
-        Ok(Err(Error::Fatal(reason))) => Phase::Failed(reason),
-        Ok(Err(error)) => Phase::Failed(error.to_string().into()),
-        Err(_) => Phase::Failed("the thread of the replicated log panicked".into()),
-    };
     let session = driver.map(|driver| driver.replica.into_machine().session);
-    shared.end(phase);
+    match outcome {
+        Ok(Ok(())) => shared.lifecycle.close(),
+        Ok(Err(Error::Fatal(reason))) => shared.fail(&reason),
+        Ok(Err(error)) => shared.fail(&error.to_string()),
+        Err(_) => shared.fail("the thread of the replicated log panicked"),
+    }
     let stopped = shared.unavailable();
     if let Some(mut session) = session {
         session.abandon(&stopped, &stopped);
@@ -111,8 +110,10 @@ struct Driver {
     /// `None` while a survey is in progress.
     survey_at: Option<Duration>,
     pruned_at: Duration,
-    /// The last command, and when the journal gets it unless another follows.
-    quiet: (u64, Option<Duration>),
+    /// The last command at the last tick.
+    last_index: u64,
+    /// When the journal catches up, unless another command comes first.
+    flush_at: Option<Duration>,
     closing_since: Option<Duration>,
     now: Duration,
 }
@@ -122,12 +123,13 @@ impl Driver {
         let now = boot_time();
         Ok(Self {
             links: Links::new(Arc::clone(&shared)),
+            copying: Copying::new(&shared.options.local.dir)?,
             shared,
             replica,
             peers: HashMap::new(),
             reads: Reads::default(),
             requests: Requests::new(directory::random()?),
-            copying: Copying::default(),
+
             gauges: Gauges::default(),
             leadership: None,
             view: (0, None),
@@ -138,7 +140,8 @@ impl Driver {
             retiring: None,
             survey_at: Some(now),
             pruned_at: now,
-            quiet: (0, None),
+            last_index: 0,
+            flush_at: None,
             closing_since: None,
             now,
         })
@@ -237,7 +240,7 @@ impl Driver {
         self.follow_leader();
         self.end_needless_copy();
         self.reads.release(&mut self.replica);
-        Ok(())
+        self.check_caught_up()
     }
 
     /// Whether the next flush has something to do without any input.
@@ -333,22 +336,21 @@ impl Driver {
         let Some(since) = self.closing_since else {
             return false;
         };
-        let waited = self.now - since;
-        if self.leader().is_none()
-            && self.leadership.is_none()
-            && self.last_leader != Some(self.replica.identity().member)
-        {
-            return true;
+        let (waited, me) = (self.now - since, self.replica.identity().member);
+        let is_cut_off = self.leader().is_none() && self.last_leader != Some(me);
+        if is_cut_off {
+            true
+        } else if !self.replica.machine().session.is_idle() {
+            waited > self.shared.options.patience()
+        } else if waited > HANDOVER {
+            true
+        } else if self.leadership.is_some() {
+            let has_heir = self.hand_over();
+            !has_heir
+        } else {
+            // The heir may need the vote of this node.
+            self.view.1.is_some()
         }
-        if !self.replica.machine().session.is_idle() {
-            return waited > self.shared.options.patience();
-        }
-        waited > HANDOVER
-            || if self.leadership.is_some() {
-                !self.hand_over()
-            } else {
-                self.view.1.is_some()
-            }
     }
 
     fn address_of(&self, member: MemberId) -> Option<&str> {

@@ -64,13 +64,7 @@ pub fn recover(local: embedded::Options) -> Result<LogPosition, Error> {
         directory::log_options(LOG_BYTES)?,
     );
     let label = label.unwrap_or_else(|| directory::label(before.node.as_str(), ""));
-    let file = |is_recovering| {
-        Ok::<_, Error>(NodeFile {
-            is_recovering,
-            ..NodeFile::read(&local.dir)?
-        })
-    };
-    file(true)?.write(&local.dir)?;
+    NodeFile::update(&local.dir, |file| file.is_recovering = true)?;
     Replica::recover(
         disk,
         machine,
@@ -80,7 +74,7 @@ pub fn recover(local: embedded::Options) -> Result<LogPosition, Error> {
         &reset,
     )?;
     block_on(store.close())?;
-    file(false)?.write(&local.dir)?;
+    NodeFile::update(&local.dir, |file| file.is_recovering = false)?;
     Ok(before)
 }
 

@@ -4,17 +4,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
 use tokio::runtime::Handle;
-use tokio::sync::watch;
 
 use super::inbox::Inbox;
 use super::ownership::Ownership;
 use super::protocol::Hello;
 use super::{Options, Replication};
 use crate::Error;
-use crate::embedded::shared::Phase;
+
 use crate::embedded::{EmbeddedStore, lock, read, write};
 use crate::leases::Lease;
-use crate::metrics::Trouble;
+use crate::lifecycle::Lifecycle;
 
 pub(super) struct Shared {
     pub(super) options: Options,
@@ -35,7 +34,7 @@ pub(super) struct Shared {
     pub(super) is_cut_off: AtomicBool,
     /// Whether the node is copying the files of another one.
     pub(super) is_copying: AtomicBool,
-    pub(super) phase: watch::Sender<Phase>,
+    pub(super) lifecycle: Lifecycle,
     last_notice: Mutex<String>,
 }
 
@@ -60,7 +59,7 @@ impl Shared {
             founders: AtomicUsize::new(0),
             is_cut_off: AtomicBool::new(false),
             is_copying: AtomicBool::new(false),
-            phase: watch::Sender::new(Phase::Open),
+            lifecycle: Lifecycle::default(),
             last_notice: Mutex::default(),
             options,
         }
@@ -83,30 +82,20 @@ impl Shared {
 
     /// The error of a request that got no outcome.
     pub(super) fn unavailable(&self) -> Error {
-        match &*self.phase.borrow() {
-            Phase::Failed(reason) => Error::Fatal(Arc::clone(reason)),
-            Phase::Closed => Error::Fatal("it was closed".into()),
-            Phase::Open if self.is_copying.load(Ordering::Relaxed) => {
-                Error::Unavailable("this node is copying the runs of another member".into())
-            }
-            Phase::Open => Error::Unavailable(
-                "a majority of the members does not respond; see crane cluster status".into(),
-            ),
+        if !self.lifecycle.is_open() {
+            return self.lifecycle.stopped();
         }
+        let reason = match self.is_copying.load(Ordering::Relaxed) {
+            true => "this node is copying the runs of another member",
+            false => "a majority of the members does not respond; see crane cluster status",
+        };
+        Error::Unavailable(reason.into())
     }
 
-    /// Ends the store; the first phase after `Open` stays.
-    pub(super) fn end(&self, phase: Phase) {
-        let is_first = self.phase.send_if_modified(|current| {
-            let is_open = *current == Phase::Open;
-            if is_open {
-                current.clone_from(&phase);
-            }
-            is_open
-        });
-        if let (true, Phase::Failed(reason)) = (is_first, phase) {
-            crate::metrics::error(Trouble::Fatal);
-            tracing::error!(%reason, "the store has stopped; the process must end");
+    /// Ends the store because of `reason`, unless it has ended already.
+    pub(super) fn fail(&self, reason: &str) {
+        if self.lifecycle.fail(reason) {
+            tracing::error!(reason, "the store has stopped; the process must end");
         }
     }
 

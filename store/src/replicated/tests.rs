@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
+mod copies;
 mod founding;
 mod kit;
 mod leases;

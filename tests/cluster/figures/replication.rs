@@ -23,7 +23,15 @@ const RUNS: usize = 36;
 /// How long an effect takes.
 const STEP_MS: u64 = 50;
 /// How long a node stays away.
-const AWAY: Duration = Duration::from_secs(10);
+const AWAY: Duration = Duration::from_secs(6);
+
+/// How a node fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Failure {
+    Kill,
+    Pause,
+    StalledDisk,
+}
 
 /// Submits chains of effects that outlast `AWAY`. Each effect waits until the one before is committed,
 /// so the gaps between effects are the pauses of writes.
@@ -42,17 +50,19 @@ fn submit(fleet: &Fleet, effects: &Effects) -> Vec<String> {
     ids.collect()
 }
 
-/// Kills or pauses a node. Returns the longest time without an effect among the runs of the other nodes,
+/// Makes a node fail. Returns the longest time without an effect among the runs of the other nodes,
 /// and among its own.
-fn fail(fleet: &mut Fleet, victim: usize, kills: bool) -> (Duration, Duration) {
+fn fail(fleet: &mut Fleet, victim: usize, failure: Failure) -> (Duration, Duration) {
     let effects = Effects::start(fleet.network.host());
     let runs = submit(fleet, &effects);
     thread::sleep(Duration::from_secs(1));
     let owners = owners(fleet, &runs);
     let from = Instant::now();
-    match kills {
-        true => fleet.nodes[victim].kill(),
-        false => fleet.nodes[victim].pause(),
+    let mut stall = None;
+    match failure {
+        Failure::Kill => fleet.nodes[victim].kill(),
+        Failure::Pause => fleet.nodes[victim].pause(),
+        Failure::StalledDisk => stall = Some(fleet.disks[victim].stall()),
     }
     thread::sleep(AWAY);
     let (made, to) = (effects.made(), Instant::now());
@@ -67,9 +77,10 @@ fn fail(fleet: &mut Fleet, victim: usize, kills: bool) -> (Duration, Duration) {
         let longest = longest.or_default();
         *longest = gap.unwrap().max(*longest);
     }
-    match kills {
-        true => fleet.nodes[victim].start(),
-        false => fleet.nodes[victim].resume(),
+    match failure {
+        Failure::Kill => fleet.nodes[victim].start(),
+        Failure::Pause => fleet.nodes[victim].resume(),
+        Failure::StalledDisk => drop(stall),
     }
     fleet.calm();
     for run in runs {
@@ -80,45 +91,70 @@ fn fail(fleet: &mut Fleet, victim: usize, kills: bool) -> (Duration, Duration) {
     (longest[&false], longest[&true])
 }
 
-fn failures(is_leader: bool) {
-    let mut fleet = Fleet::start(Shape::replicated());
+/// Prints the figures of one kind of failure, of the leader or of a follower.
+fn failures(is_leader: bool, failure: Failure) {
+    let Some(_turn) = system::turn() else { return };
+    let mut fleet = Fleet::start(Shape {
+        has_disks: failure == Failure::StalledDisk,
+        ..Shape::replicated()
+    });
     fleet.balanced();
-    for kills in [true, false] {
-        let (others, own): (Vec<_>, Vec<_>) = (0..samples())
-            .map(|_| {
-                let victim = (fleet.leader() + usize::from(!is_leader)) % fleet.nodes.len();
-                fail(&mut fleet, victim, kills)
-            })
-            .unzip();
-        let all = others.iter().zip(&own).map(|(one, other)| *one.max(other));
-        figure(
-            if is_leader {
-                "leader_fails"
-            } else {
-                "follower_fails"
-            },
-            json!({
-                "store": "replicated", "signal": if kills { "KILL" } else { "STOP" },
-                "gap_without_a_failure_ms": STEP_MS,
-                "until_all_shards_write": spread(all.collect()),
-                "longest_gap_on_other_nodes": spread(others), "until_its_runs_continue": spread(own),
-            }),
-        );
-    }
+    let (others, own): (Vec<_>, Vec<_>) = (0..samples())
+        .map(|_| {
+            let victim = (fleet.leader() + usize::from(!is_leader)) % fleet.nodes.len();
+            fail(&mut fleet, victim, failure)
+        })
+        .unzip();
+    let all = others.iter().zip(&own).map(|(one, other)| *one.max(other));
+    figure(
+        if is_leader {
+            "leader_fails"
+        } else {
+            "follower_fails"
+        },
+        json!({
+            "store": "replicated", "failure": format!("{failure:?}"),
+            "gap_without_a_failure_ms": STEP_MS,
+            "until_all_shards_write": spread(all.collect()),
+            "longest_gap_on_other_nodes": spread(others), "until_its_runs_continue": spread(own),
+        }),
+    );
 }
 
 #[test]
 #[ignore = "a figure"]
-fn figures_of_a_failing_leader() {
-    let Some(_turn) = system::turn() else { return };
-    failures(true);
+fn figures_of_a_leader_that_is_killed() {
+    failures(true, Failure::Kill);
 }
 
 #[test]
 #[ignore = "a figure"]
-fn figures_of_a_failing_follower() {
-    let Some(_turn) = system::turn() else { return };
-    failures(false);
+fn figures_of_a_leader_that_is_paused() {
+    failures(true, Failure::Pause);
+}
+
+#[test]
+#[ignore = "a figure"]
+fn figures_of_a_leader_whose_disk_stalls() {
+    failures(true, Failure::StalledDisk);
+}
+
+#[test]
+#[ignore = "a figure"]
+fn figures_of_a_follower_that_is_killed() {
+    failures(false, Failure::Kill);
+}
+
+#[test]
+#[ignore = "a figure"]
+fn figures_of_a_follower_that_is_paused() {
+    failures(false, Failure::Pause);
+}
+
+#[test]
+#[ignore = "a figure"]
+fn figures_of_a_follower_whose_disk_stalls() {
+    failures(false, Failure::StalledDisk);
 }
 
 /// Submits runs and waits for their ends while `meanwhile` runs. Returns the time of each run that has

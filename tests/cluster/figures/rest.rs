@@ -43,13 +43,14 @@ fn figures_of_joining() {
     );
 }
 
-/// What a node of `fleet` takes while nobody asks for anything, on average over all of them.
+/// What a node of `fleet` takes while nobody asks for anything, on average over all of them,
+/// and the processor time of the busiest one.
 fn idle(fleet: &Fleet) -> Value {
     let nodes = fleet.nodes.len();
     let measure = || {
         let bytes = (0..nodes).map(|node| fleet.network.bytes(node));
         let (received, sent) = bytes.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-        let processor: f64 = fleet.nodes.iter().map(Node::processor).sum();
+        let processor = Vec::from_iter(fleet.nodes.iter().map(Node::processor));
         let written: u64 = fleet.nodes.iter().map(Node::written).sum();
         (received, sent, processor, written)
     };
@@ -57,13 +58,22 @@ fn idle(fleet: &Fleet) -> Value {
     let before = measure();
     thread::sleep(seconds());
     let after = measure();
-    let each = begun.elapsed().as_secs_f64() * f64::from(u32::try_from(nodes).unwrap());
+    let elapsed = begun.elapsed().as_secs_f64();
+    let taken = Vec::from_iter(
+        after
+            .2
+            .iter()
+            .zip(&before.2)
+            .map(|(after, before)| after - before),
+    );
+    let each = elapsed * f64::from(u32::try_from(nodes).unwrap());
     let rate = |bytes: u64| (f64::from(u32::try_from(bytes).unwrap()) / each).round();
     json!({
         "received_bytes_per_second": rate(after.0 - before.0),
         "sent_bytes_per_second": rate(after.1 - before.1),
         "written_bytes_per_second": rate(after.3 - before.3),
-        "processor_percent": ((after.2 - before.2) / each * 1e4).round() / 100.0,
+        "processor_percent": (taken.iter().sum::<f64>() / each * 1e4).round() / 100.0,
+        "most_processor_percent": (taken.iter().copied().fold(0.0, f64::max) / elapsed * 1e4).round() / 100.0,
     })
 }
 
@@ -77,7 +87,11 @@ fn figures_of_idleness() {
             ..super::shape()
         });
         fleet.balanced();
-        thread::sleep(Duration::from_secs(5));
+        until("no shard moves any more", PATIENCE, || {
+            let before = fleet.shards();
+            thread::sleep(Duration::from_secs(3));
+            fleet.shards() == before
+        });
         let windows: Vec<Value> = (0..samples()).map(|_| idle(&fleet)).collect();
         let each = medians(&windows);
         figure(

@@ -48,6 +48,7 @@ fn a_joining_node_gets_a_fifth_of_its_shards_a_second() {
         assert!(within(1) <= fifth + 8, "{} of {total}", within(1));
         assert!(within(2) <= 2 * fifth + 8, "{} of {total}", within(2));
         assert!(within(1) >= fifth * 3 / 4, "{} of {total}", within(1));
+        assert_eq!(within(7), total);
         let pause = world.longest_idle;
         assert!(pause <= Duration::from_secs(1), "{pause:?}");
     }
@@ -91,6 +92,21 @@ fn a_drained_node_stays_to_forward_unless_it_is_alone() {
     });
     assert!(took <= Duration::from_secs(2), "{took:?}");
     assert!(world.store.rows().iter().all(|row| row.owner.is_none()));
+}
+
+#[test]
+fn nodes_that_all_drain_do_not_stay_for_each_other() {
+    let mut world = settled(&["a", "b", "c"], 32);
+    for name in ["a", "b", "c"] {
+        drain(&mut world, name);
+    }
+    let took = world.run_until(Duration::from_secs(60), |world| {
+        world
+            .nodes
+            .values()
+            .all(|node| node.machine.phase() == Phase::Left)
+    });
+    assert!(took < 2 * TTL, "{took:?}");
 }
 
 #[test]

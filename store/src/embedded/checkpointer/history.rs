@@ -123,7 +123,7 @@ impl Checkpointer {
         hit("checkpoint.history_synced")
     }
 
-    /// Lets retention remove old history: at start, whenever history has grown, and when asked.
+    /// Lets retention remove old history: at start, whenever history has grown, and when asked or due.
     pub(super) fn retire(&mut self, asked: bool) -> Result<(), Error> {
         let bytes = self.history.bytes() + self.ended_payload_bytes();
         let grown = |at: u64| bytes.saturating_sub(at) >= self.settings.retire_every;

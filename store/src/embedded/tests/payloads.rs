@@ -1,4 +1,4 @@
-//! The files of payloads: damage, leftovers, retention by bytes, a slow or full disk.
+//! The files of payloads: damage, leftovers, retention, a slow or full disk.
 
 use std::fs;
 use std::path::Path;
@@ -161,6 +161,27 @@ async fn removes_the_oldest_runs_when_payloads_take_too_much() {
             "run {number}"
         );
     }
+}
+
+#[tokio::test]
+async fn removes_expired_runs_although_nothing_is_written() {
+    let (dir, payload) = (tempfile::tempdir().unwrap(), sample_payload(1, 2_000));
+    let (mut options, clock) = (tight_options(dir.path()), TestClock::default());
+    (options.now, options.retention.age) = (clock.as_clock(), Duration::from_secs(8));
+    let store = EmbeddedStore::open(options).unwrap();
+    create(&store, 1, &payload, true).await.unwrap();
+    store.checkpoint().await.unwrap();
+    assert!(has(&store, &payload).await);
+    clock.advance(Duration::from_secs(3_600));
+    let removed = async {
+        while has(&store, &payload).await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), removed)
+        .await
+        .unwrap();
+    assert_eq!(store.summary(run_id(1)).await.unwrap(), None);
 }
 
 /// The writer has found the file of an ended run, and is held up before its own reference is on disk.

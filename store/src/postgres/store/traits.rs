@@ -17,7 +17,7 @@ use super::PostgresStore;
 use crate::leases::{Death, Leases, Owner, ShardTable};
 use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
-use crate::postgres::shared::Phase;
+
 use crate::postgres::{payloads, renewal, shards};
 use crate::{
     Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
@@ -127,15 +127,7 @@ impl RunStore for PostgresStore {
     }
 
     fn failed(&self) -> BoxFuture<'static, Arc<str>> {
-        let mut phases = self.shared.phase.subscribe();
-        Box::pin(async move {
-            let failed = phases.wait_for(|phase| matches!(phase, Phase::Failed(_)));
-            match failed.await.map(|phase| phase.clone()) {
-                Ok(Phase::Failed(reason)) => reason,
-                // Dropped without having failed.
-                Ok(Phase::Open | Phase::Closed) | Err(_) => std::future::pending().await,
-            }
-        })
+        self.shared.lifecycle.failure()
     }
 
     fn refusing(&self) -> Option<Error> {
@@ -167,17 +159,8 @@ impl RunStore for PostgresStore {
     fn close(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             self.finish().await;
-            self.shared.phase.send_if_modified(|phase| {
-                let is_open = *phase == Phase::Open;
-                if is_open {
-                    *phase = Phase::Closed;
-                }
-                is_open
-            });
-            match &*self.shared.phase.borrow() {
-                Phase::Failed(reason) => Err(Error::Fatal(Arc::clone(reason))),
-                Phase::Open | Phase::Closed => Ok(()),
-            }
+            self.shared.lifecycle.close();
+            self.shared.lifecycle.check()
         })
     }
 }

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::server::Server;
 pub(super) use crate::conformance::TestClock;
-use crate::postgres::shared::Phase;
+
 use crate::postgres::{Options, PostgresStore, renewal};
 use crate::{Append, Encoded, Error, Fence, RunStore, Summary, Write, codec};
 
@@ -83,7 +83,6 @@ pub(super) async fn open(options: Options) -> Result<PostgresStore, Error> {
     let store = PostgresStore::open(options).await?;
     let shared = Arc::clone(&store.shared);
     RENEWING.spawn(async move {
-        let mut phase = shared.phase.subscribe();
         let renewing = async {
             loop {
                 tokio::time::sleep(shared.lease.ttl() / 4).await;
@@ -95,7 +94,7 @@ pub(super) async fn open(options: Options) -> Result<PostgresStore, Error> {
         };
         tokio::select! {
             () = renewing => {}
-            _ = phase.wait_for(|phase| *phase != Phase::Open) => {}
+            _ = shared.lifecycle.ended() => {}
         }
     });
     Ok(store)

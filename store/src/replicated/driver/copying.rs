@@ -4,6 +4,7 @@
 //! after the copy, which is safe since any message may be late.
 
 use std::collections::VecDeque;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use super::Driver;
 use crate::clock::boot_time;
 use crate::embedded::EmbeddedStore;
 use crate::embedded::copy::StoreCopy;
+use crate::replicated::directory::NodeFile;
 use crate::replicated::inbox::Input;
 use crate::replicated::transfer;
 use crate::{Error, RunStore as _};
@@ -34,6 +36,17 @@ pub(super) struct Copying {
     number: u64,
     /// The copy in progress, and the last command of the local store when it began.
     task: Option<(AbortHandle, u64)>,
+    /// As [`NodeFile::is_ahead`].
+    is_ahead: bool,
+}
+
+impl Copying {
+    pub(super) fn new(root: &Path) -> Result<Self, Error> {
+        Ok(Self {
+            is_ahead: NodeFile::read(root)?.is_ahead,
+            ..Self::default()
+        })
+    }
 }
 
 impl Driver {
@@ -75,6 +88,23 @@ impl Driver {
         }
     }
 
+    /// Notes when the log has all commands of the copied store.
+    pub(super) fn check_caught_up(&mut self) -> Result<(), Error> {
+        if self.copying.is_ahead
+            && self.replica.status().applied_index >= self.replica.machine().index()
+        {
+            self.set_ahead(false)?;
+        }
+        Ok(())
+    }
+
+    fn set_ahead(&mut self, is_ahead: bool) -> Result<(), Error> {
+        self.copying.is_ahead = is_ahead;
+        NodeFile::update(&self.shared.options.local.dir, |file| {
+            file.is_ahead = is_ahead
+        })
+    }
+
     /// Replaces the local store with a copy, if that has succeeded and is still needed.
     pub(super) fn install(
         &mut self,
@@ -107,6 +137,7 @@ impl Driver {
         self.shared
             .engine
             .block_on(self.replica.machine().local.close())?;
+        self.set_ahead(true)?;
         copy.accept(&self.shared.options.local.dir)?;
         let local = Arc::new(EmbeddedStore::open_replica(&self.shared.options.local)?);
         self.replica.machine_mut().load(Arc::clone(&local))?;

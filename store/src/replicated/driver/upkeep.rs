@@ -16,9 +16,9 @@ impl Driver {
     /// Has the journal catch up once commands have stopped, so that the directory of an idle node is complete.
     pub(super) fn flush_when_quiet(&mut self) {
         let machine = self.replica.machine();
-        if machine.index() != self.quiet.0 {
-            self.quiet = (machine.index(), Some(self.now + QUIET));
-        } else if self.quiet.1.take_if(|due| *due <= self.now).is_some() {
+        if machine.index() != self.last_index {
+            (self.last_index, self.flush_at) = (machine.index(), Some(self.now + QUIET));
+        } else if self.flush_at.take_if(|due| *due <= self.now).is_some() {
             machine.local.flush_soon();
         }
     }

@@ -15,7 +15,7 @@ use futures_core::stream::BoxStream;
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 
 use super::ReplicatedStore;
-use crate::embedded::shared::Phase;
+
 use crate::embedded::{EmbeddedStore, horizon};
 use crate::replicated::command::Change;
 use crate::replicated::inbox::Input;
@@ -188,7 +188,7 @@ impl RunStore for ReplicatedStore {
     }
 
     fn failed(&self) -> BoxFuture<'static, Arc<str>> {
-        Phase::failure(self.shared.phase.subscribe())
+        self.shared.lifecycle.failure()
     }
 
     fn refusing(&self) -> Option<Error> {
@@ -210,15 +210,7 @@ impl RunStore for ReplicatedStore {
         Box::pin(async move {
             self.leave().await;
             self.shared.inbox.push(Input::Close);
-            let mut phases = self.shared.phase.subscribe();
-            match phases
-                .wait_for(|phase| *phase != Phase::Open)
-                .await
-                .as_deref()
-            {
-                Ok(Phase::Failed(reason)) => Err(Error::Fatal(Arc::clone(reason))),
-                Ok(Phase::Open | Phase::Closed) | Err(_) => Ok(()),
-            }
+            self.shared.lifecycle.ended().await
         })
     }
 }

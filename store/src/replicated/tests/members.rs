@@ -1,5 +1,7 @@
 //! Members that fail, fall behind, come and go.
 
+use std::fs;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use crane_core::NodeName;
@@ -40,48 +42,6 @@ async fn a_read_sees_what_another_node_has_just_written() {
 }
 
 #[tokio::test]
-async fn a_running_member_that_the_log_has_left_behind_copies() {
-    let site = Site::small();
-    let stores = site.start_all(&THREE).await;
-    let copies = site.notices("the copy is complete");
-    site.switch.isolate("c", true);
-    let mut runs = Vec::new();
-    for number in 0..12 {
-        runs.push(write_run(&stores[0], number, 100_000).await);
-    }
-    site.switch.isolate("c", false);
-    for run in &runs {
-        expect_run(&stores[2], run).await;
-    }
-    assert!(site.notices("the copy is complete") > copies);
-    expect_run(&stores[1], &write_run(&stores[2], 99, 10).await).await;
-}
-
-#[tokio::test]
-async fn a_node_that_is_removed_during_its_first_copy_stops() {
-    let site = Site::small();
-    let a = join(&site, "a", &[]).await;
-    write_run(&a, 1, 100_000).await;
-    let mut slow = site.options("b", &["a"]);
-    slow.copy_rate = 100;
-    let removing = async {
-        eventually("the copy", async || {
-            (site.notices("copying") > 0).then_some(())
-        })
-        .await;
-        a.remove_member(&NodeName::new("b")).await.unwrap();
-    };
-    let error = tokio::join!(open(slow), removing)
-        .0
-        .unwrap_err()
-        .to_string();
-    assert!(error.contains("was removed"), "{error}");
-    assert_eq!(a.status().members.len(), 1);
-    let error = recover(site.local("b")).unwrap_err().to_string();
-    assert!(error.contains("recover another node"), "{error}");
-}
-
-#[tokio::test]
 async fn does_not_start_in_the_middle_of_a_recovery() {
     let site = Site::small();
     let stores = site.start_all(&THREE).await;
@@ -116,6 +76,39 @@ async fn refuses_a_log_without_its_count_of_starts() {
         error.contains("replica/node is missing or damaged"),
         "{error}"
     );
+}
+
+#[tokio::test]
+async fn refuses_a_log_that_has_lost_its_end() {
+    let site = Site::small();
+    let stores = site.start_all(&THREE).await;
+    // This node has copied its store, and has caught up since.
+    let run = write_run(&stores[1], 1, 10).await;
+    let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
+    let files = fs::read_dir(site.dir("b/replica"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let earlier = Vec::from_iter(
+        files
+            .filter(is_log)
+            .map(|path| (fs::read(&path).unwrap(), path)),
+    );
+    let last = write_run(&stores[1], 2, 10).await;
+    stores[1].close().await.unwrap();
+    drop(stores);
+    for (bytes, path) in earlier {
+        fs::write(path, bytes).unwrap();
+    }
+
+    let error = open(site.options("b", &THREE))
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(error.contains("is damaged: it ends at entry"), "{error}");
+    recover(site.local("b")).unwrap();
+    let b = join(&site, "b", &THREE).await;
+    expect_run(&b, &run).await;
+    expect_run(&b, &last).await;
 }
 
 #[tokio::test]
