@@ -33,6 +33,15 @@ struct Target {
     tries: u32,
 }
 
+impl Target {
+    fn is_done(&self, connected: impl Fn(&NodeName, &str) -> bool) -> bool {
+        match self.wanted.down {
+            true => self.tries >= limits::PROBES,
+            false => connected(&self.wanted.node, &self.wanted.boot),
+        }
+    }
+}
+
 /// All nodes that are wanted, and when each is dialed next.
 #[derive(Debug)]
 pub(super) struct Dialer {
@@ -77,17 +86,20 @@ impl Dialer {
             let wanted = &target.wanted;
             let probe = wanted.down;
             let idle = target.dialing || now < target.next || wanted.address.is_empty();
-            let done = match probe {
-                true => target.tries >= limits::PROBES,
-                false => connected(&wanted.node, &wanted.boot),
-            };
-            if !idle && !done {
+            if !idle && !target.is_done(&connected) {
                 target.dialing = true;
                 let wanted = wanted.clone();
                 due.push(Dial { wanted, probe });
             }
         }
         due
+    }
+
+    /// Whether no dial can become due before a connection ends or other nodes are wanted.
+    pub(super) fn is_done(&self, connected: impl Fn(&NodeName, &str) -> bool) -> bool {
+        self.targets
+            .values()
+            .all(|target| target.is_done(&connected))
     }
 
     /// A dial has ended, with a connection or without: if no session comes of it, there will be

@@ -12,7 +12,7 @@ use ractor_cluster::{NetworkStream, NodeEventSubscription, NodeServerMessage, No
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::actor::GatewayMsg;
@@ -23,8 +23,10 @@ use super::socket::Papers;
 use super::{Error, GROUP, Options, Refused, SCOPE, Wanted, socket};
 use crate::ownership::protocol::Elapsed;
 
-/// How often it is looked at what is due.
+/// How often the driver checks what is due.
 const TICK: Duration = Duration::from_millis(100);
+/// The same while all sessions are ready and no node has to be dialed.
+const IDLE_TICK: Duration = Duration::from_secs(2);
 /// How long a session may take to become ready after the greeting. ractor may prefer it to new ones meanwhile.
 const INTRODUCTION: Duration = Duration::from_secs(5);
 
@@ -134,9 +136,9 @@ impl Driver {
         ends: impl Future<Output = ()> + Send,
     ) {
         tokio::pin!(ends);
-        let mut ticks = tokio::time::interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticked_at = Instant::now();
         loop {
+            let tick_at = ticked_at + if self.is_idle() { IDLE_TICK } else { TICK };
             tokio::select! {
                 () = &mut ends => {
                     warn!("the gateway has stopped");
@@ -158,9 +160,17 @@ impl Driver {
                 accepted = listener.accept(), if self.made.len() < limits::HANDSHAKES => {
                     self.accepted(accepted).await;
                 }
-                _ = ticks.tick() => self.tick(),
+                () = tokio::time::sleep_until(tick_at) => {
+                    ticked_at = Instant::now();
+                    self.tick();
+                }
             }
         }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.sessions.values().all(|open| open.is_ready)
+            && self.dialer.is_done(|node, boot| self.peers.has(node, boot))
     }
 
     fn now(&self) -> Elapsed {

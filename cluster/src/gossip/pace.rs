@@ -73,8 +73,13 @@ struct PacedSocket {
 #[async_trait]
 impl Socket for PacedSocket {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        let starts = matches!(message, ChitchatMessage::Syn { .. });
-        if starts && !self.gate.passes(Instant::now()) {
+        let is_needed = match &message {
+            ChitchatMessage::Syn { .. } => self.gate.passes(Instant::now()),
+            // It has no heartbeats, so without changes it would only wake the other node.
+            ChitchatMessage::Ack { delta } => *delta != Default::default(),
+            ChitchatMessage::SynAck { .. } | ChitchatMessage::BadCluster => true,
+        };
+        if !is_needed {
             return Ok(());
         }
         self.inner.send(to, message).await

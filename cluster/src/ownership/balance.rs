@@ -11,7 +11,7 @@ use super::protocol::{Action, Elapsed, Owner, Phase};
 
 /// How often a node asks. Owners let go of a few shards at a time, so that it takes several times to
 /// get what it may have in a second.
-const EVERY: Duration = Duration::from_millis(250);
+const EVERY: Duration = Duration::from_millis(150);
 /// After that it may ask for more.
 const SECOND: Duration = Duration::from_secs(1);
 /// It asks for this part of its missing shards in a second, and for one at least.

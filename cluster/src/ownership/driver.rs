@@ -21,7 +21,7 @@ use crate::metrics::OwnershipMetrics;
 use crate::ports::{Messenger, OwnershipStore, RunHost};
 
 /// Longest time between two ticks.
-const TICK: Duration = Duration::from_millis(100);
+const TICK: Duration = Duration::from_millis(200);
 /// How often the host is asked how busy its shards are.
 const LOADS: Duration = Duration::from_secs(1);
 

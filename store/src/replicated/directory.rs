@@ -80,6 +80,7 @@ pub(super) fn log_options(log_bytes: u64) -> Result<crane_consensus::Options, Er
     let defaults = crane_consensus::Options::new(random()?);
     Ok(crane_consensus::Options {
         election_ticks: 7,
+        heartbeat_ticks: super::driver::HEARTBEAT_TICKS as usize,
         snapshot_retry_ticks: 10,
         segment_bytes: SEGMENT_BYTES.min(log_bytes / 4).max(64 << 10),
         snapshot_after_bytes: defaults.snapshot_after_bytes.min(log_bytes / 4).max(1),

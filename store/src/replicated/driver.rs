@@ -36,8 +36,10 @@ use leader::Leadership;
 use reads::{Reads, Requests};
 use status::Gauges;
 
-/// The time between two heartbeats. An election begins after 7 to 14 ticks without one.
+/// The unit of the replica's timers. An election begins after 7 to 14 ticks without a message of the leader.
 pub(super) const TICK: Duration = Duration::from_millis(100);
+/// Ticks between two heartbeats, which are most of the work of an idle cluster.
+pub(super) const HEARTBEAT_TICKS: u32 = 2;
 /// Ticks are so much faster when the connection to the leader has ended, which a slow disk does not cause.
 const HASTE: u32 = 4;
 /// A leader that is silent for longer counts as lost, and haste ends.

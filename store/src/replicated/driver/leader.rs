@@ -11,7 +11,7 @@ use std::time::Duration;
 use crane_consensus::{MemberChange, MemberId, Refusal};
 use crane_core::limits;
 
-use super::{Driver, TICK};
+use super::{Driver, HEARTBEAT_TICKS, TICK};
 use crate::embedded::read;
 use crate::replicated::directory::{label, name_and_address};
 use crate::replicated::protocol::{Hello, Report, Request, Response};
@@ -173,7 +173,9 @@ impl Driver {
                 "{node} is the last voter; add another member first"
             ));
         }
-        if waited < 2 * TICK || 2 * reachable <= staying.len() && waited < REACHABLE {
+        if waited < (HEARTBEAT_TICKS + 1) * TICK
+            || 2 * reachable <= staying.len() && waited < REACHABLE
+        {
             return Response::Again;
         }
         if 2 * reachable <= staying.len() {
