@@ -85,7 +85,7 @@ impl History {
     }
 
     /// A node with little traffic would fill a segment in months; it is sealed when it spans a
-    /// quarter of the retention age, so that runs are kept for at most 1.25 times that.
+    /// quarter of the retention age, so that runs are kept for about 1.25 times that.
     fn seal_if_old(&mut self, now: Timestamp) -> Result<(), Error> {
         let span = self.options.retention.age / 4;
         let is_old =

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use crane_consensus::{ClusterId, FileDisk, Member, MemberId};
 use serde::{Deserialize, Serialize};
 
+use super::driver::{ELECTION_TICKS, HEARTBEAT_TICKS};
 use crate::Error;
 use crate::embedded::layout::{At, create_private, replace_file, sync_dir};
 
@@ -25,9 +26,9 @@ pub(super) struct NodeFile {
     /// A recovery has begun to change the store, and the log may still be that of the old cluster.
     #[serde(default)]
     pub(super) is_recovering: bool,
-    /// The store is a copy of another member's, and may have commands that the log lacks.
+    /// The log has had every command of the store. A copy of another member's store is ahead of it for a while.
     #[serde(default)]
-    pub(super) is_ahead: bool,
+    pub(super) is_caught_up: bool,
 }
 
 impl NodeFile {
@@ -79,8 +80,8 @@ pub(super) fn open_disk(root: &Path) -> Result<FileDisk, Error> {
 pub(super) fn log_options(log_bytes: u64) -> Result<crane_consensus::Options, Error> {
     let defaults = crane_consensus::Options::new(random()?);
     Ok(crane_consensus::Options {
-        election_ticks: 7,
-        heartbeat_ticks: super::driver::HEARTBEAT_TICKS as usize,
+        election_ticks: ELECTION_TICKS as usize,
+        heartbeat_ticks: HEARTBEAT_TICKS as usize,
         snapshot_retry_ticks: 10,
         segment_bytes: SEGMENT_BYTES.min(log_bytes / 4).max(64 << 10),
         snapshot_after_bytes: defaults.snapshot_after_bytes.min(log_bytes / 4).max(1),

@@ -68,6 +68,7 @@ pub(super) fn start(shared: &Arc<Shared>) -> Result<Option<Replica<FileDisk, Mac
     let file = NodeFile {
         name: options.node.to_string(),
         starts: before.starts + 1,
+        is_caught_up: has_log && before.is_caught_up,
         ..before
     };
     if !has_log {
@@ -84,7 +85,7 @@ pub(super) fn start(shared: &Arc<Shared>) -> Result<Option<Replica<FileDisk, Mac
     };
     let member = replica.identity().member;
     check_name(&replica, options)?;
-    if !file.is_ahead {
+    if file.is_caught_up {
         check_end_of_log(&replica, root)?;
     }
     file.write(root)?;
@@ -102,7 +103,7 @@ pub(super) fn start(shared: &Arc<Shared>) -> Result<Option<Replica<FileDisk, Mac
 }
 
 /// Refuses a log that has lost its end. In the log itself, that looks like a write which a power loss has torn. But a
-/// command is synced before it is applied, so the store shows the difference.
+/// command is synced before it is applied, so the store shows the difference, as far as its journal has been written.
 fn check_end_of_log(replica: &Replica<FileDisk, Machine>, root: &Path) -> Result<(), Error> {
     let (last, applied) = (replica.status().last_index, replica.machine().index());
     if applied <= last {

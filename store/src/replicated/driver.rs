@@ -36,12 +36,16 @@ use leader::Leadership;
 use reads::{Reads, Requests};
 use status::Gauges;
 
-/// The unit of the replica's timers. An election begins after 7 to 14 ticks without a message of the leader.
+/// The unit of the replica's timers.
 pub(super) const TICK: Duration = Duration::from_millis(100);
+/// An election begins after so many ticks without a message of the leader, or up to twice as many.
+pub(super) const ELECTION_TICKS: u32 = 7;
 /// Ticks between two heartbeats, which are most of the work of an idle cluster.
 pub(super) const HEARTBEAT_TICKS: u32 = 2;
 /// Ticks are so much faster when the connection to the leader has ended, which a slow disk does not cause.
-const HASTE: u32 = 4;
+const HASTE: u32 = 3;
+// Only the connection in one direction may have ended, and then heartbeats must still come in time.
+const _: () = assert!(ELECTION_TICKS > HASTE * HEARTBEAT_TICKS);
 /// A leader that is silent for longer counts as lost, and haste ends.
 const SILENCE: Duration = Duration::from_millis(1_500);
 /// The pause between two searches of a node without a leader.

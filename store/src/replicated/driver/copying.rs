@@ -36,14 +36,14 @@ pub(super) struct Copying {
     number: u64,
     /// The copy in progress, and the last command of the local store when it began.
     task: Option<(AbortHandle, u64)>,
-    /// As [`NodeFile::is_ahead`].
-    is_ahead: bool,
+    /// As [`NodeFile::is_caught_up`].
+    is_caught_up: bool,
 }
 
 impl Copying {
     pub(super) fn new(root: &Path) -> Result<Self, Error> {
         Ok(Self {
-            is_ahead: NodeFile::read(root)?.is_ahead,
+            is_caught_up: NodeFile::read(root)?.is_caught_up,
             ..Self::default()
         })
     }
@@ -88,20 +88,20 @@ impl Driver {
         }
     }
 
-    /// Notes when the log has all commands of the copied store.
+    /// Notes when the log has all commands of the store.
     pub(super) fn check_caught_up(&mut self) -> Result<(), Error> {
-        if self.copying.is_ahead
+        if !self.copying.is_caught_up
             && self.replica.status().applied_index >= self.replica.machine().index()
         {
-            self.set_ahead(false)?;
+            self.set_caught_up(true)?;
         }
         Ok(())
     }
 
-    fn set_ahead(&mut self, is_ahead: bool) -> Result<(), Error> {
-        self.copying.is_ahead = is_ahead;
+    fn set_caught_up(&mut self, is_caught_up: bool) -> Result<(), Error> {
+        self.copying.is_caught_up = is_caught_up;
         NodeFile::update(&self.shared.options.local.dir, |file| {
-            file.is_ahead = is_ahead
+            file.is_caught_up = is_caught_up
         })
     }
 
@@ -137,7 +137,7 @@ impl Driver {
         self.shared
             .engine
             .block_on(self.replica.machine().local.close())?;
-        self.set_ahead(true)?;
+        self.set_caught_up(false)?;
         copy.accept(&self.shared.options.local.dir)?;
         let local = Arc::new(EmbeddedStore::open_replica(&self.shared.options.local)?);
         self.replica.machine_mut().load(Arc::clone(&local))?;
