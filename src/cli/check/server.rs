@@ -7,13 +7,14 @@
 //!
 //! Nodes keep working meanwhile. New runs shift the pages, so that some runs are listed twice, which the
 //! order of the list shows; a run that made progress between its two responses is read again. One page
-//! and the events of one run are in memory.
+//! and the events of a few runs are in memory.
 
 use crane_api_types::{ErrorType, Event, Run};
 use crane_client::{Client, Error, RunQuery, StatusCode};
 use crane_core::run::order::{Mark, Order};
 use crane_core::{RunId, Timestamp, limits};
 use crane_store::embedded::{Finding, Report};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::super::failure::Failure;
 
@@ -67,6 +68,7 @@ impl Check<'_> {
             let listing = self.client.runs(&page_at(self.parent, offset)).await?;
             let page = listing.runs;
             let mut before: Option<(Timestamp, RunId)> = None;
+            let mut unchecked = Vec::new();
             for listed in &page {
                 let place = (listed.created_at, listed.run_id);
                 if before.is_some_and(|before| place >= before) {
@@ -76,8 +78,13 @@ impl Check<'_> {
                 before = Some(place);
                 if last.is_none_or(|last| place < last) {
                     last = Some(place);
-                    self.run(listed, offset).await?;
+                    unchecked.push(listed);
                 }
+            }
+            let looks = stream::iter(&unchecked).map(|listed| self.run(listed, offset));
+            let looks: Vec<Look> = looks.buffered(limits::PARALLEL_READS).try_collect().await?;
+            for (listed, look) in unchecked.into_iter().zip(looks) {
+                self.add(listed.run_id, look);
             }
             if page.len() < PAGE {
                 return Ok(());
@@ -87,37 +94,36 @@ impl Check<'_> {
     }
 
     /// Checks a run that a page from `offset` on lists.
-    async fn run(&mut self, listed: &Run, offset: usize) -> Result<(), Failure> {
-        let id = listed.run_id;
-        self.report.runs += 1;
+    async fn run(&self, listed: &Run, offset: usize) -> Result<Look, Failure> {
         let mut looks = 1;
-        let look = loop {
+        let finding = loop {
             match self.look(listed, looks == limits::CHECK_LOOKS).await {
-                Ok(Some(look)) => break look,
+                Ok(Some(look)) => return Ok(look),
                 Ok(None) => looks += 1,
                 Err(error) if error.is(ErrorType::RunNotFound) => {
                     // Ended runs are removed when they are old.
-                    if self.is_listed(id, offset).await? {
-                        self.find(
-                            Some(id),
-                            "it is listed, but reading it gives 404".to_owned(),
-                        );
-                    }
-                    return Ok(());
+                    let is_listed = self.is_listed(listed.run_id, offset).await?;
+                    break is_listed.then(|| "it is listed, but reading it gives 404".to_owned());
                 }
                 Err(error) if is_of_the_run(&error) => {
-                    self.find(Some(id), format!("it cannot be read: {error}"));
-                    return Ok(());
+                    break Some(format!("it cannot be read: {error}"));
                 }
                 Err(error) => return Err(error.into()),
             }
         };
+        Ok(Look {
+            findings: Vec::from_iter(finding),
+            ..Look::default()
+        })
+    }
+
+    fn add(&mut self, id: RunId, look: Look) {
+        self.report.runs += 1;
         self.report.events += look.events;
         self.parents.extend(look.has_children.then_some(id));
         for detail in look.findings {
             self.find(Some(id), detail);
         }
-        Ok(())
     }
 
     /// `None` when the run made progress between two responses and has to be read again.
