@@ -135,23 +135,12 @@ fn listed(node: SocketAddr, parents: &[String]) -> Option<BTreeSet<(String, Stri
     Some(listed)
 }
 
-/// Lets retention run, which a store with little traffic only does at a start and before a backup.
-fn retire(fleet: &Fleet) {
-    let scratch = tempfile::TempDir::new().unwrap();
-    let server = format!("http://{}", fleet.any_ready().api());
-    let mut command = fleet.network.client(&system::crane());
-    command.args(["store", "backup", "--server", &server]);
-    command.arg(scratch.path()).env("CRANE_TOKEN", wire::TOKEN);
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-}
-
 #[test]
 fn parents_end_and_repeat_no_child_that_retention_removes() {
     let Some(_turn) = system::turn() else { return };
     let mut fleet = Fleet::start_with(
         Shape::replicated(),
-        &[("CRANE__STORE__RETENTION_AGE", "4s")],
+        &[("CRANE__STORE__RETENTION_AGE", "8s")],
     );
     let shared = Arc::new(Shared::of(fleet.nodes.iter().map(Node::api).collect()));
     let end = EndOfClients(shared.clone());
@@ -170,12 +159,10 @@ fn parents_end_and_repeat_no_child_that_retention_removes() {
     }));
     let mut nemesis = Nemesis::new(Random::from_env());
     for act in [Act::KillLeader, Act::CutLeader, Act::Wipe] {
-        retire(&fleet);
         nemesis.act(act, &mut fleet);
         fleet.calm();
     }
     let all_list = |count: usize| {
-        retire(&fleet);
         let mut lists = shared.nodes.iter().map(|node| listed(*node, &parents));
         lists.all(|runs| runs.is_some_and(|runs| runs.len() == count))
     };

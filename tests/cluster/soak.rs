@@ -43,7 +43,9 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
     if let Some(families) = &mut families {
         families.stop();
     }
+    println!("{:6.1} s: stopping the load", begun.elapsed().as_secs_f64());
     let mut seen = load.finish(fleet);
+    println!("{:6.1} s: checking", begun.elapsed().as_secs_f64());
     if let Some(families) = families {
         families.check(fleet, &mut seen);
     }
@@ -111,9 +113,8 @@ fn five_disturbed_nodes_lose_nothing_and_repeat_nothing() {
         spare: 2,
         ..Shape::default()
     });
-    let (wrong, seen) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
+    let (wrong, _) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
     assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
-    plant(&fleet, &seen.info[0].1);
 }
 
 /// Old and new nodes forward requests to each other, and continue each other's runs after kills.
@@ -148,8 +149,17 @@ fn a_rolling_upgrade_loses_nothing_and_repeats_nothing() {
     assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
 }
 
-/// Deletes the first events of a run: the checker must find that, and nothing else.
-fn plant(fleet: &Fleet, run: &str) {
+#[test]
+fn the_checker_finds_deleted_events_and_nothing_else() {
+    let Some(_turn) = system::turn() else { return };
+    let fleet = Fleet::start(Shape {
+        nodes: 2,
+        ..Shape::default()
+    });
+    let load = Load::start(&fleet, &mut Random::from_env(), Kind::MIXED);
+    load.progress(&fleet, RUNS_BETWEEN);
+    let seen = load.finish(&fleet);
+    let run = &seen.info[0].1;
     let sql = format!("DELETE FROM journal WHERE run_id = '{run}' AND after = 0");
     fleet.database().sql(&sql);
     let server = format!("http://{}", fleet.any_ready().api());
@@ -157,7 +167,7 @@ fn plant(fleet: &Fleet, run: &str) {
         ["--store", &*fleet.database().url()],
         ["--server", &*server],
     ] {
-        let found = checker::findings(fleet, &place);
+        let found = checker::findings(&fleet, &place);
         assert!(!found.is_empty(), "{place:?}");
         assert!(found.iter().all(|what| what.contains(run)), "{found:?}");
     }
