@@ -9,6 +9,7 @@
 //!
 //! This is the only place that knows all parts; what the parts do is theirs.
 
+mod error;
 mod host;
 mod mcp;
 mod publish;
@@ -43,43 +44,8 @@ use crane_tools::planner::RulesPlanner;
 use crate::cluster::{self, Cluster, Link, Port, StoreKind};
 use crate::config::Config;
 use crate::life::Life;
+pub use error::OpenError;
 use host::Host;
-
-/// Why a node did not open.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    /// The store refused, such as a directory that another process holds.
-    #[error(transparent)]
-    Store(#[from] crane_store::Error),
-    /// The supervision tree did not start.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// The system refused a thread.
-    #[error("the store cannot be opened: {0}")]
-    Thread(String),
-    /// The runs are where nodes share them.
-    #[error(
-        "the runs are in PostgreSQL (store.url), where only serving nodes work: ask one of them with \
-         --server"
-    )]
-    Shared,
-    /// The database was not reachable for as long as a node waits for it.
-    #[error("{error}; it was tried for {patience}")]
-    Away {
-        /// How long that was, for people.
-        patience: String,
-        /// The last error of the store.
-        error: crane_store::Error,
-    },
-    /// There is such a node already.
-    #[error(
-        "a node called {0} is alive in this cluster already; give this one another name (node.name)"
-    )]
-    NameTaken(String),
-    /// The cluster.
-    #[error(transparent)]
-    Cluster(#[from] cluster::StartError),
-}
 
 /// A running node.
 #[derive(Clone, Debug)]

@@ -29,6 +29,7 @@ mod syntax;
 mod template;
 mod tree;
 mod used;
+mod walk;
 mod write;
 
 #[cfg(test)]
@@ -42,8 +43,9 @@ pub use template::{Condition, Template};
 
 pub(crate) use compile::{Compiler, Uses};
 pub(crate) use names::Known;
-pub(crate) use path::{StepName, depth, items};
+pub(crate) use path::StepName;
 pub(crate) use used::{InputNames, StepReads};
+pub(crate) use walk::{depth, items};
 
 /// Whether `text` is changed when it is resolved: it holds a `${`.
 pub(crate) fn is_templated(text: &str) -> bool {

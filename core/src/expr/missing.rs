@@ -1,7 +1,8 @@
 //! What an error adds about a name that leads nowhere: what is there instead.
 
 use super::expression::kind_of;
-use super::path::{Found, Path, Segment, follow, items, members};
+use super::path::{Path, Segment};
+use super::walk::{Found, follow, items, members};
 use crate::plan::findings::nearest;
 
 /// No more members than this are listed.

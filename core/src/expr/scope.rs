@@ -7,8 +7,9 @@ use minijinja::value::Value;
 
 use super::missing::Missing;
 use super::names::Reference;
-use super::path::{Found, Path, Root, StepName, StepRef, Word, follow};
+use super::path::{Path, Root, StepName, StepRef, Word};
 use super::syntax::slot;
+use super::walk::{Found, follow};
 use crate::ids::RunId;
 use crate::json::Json;
 use crate::run::StepStatus;

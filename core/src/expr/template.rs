@@ -94,7 +94,7 @@ impl Template {
         };
         if let [Part::Value(expression, _)] = &**parts
             && let Some(document) = expression.document(scope)
-            && super::path::depth(document.as_str()) <= crate::limits::JSON_DEPTH
+            && super::walk::depth(document.as_str()) <= crate::limits::JSON_DEPTH
         {
             return Ok(document.clone());
         }

@@ -4,7 +4,7 @@
 use minijinja::value::{Value, ValueKind};
 use serde_json::Number;
 
-use super::path;
+use super::walk;
 use crate::limits;
 
 /// Why a value did not become JSON text.
@@ -72,7 +72,7 @@ impl Writer {
 
     /// Adds a whole JSON document that stands `depth` levels deep in the result.
     pub(super) fn document(&mut self, text: &str, depth: usize) -> Result<(), WriteError> {
-        if depth + path::depth(text) > limits::JSON_DEPTH {
+        if depth + walk::depth(text) > limits::JSON_DEPTH {
             return Err(WriteError::TooDeep);
         }
         self.raw(text)

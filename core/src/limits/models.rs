@@ -1,0 +1,30 @@
+//! Bounds of calls to models, and of the budgets of labels.
+
+use std::time::Duration;
+
+/// Calls of one model that may run at once on a node.
+pub const MODEL_PERMITS: usize = 4_096;
+/// Longest time of one request to a model.
+pub const MODEL_REQUEST_TIME: Duration = Duration::from_secs(600);
+/// Longest time in which the provider of a model sends no byte.
+pub const MODEL_SILENCE: Duration = Duration::from_secs(60);
+/// How long a response may stay open behind its last event, for its connection to be used again.
+pub const MODEL_LINGER: Duration = Duration::from_millis(50);
+/// Largest response of a provider, in bytes. A stream has some 300 bytes for each token.
+pub const MODEL_RESPONSE_BYTES: usize = 64 << 20;
+/// Largest event of such a stream, and longest text of an answer, in bytes.
+pub const MODEL_EVENT_BYTES: usize = 4 << 20;
+/// Most calls and other parts of one answer.
+pub const MODEL_ANSWER_PARTS: usize = 4_096;
+/// Bytes of a provider's error response that are read.
+pub const MODEL_ERROR_BYTES: usize = 64 << 10;
+/// Most tokens of the answer when a model is tried.
+pub const MODEL_TRY_TOKENS: u64 = 1_024;
+/// How long a call waits for the budget of a label while only calls in progress are in its way.
+pub const LABEL_BUDGET_WAIT: Duration = Duration::from_secs(30);
+/// How often it checks that budget meanwhile.
+pub const LABEL_BUDGET_POLL: Duration = Duration::from_millis(100);
+/// Tries to write a budget that other nodes change at the same time.
+pub const LABEL_BUDGET_TRIES: u32 = 200;
+/// Locks that keep the calls of one node from competing for the same budget.
+pub const LABEL_BUDGET_LOCKS: usize = 64;

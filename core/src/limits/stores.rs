@@ -1,0 +1,76 @@
+//! Bounds of tables, stored plans, and each kind of store.
+
+use std::time::Duration;
+
+/// Most rows of one table.
+pub const TABLE_ROWS: usize = 100_000;
+/// Bytes of all rows of one table, keys included.
+pub const TABLE_BYTES: usize = 256 << 20;
+/// Longest key of a row, and longest idempotency key of a write of rows, in bytes.
+pub const ROW_KEY_BYTES: usize = 512;
+/// Largest row, in bytes of JSON text.
+pub const ROW_BYTES: usize = 64 << 10;
+/// Most rows that one write may name.
+pub const WRITE_ROWS: usize = 1_000;
+/// Largest write of rows, in bytes of the rows and of the remembered result. The largest stored plan
+/// fits, whose text may double when it is escaped.
+pub const WRITE_BYTES: usize = 2 * STORED_PLAN_BYTES + (1 << 20);
+/// Most receipts of writes to one table that no run made; the oldest are forgotten first.
+pub const LOOSE_RECEIPTS: usize = 10_000;
+/// Largest stored plan, in bytes of JSON text.
+pub const STORED_PLAN_BYTES: usize = 4 << 20;
+/// Stored plans that one plan may use, with those that they use.
+pub const USED_PLANS: usize = 100;
+/// How often a stored plan is read again that another request replaces meanwhile.
+pub const STORED_PLAN_READS: u32 = 10;
+/// Stored plans among which the one nearest to an unknown name is looked for.
+pub const STORED_PLANS_COMPARED: usize = 1_000;
+/// How often a run is looked for again that moves, meanwhile, from one part of the store to another.
+pub const MOVED_RUN_TRIES: usize = 100;
+/// How often a write is tried again while the disk has no room for it.
+pub const SPACE_PAUSE: Duration = Duration::from_millis(200);
+/// Files of history that a reader keeps open.
+pub const HISTORY_FILES: usize = 32;
+/// Threads of the embedded store that write payloads, each for one run at a time.
+pub const PAYLOAD_WRITERS: usize = 4;
+/// Files of payloads that one of them has open at a time.
+pub const PAYLOAD_FILES: usize = 16;
+
+/// Connections of a node to PostgreSQL that write; each has a part of the shards.
+pub const STORE_WRITERS: usize = 2;
+/// Connections of a node to PostgreSQL for reading, at most.
+pub const STORE_READERS: usize = 4;
+/// Messages that wait for the connection to one member of a replicated store; more are dropped, and sent again.
+pub const LINK_MESSAGES: usize = 1_024;
+/// Bytes of received messages that wait for the thread of the replicated log; more are dropped.
+pub const INBOX_BYTES: usize = 256 << 20;
+/// Most members of a replicated store that vote. Further ones only keep a copy.
+pub const VOTERS: usize = 5;
+/// Most rows of one statement that writes to the journal; beyond that a commit costs more than it
+/// shares (measured).
+pub const STATEMENT_ROWS: usize = 512;
+/// Most bytes of events of one statement; a larger batch goes alone.
+pub const STATEMENT_BYTES: usize = 1 << 20;
+/// Most bytes of payloads of one statement; a batch with more sends them ahead of its events.
+pub const STATEMENT_PAYLOAD_BYTES: usize = 4 << 20;
+/// Most rows of tables that one statement names.
+pub const STATEMENT_TABLE_ROWS: usize = 5_000;
+/// First pause before a statement that was not answered is sent again; it doubles each time up to
+/// [`STORE_PAUSE_MAX`], or to an eighth of a lease where that is less. Tries end with the lease.
+pub const STORE_PAUSE: Duration = Duration::from_millis(20);
+/// Longest pause before a statement is sent again.
+pub const STORE_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How often a row is sent again while the database cannot tell whether it is there: an earlier, lost
+/// statement is just ending.
+pub const UNCLEAR_TRIES: usize = 50;
+/// Unfinished runs that are read from PostgreSQL at a time.
+pub const RESTORE_PAGE: usize = 1_000;
+/// Ended runs that wait to be made readable for SQL, and long ones that wait to be merged; what does
+/// not fit is left for a sweep of its shard, or for the next time.
+pub const HISTORY_WAITING: usize = 50_000;
+/// Ended runs that one statement makes readable for SQL.
+pub const HISTORY_BATCH: usize = 64;
+/// Old runs that one statement removes.
+pub const RETIRE_BATCH: i64 = 500;
+/// Bytes of payloads after which a statement removes no further ones.
+pub const RETIRE_PAYLOAD_BYTES: i64 = 64 << 20;

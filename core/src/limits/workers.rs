@@ -1,0 +1,98 @@
+//! Bounds of workers and MCP servers.
+
+use std::time::Duration;
+
+/// Tools that workers may declare.
+pub const DECLARED_TOOLS: usize = 1_000;
+/// Declared tools that metrics name; the label of further ones is `other`.
+pub const LABELED_TOOLS: usize = 200;
+/// Schemas of a declared tool that are kept for workers of earlier versions.
+pub const KEPT_SCHEMAS: usize = 4;
+/// Tries to store a declaration that others change at the same time.
+pub const DECLARE_TRIES: u32 = 20;
+/// How often nodes compare their declarations.
+pub const DECLARATION_SYNC: Duration = Duration::from_secs(5);
+/// Bytes of the id of a session, and of the label of a worker.
+pub const WORKER_NAME_BYTES: usize = 128;
+/// Sessions of workers that a node remembers.
+pub const WORKER_SESSIONS: usize = 50_000;
+/// How long a silent session without tasks is remembered.
+pub const SESSION_MEMORY: Duration = Duration::from_secs(60);
+/// Tasks of one tool and node that workers may hold at once.
+pub const HELD_TASKS: usize = 100_000;
+/// Tasks in one answer to a worker.
+pub const ANSWER_TASKS: usize = 1_000;
+/// Bytes of inputs after which a node adds no task to an answer.
+pub const ANSWER_INPUT_BYTES: usize = 3 << 20;
+/// The largest input that is sent with its task.
+pub const TASK_INPUT_BYTES: usize = 512 << 10;
+/// How long a worker may be silent, unless its tool declares another time.
+pub const TASK_LEASE: Duration = Duration::from_secs(15);
+/// The shortest lease; also that of repeatable tasks after their worker's connection was closed.
+pub const SHORTEST_LEASE: Duration = Duration::from_secs(3);
+/// Heartbeats that a worker sends within a lease.
+pub const HEARTBEATS: u32 = 3;
+/// A task that ends within this time needs no event beside its start and its end.
+pub const QUICK_TASK: Duration = Duration::from_secs(1);
+/// How often leases and deadlines of tasks are checked.
+pub const TASK_SWEEP: Duration = Duration::from_millis(100);
+/// After a node has stood still for so long, the leases of tasks begin again.
+pub const NODE_PAUSE: Duration = Duration::from_secs(2);
+/// How long a question that carries results waits for tasks.
+pub const RESULT_WAIT: Duration = Duration::from_millis(50);
+/// Acknowledged results that a node recognizes without its store, at least.
+pub const ACKNOWLEDGED_TASKS: usize = 16_384;
+/// Unknown tasks of one request that are looked up in the store.
+pub const TASK_LOOKUPS: usize = 16;
+/// How long a request waits for that.
+pub const TASK_LOOKUP_WAIT: Duration = Duration::from_millis(250);
+/// How long a worker's request waits for another node to note it.
+pub const VISIT_WAIT: Duration = Duration::from_secs(1);
+
+/// Tasks that a worker of the client crate, such as `crane work`, carries out at once.
+pub const WORKER_PARALLEL: usize = 256;
+/// How long its questions wait while it holds no task.
+pub const QUESTION_WAIT: Duration = Duration::from_secs(20);
+/// First pause before it repeats a request; it doubles each time up to [`WORKER_PAUSE_MAX`].
+pub const WORKER_PAUSE: Duration = Duration::from_millis(50);
+/// Longest such pause, before jitter; well below [`SHORTEST_LEASE`].
+pub const WORKER_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// How long `crane work` lets its commands finish after SIGTERM; with its close, less than `docker stop` waits.
+pub const WORKER_GRACE: Duration = Duration::from_secs(7);
+/// How long a worker may take to release its tasks and close its session.
+pub const WORKER_CLOSE: Duration = Duration::from_secs(2);
+/// Bytes of a line in the log of a worker, and of the message of its errors.
+pub const WORKER_LINE_BYTES: usize = 8 << 10;
+/// Bytes that a command of `crane work` may print.
+pub const COMMAND_OUTPUT_BYTES: usize = 64 << 20;
+/// Processes that a node starts for one worker.
+pub const WORKER_INSTANCES: u64 = 256;
+/// How long plans wait for these workers to declare their tools.
+pub const WORKER_START: Duration = Duration::from_secs(30);
+/// Failed starts of such a worker after which plans wait no longer.
+pub const WORKER_STARTS: u64 = 4;
+/// How long a node that starts waits for the tools of an MCP server. It takes 10 s to recognize an old server that
+/// ignores unknown requests.
+pub const MCP_STARTUP_WAIT: Duration = Duration::from_secs(12);
+/// How long an MCP server may take to start; package managers download it first.
+pub const MCP_CONNECT: Duration = Duration::from_secs(120);
+/// How often the tools of an MCP server are listed again, and how long that may take.
+pub const MCP_REFRESH: Duration = Duration::from_secs(30);
+/// How long an MCP server gets for each stage of its end, and to come back for a dry run.
+pub const MCP_GRACE: Duration = Duration::from_secs(1);
+/// How often a broken response stream of an MCP server is resumed.
+pub const MCP_RESUMES: usize = 2;
+/// A longer line of an MCP server is not collected for repair, but passed on in pieces.
+pub const MCP_REPAIRED_BYTES: usize = 64 << 20;
+/// Calls of one MCP server that run at once.
+pub const MCP_CALLS: usize = 64;
+/// Tools of one MCP server, and entries of a list that Crane's own MCP server reads.
+pub const MCP_TOOLS: usize = 1_000;
+/// Longest name of a tool at its MCP server, in bytes.
+pub const MCP_NAME_BYTES: usize = 128;
+/// How long a tool of Crane's MCP server waits for a run by default; many clients give up after a minute.
+pub const MCP_WAIT: Duration = Duration::from_secs(30);
+/// Shortest and longest pause between two looks at that run.
+pub const MCP_POLL: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
+/// How long `crane run` waits for an unknown tool although all its workers ask for tasks.
+pub const LATE_DECLARATION: Duration = Duration::from_secs(3);

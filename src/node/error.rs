@@ -1,0 +1,41 @@
+//! The reasons for which a node does not open.
+
+use crane_actors::runtime::StartError;
+
+use crate::cluster;
+
+/// Why a node did not open.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The store refused, such as a directory that another process holds.
+    #[error(transparent)]
+    Store(#[from] crane_store::Error),
+    /// The supervision tree did not start.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// The system refused a thread.
+    #[error("the store cannot be opened: {0}")]
+    Thread(String),
+    /// The runs are where nodes share them.
+    #[error(
+        "the runs are in PostgreSQL (store.url), where only serving nodes work: ask one of them with \
+         --server"
+    )]
+    Shared,
+    /// The database was not reachable for as long as a node waits for it.
+    #[error("{error}; it was tried for {patience}")]
+    Away {
+        /// How long that was, for people.
+        patience: String,
+        /// The last error of the store.
+        error: crane_store::Error,
+    },
+    /// There is such a node already.
+    #[error(
+        "a node called {0} is alive in this cluster already; give this one another name (node.name)"
+    )]
+    NameTaken(String),
+    /// The cluster.
+    #[error(transparent)]
+    Cluster(#[from] cluster::StartError),
+}
