@@ -53,7 +53,7 @@ impl ractor::Message for StepMsg {}
 /// An attempt that is to be made.
 #[derive(Debug)]
 pub(crate) struct Work {
-    /// The term of the run's shard, if it depends on a lease.
+    /// The term of the run's shard; `None` for a self-test.
     pub(crate) term: Option<Arc<ShardTerm>>,
     /// `None` when the node has no such tool (any more).
     pub(crate) tool: Option<Arc<ToolEntry>>,
@@ -221,10 +221,8 @@ impl Work {
             wait_limit: self.wait_limit(services),
         };
         let mut text = self.followers.text(&origin);
-        let called = models::call(services, self.term.as_deref(), call, how, &mut |piece| {
-            text.push(piece)
-        })
-        .await;
+        let term = self.term.as_deref().filter(|term| term.is_leased());
+        let called = models::call(services, term, call, how, &mut |piece| text.push(piece)).await;
         let waited = self.scheduled.elapsed().saturating_sub(called.took);
         services.metrics.schedule_to_start.record(waited);
         Report {

@@ -10,7 +10,7 @@
 //! an old one writes under the old epoch or not at all, and starts nothing.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
+
 use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -40,7 +40,7 @@ pub(crate) struct ShardTerm {
     /// Runs to take up first.
     hot: Vec<RunId>,
     stage: AtomicU8,
-    ended: Notify,
+    advanced: Notify,
     /// Runs that have an actor, are being loaded or wait for a restart.
     load: AtomicU32,
 }
@@ -52,7 +52,7 @@ impl ShardTerm {
             lease,
             hot,
             stage: AtomicU8::new(Stage::Open as u8),
-            ended: Notify::new(),
+            advanced: Notify::new(),
             load: AtomicU32::new(0),
         }
     }
@@ -128,11 +128,22 @@ impl ShardTerm {
 
     /// Resolves when the term is over.
     pub(crate) async fn over(&self) {
-        let mut ended = pin!(self.ended.notified());
-        // Subscribes before it checks, so that an end in between is not missed.
-        ended.as_mut().enable();
-        if !self.is_over() {
-            ended.await;
+        self.reached(Stage::Over).await;
+    }
+
+    /// Resolves when no step starts any more.
+    pub(crate) async fn closing(&self) {
+        self.reached(Stage::Closing).await;
+    }
+
+    async fn reached(&self, stage: Stage) {
+        loop {
+            // Subscribes before it checks, so that a change in between is not missed.
+            let advanced = self.advanced.notified();
+            if self.is_past(stage) {
+                return;
+            }
+            advanced.await;
         }
     }
 
@@ -148,9 +159,7 @@ impl ShardTerm {
 
     /// From here on nothing is done or written. Returns whether that is new.
     pub(crate) fn end(&self) -> bool {
-        let is_new = self.advance(Stage::Over);
-        self.ended.notify_waiters();
-        is_new
+        self.advance(Stage::Over)
     }
 
     /// Learns from the outcome of a write: when this node does not own the shard any more, the term
@@ -177,7 +186,9 @@ impl ShardTerm {
     }
 
     fn advance(&self, stage: Stage) -> bool {
-        self.stage.fetch_max(stage as u8, Ordering::AcqRel) < stage as u8
+        let is_new = self.stage.fetch_max(stage as u8, Ordering::AcqRel) < stage as u8;
+        self.advanced.notify_waiters();
+        is_new
     }
 }
 

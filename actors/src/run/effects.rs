@@ -89,7 +89,7 @@ impl RunState {
         }
         let since = tokio::time::Instant::now();
         let work = Box::new(Work {
-            term: self.term.if_leased(),
+            term: Some(self.term.clone()),
             tool,
             run: self.run.id,
             start,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crane_core::event::Event;
 use crane_core::tool::ErrorKind;
 use crane_core::{RunId, RunStatus};
+use serde_json::json;
 
 use super::member::{Member, SHARD, id, two_steps, with_id};
 use super::{chain, one};
@@ -87,6 +88,39 @@ async fn a_step_that_ends_in_time_counts_the_next_starts_elsewhere() {
     assert_eq!(second.node.ended(last).await.status(), RunStatus::Completed);
     assert_eq!(second.node.world.calls_of("first"), 1);
     assert!(!second.node.names(run).await.contains(&"step_attempt_lost"));
+}
+
+#[tokio::test]
+async fn an_at_most_once_call_that_only_waits_runs_elsewhere() {
+    let first = Member::start().await;
+    let fence = first.open(&[]).await;
+    // These two have all permits.
+    first.begin(id(0), one("block")).await;
+    first.begin(id(1), one("block")).await;
+    let step = json!({ "id": "pay", "tool": "block", "delivery": "at_most_once" });
+    let run = first.submit(id(2), json!({ "steps": [step] })).await;
+    let is_waiting = || {
+        first
+            .node
+            .runtime
+            .tools()
+            .iter()
+            .any(|tool| tool.own.waiting > 0)
+    };
+    while !is_waiting() {
+        tokio::task::yield_now().await;
+    }
+    let hot = first
+        .node
+        .runtime
+        .close_shard(fence, Duration::from_millis(200))
+        .await;
+
+    let second = first.peer().await;
+    second.node.world.open.add_permits(3);
+    second.open(&hot).await;
+    assert_eq!(second.node.ended(run).await.status(), RunStatus::Completed);
+    assert_eq!(second.node.world.calls_of("pay"), 1);
 }
 
 #[tokio::test]

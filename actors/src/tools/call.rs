@@ -103,7 +103,14 @@ pub(crate) async fn call(
                 let origin = call.origin.as_ref();
                 let _shown = origin.map(|of| services.waiting.enter(of, gated, &endpoint));
                 let wait_limit = call.wait_limit.after(begun.elapsed());
-                Box::pin(admit(services, term, gated, &endpoint, 0, wait_limit)).await
+                Box::pin(async {
+                    tokio::select! {
+                        biased;
+                        refused = closing(term) => Err(refused),
+                        admitted = admit(services, term, gated, &endpoint, 0, wait_limit) => admitted,
+                    }
+                })
+                .await
             }
         };
         let permit = match admitted {
@@ -135,6 +142,19 @@ pub(crate) async fn call(
     }
 }
 
+/// Ends the wait of a call when its shard closes. If it were cut off later, nobody could tell that it has had no effect.
+async fn closing(term: Option<&ShardTerm>) -> Refused {
+    match term {
+        Some(term) => term.closing().await,
+        None => std::future::pending().await,
+    }
+    let message = "the tool was not called before the node stopped or handed the run over";
+    Refused::for_now(
+        ToolError::new(ErrorKind::Unavailable, message),
+        Duration::ZERO,
+    )
+}
+
 /// Calls the tool with the permit.
 async fn once(
     services: &Services,
@@ -147,7 +167,7 @@ async fn once(
     let context = CallContext {
         origin: call.origin.clone(),
         store: services.store.clone(),
-        fence: term.map(ShardTerm::fence),
+        fence: term.filter(|term| term.is_leased()).map(ShardTerm::fence),
         now: services.clock.now(),
         trace: call.trace,
         followers: call.followers.clone(),

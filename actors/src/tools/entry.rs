@@ -79,7 +79,7 @@ pub(crate) struct Refused {
 
 impl Refused {
     /// The step is to come back after this time.
-    fn for_now(error: ToolError, sleep: Duration) -> Self {
+    pub(super) fn for_now(error: ToolError, sleep: Duration) -> Self {
         Self {
             error: ToolError {
                 retry_after: Some(sleep),
