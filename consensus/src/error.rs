@@ -12,8 +12,8 @@ pub enum Error {
     Io(#[from] io::Error),
     /// Bytes that were synced are damaged or missing.
     #[error(
-        "the replicated log is damaged in segment {segment} at offset {offset}: {detail}; \
-         empty the directory and add the node as a new member"
+        "the replicated log is damaged in {segment:012}.log at offset {offset}: {detail}; \
+         move the node's data directory aside and start it again, and it copies the runs of the other members"
     )]
     Corrupt {
         /// The id of the segment.
@@ -85,7 +85,7 @@ pub enum MessageError {
     /// This member has lost entries that it had confirmed, for example by a restore from a copy.
     #[error(
         "missing entry {0}, which this member has confirmed; \
-         empty the directory and add the node as a new member"
+         move the node's data directory aside and start it again, and it copies the runs of the other members"
     )]
     LostEntry(u64),
     /// The state machine cannot restore the leader's snapshot. The caller gets the state in another

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use clap::Args;
 use crane_actors::clock::Clock;
 use crane_store::embedded::{self, Finding, Report};
-use crane_store::postgres;
+use crane_store::{postgres, replicated};
 use serde_json::{Value, json};
 
 use super::failure::{FAILED, Failure};
@@ -103,14 +103,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 
 fn files(path: &Path) -> Result<Checked, Failure> {
     session::require(path)?;
+    let mut report = embedded::verify(path)?;
     if embedded::is_replicated(path) {
         output::note(
-            "this is a member of a cluster; if it was killed, its last writes are only in its log, which is not checked",
+            "this is a member of a cluster; if it was killed, the numbers lack its last writes",
         );
+        report.findings.extend(replicated::verify_log(path)?);
     }
     Ok(Checked {
         place: path.display().to_string(),
-        report: embedded::verify(path)?,
+        report,
         medium: Medium::Files,
     })
 }

@@ -41,7 +41,7 @@ use crane_core::NodeName;
 use crate::embedded;
 use crate::leases::LEASE_TTL;
 pub use network::{Connection, Network, Stream};
-pub use offline::{LogPosition, backup, inspect, recover};
+pub use offline::{LogPosition, backup, inspect, recover, verify_log};
 pub use store::ReplicatedStore;
 
 /// Default of [`Options::log_bytes`].

@@ -46,7 +46,7 @@ struct Node {
 
 /// A port that was free a moment ago. It is below those that the system hands out, and no other test of this process
 /// gets it, so it also stays free while its node is down.
-fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let next =
         || 20_000 + (std::process::id() * 101 + TAKEN.fetch_add(1, Ordering::Relaxed)) % 12_000;

@@ -130,9 +130,10 @@ impl EmbeddedStore {
         lock(&self.shared.rows).data.row(&Table::shared(TABLE), key)
     }
 
-    /// The horizon that this node's retention asks for.
-    pub(crate) fn wanted_horizon(&self) -> Timestamp {
-        self.behind().map_or(horizon::NONE, Behind::wanted)
+    /// The horizon that this node's retention asks for, and when it has asked by this node's clock.
+    pub(crate) fn wanted_horizon(&self) -> (Timestamp, Timestamp) {
+        self.behind()
+            .map_or((horizon::NONE, horizon::NONE), Behind::wanted)
     }
 
     /// Continues with the horizon of the last command, which the file may lack after a crash.

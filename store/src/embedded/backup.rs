@@ -1,15 +1,21 @@
 //! Backups: a copy of a store in a directory of its own, and the way back.
 //!
-//! `FORMAT` is written last, so a directory that has it is complete.
+//! `FORMAT` is written last, so a directory that has it was complete. `FILES` shows whether it still is after it was
+//! moved or copied; opening the backup as a store removes that list.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::applier::STAGING;
 use super::copy::{self, Receiver, Sender};
-use super::layout::{PARTS, is_replicated, is_store, remove_all, write_format};
-use super::{EmbeddedStore, horizon, verify};
+use super::layout::{
+    At, PARTS, create_private, is_replicated, is_store, remove_all, replace_file, write_format,
+};
+use super::{EmbeddedStore, Finding, horizon, verify};
 use crate::{Backup, Error};
+
+/// The list of a backup's files: on each line the bytes, a space, and the path.
+pub(super) const FILES: &str = "FILES";
 
 /// Writes a backup of `store` into `to`.
 pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, Error> {
@@ -19,12 +25,13 @@ pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, 
         let size = transfer(outgoing.dir(), &to, |_| true);
         let written = size.and_then(|size| {
             copy::complete(&to)
+                .and_then(|()| list_files(&to))
                 .and_then(|()| write_format(&to, false))
                 .map(|()| size)
         });
         if written.is_err() {
             // It may have filled the disk. The directory was empty before.
-            for part in PARTS.into_iter().chain([STAGING, horizon::FILE]) {
+            for part in PARTS.into_iter().chain([STAGING, FILES, horizon::FILE]) {
                 let _ = remove_all(&to.join(part));
             }
         }
@@ -32,6 +39,44 @@ pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, 
     });
     let died = |_| Err(Error::Unavailable("the backup was interrupted".into()));
     written.await.unwrap_or_else(died)
+}
+
+fn list_files(dir: &Path) -> Result<(), Error> {
+    let mut list = String::new();
+    for part in PARTS {
+        for path in copy::files_in(&dir.join(part))? {
+            let bytes = fs::metadata(&path).at("cannot read", &path)?.len();
+            list += &format!(
+                "{bytes} {}\n",
+                path.strip_prefix(dir).unwrap_or(&path).display()
+            );
+        }
+    }
+    replace_file(&dir.join(FILES), &list)
+}
+
+/// The files of a backup that are missing or have another size; none for any other store.
+pub(super) fn missing_files(dir: &Path) -> Result<Vec<Finding>, Error> {
+    let path = dir.join(FILES);
+    if !path.exists() {
+        return Ok(Vec::new());
+    }
+    let finding = |line: &str| {
+        let (bytes, name) = line.split_once(' ')?;
+        let detail = match fs::metadata(dir.join(name)).map(|found| found.len()) {
+            Ok(found) if found.to_string() == bytes => return None,
+            Ok(found) => format!("it has {found} bytes, and had {bytes} when the backup was made"),
+            Err(error) => format!("it is part of the backup, but cannot be read: {error}"),
+        };
+        Some(Finding {
+            file: dir.join(name).display().to_string(),
+            offset: None,
+            run: None,
+            detail,
+        })
+    };
+    let list = fs::read_to_string(&path).at("cannot read", &path)?;
+    Ok(list.lines().filter_map(finding).collect())
 }
 
 /// Verifies the backup in `backup` and copies it into `dir`, which must be empty or missing. Blocks.
@@ -62,6 +107,9 @@ pub fn restore(backup: &Path, dir: &Path) -> Result<Backup, Error> {
             .any(|part| name.starts_with(part))
     };
     let size = transfer(backup, dir, is_content)?;
+    for part in PARTS {
+        create_private(&dir.join(part))?;
+    }
     write_format(dir, false)?;
     Ok(size)
 }

@@ -15,7 +15,6 @@ use std::fs::File;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::MutexGuard;
-use std::sync::atomic::{AtomicI64, Ordering};
 
 use crane_core::{Json, Timestamp};
 
@@ -38,8 +37,8 @@ pub(crate) struct Behind {
     written: Mutex<Written>,
     /// Held by the applier for a whole command.
     pub(crate) pending: Mutex<Pending>,
-    /// The horizon that this node's retention asks for.
-    wanted: AtomicI64,
+    /// The horizon that this node's retention asks for, and the time that it has computed it from.
+    wanted: Mutex<(Timestamp, Timestamp)>,
 }
 
 /// The journal, and the frames that it has not taken yet.
@@ -90,7 +89,7 @@ impl Behind {
                 horizon,
             }),
             pending: Mutex::new(pending),
-            wanted: AtomicI64::new(horizon::NONE.0),
+            wanted: Mutex::new((horizon::NONE, horizon::NONE)),
         }
     }
 
@@ -141,15 +140,14 @@ impl Behind {
         lock(&self.written).horizon
     }
 
-    /// Notes the horizon that retention asks for, if any.
-    pub(crate) fn ask_for(&self, horizon: Option<Timestamp>) {
-        self.wanted
-            .store(horizon.unwrap_or(horizon::NONE).0, Ordering::Relaxed);
+    /// Notes the horizon that retention asks for at `now`, if any.
+    pub(crate) fn ask_for(&self, horizon: Option<Timestamp>, now: Timestamp) {
+        *lock(&self.wanted) = (horizon.unwrap_or(horizon::NONE), now);
     }
 
-    /// The horizon that retention has last asked for.
-    pub(crate) fn wanted(&self) -> Timestamp {
-        Timestamp(self.wanted.load(Ordering::Relaxed))
+    /// The horizon that retention has last asked for, and when by this node's clock.
+    pub(crate) fn wanted(&self) -> (Timestamp, Timestamp) {
+        *lock(&self.wanted)
     }
 }
 

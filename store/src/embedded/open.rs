@@ -69,6 +69,7 @@ impl EmbeddedStore {
         let metrics = Metrics::default();
         let begun = (options.now)();
         copy::remove_leftovers(&options.dir)?;
+        super::layout::remove_all(&options.dir.join(super::backup::FILES))?;
         let recovered = recovery::recover(&layout, options)?;
         let unfinished = recovered.catalog.count_unfinished();
         let horizon = recovered.horizon.unwrap_or(horizon::NONE);

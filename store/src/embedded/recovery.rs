@@ -217,22 +217,7 @@ impl Replay {
         let mut found = scan::scan(dir, ids, Some(cursor.lsn), |segment, offset, frame| {
             self.frame(dir, segment, offset, frame)
         })?;
-        if found.damage.is_some() {
-            return Ok(found);
-        }
-        let reached = found.next_lsn.unwrap_or(cursor.lsn);
-        let starts_late = ids.first().is_some_and(|id| *id != cursor.segment);
-        if starts_late || reached < cursor.reaches {
-            let (segment, offset) = found.end.unwrap_or((cursor.segment, 0));
-            found.damage = Some(scan::Damage {
-                segment,
-                offset,
-                detail: format!(
-                    "the journal ends before record {}, which the snapshots rely on",
-                    cursor.reaches.max(reached + 1)
-                ),
-            });
-        }
+        found.expect(cursor, ids);
         Ok(found)
     }
 

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use super::frame::{self, Bad, Frame};
 use super::layout::{At, sync_dir};
 use super::segments;
+use super::snapshots::Cursor;
 use crate::Error;
 
 /// Where the journal was found to be damaged.
@@ -57,6 +58,25 @@ pub(crate) struct Found {
     pub(crate) first_lsns: Vec<(u32, u64)>,
     /// Damage, at which reading stopped.
     pub(crate) damage: Option<Damage>,
+}
+
+impl Found {
+    /// Notes it as damage if the segments `ids` lack records that the snapshots with this cursor rely on.
+    pub(crate) fn expect(&mut self, cursor: Cursor, ids: &[u32]) {
+        let reached = self.next_lsn.unwrap_or(cursor.lsn);
+        let starts_late = ids.first().is_some_and(|id| *id > cursor.segment);
+        if self.damage.is_none() && (starts_late || reached < cursor.reaches) {
+            let (segment, offset) = self.end.unwrap_or((cursor.segment, 0));
+            self.damage = Some(Damage {
+                segment,
+                offset,
+                detail: format!(
+                    "the journal ends before record {}, which the snapshots rely on",
+                    cursor.reaches.max(reached + 1)
+                ),
+            });
+        }
+    }
 }
 
 /// Reads the segments `ids`, ascending, and hands each valid frame to `visit` with its segment and

@@ -17,8 +17,8 @@ use super::layout::{At, Layout};
 use super::live::RunMap;
 use super::payloads::{PayloadDir, file};
 use super::record::{self, Image, Record};
-use super::snapshots::Snapshots;
-use super::{export, horizon, scan, segments};
+use super::snapshots::{Cursor, Snapshots};
+use super::{backup, export, horizon, scan, segments};
 use crate::named::NamedPayloads;
 use crate::{Error, codec, history};
 use copy::{copy_dir, copy_place};
@@ -63,6 +63,7 @@ pub struct Report {
 pub fn verify(dir: &Path) -> Result<Report, Error> {
     let layout = Layout::inspect(dir)?;
     let mut check = Check::default();
+    check.report.findings = backup::missing_files(dir)?;
     check.history(&layout.history(), horizon::read(dir)?)?;
     check.snapshots(&layout.snapshots())?;
     check.exports(&layout.export())?;
@@ -119,6 +120,8 @@ struct Check {
     in_journal: RunMap<InJournal>,
     named: NamedPayloads,
     epoch: Epoch,
+    /// That of the snapshots, if they can be read.
+    cursor: Option<Cursor>,
 }
 
 impl Check {
@@ -194,6 +197,10 @@ impl Check {
         let copy = copy_place();
         let outcome = copy_dir(dir, &copy).and_then(|()| {
             let snapshots = Snapshots::open(&copy)?;
+            self.cursor = snapshots
+                .contents()
+                .ok()
+                .and_then(|contents| contents.cursor);
             snapshots.check_all(|row| match row {
                 Ok((run, image)) => self.snapshot(dir, run, &image),
                 Err(error) => self.find(dir, None, None, error.to_string()),
@@ -254,7 +261,10 @@ impl Check {
             Ok(())
         });
         match scanned {
-            Ok(found) => {
+            Ok(mut found) => {
+                if let Some(cursor) = self.cursor {
+                    found.expect(cursor, &ids);
+                }
                 if let Some(damage) = found.damage {
                     self.damage(damage.into_error(dir))?;
                 }

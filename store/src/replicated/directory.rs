@@ -64,7 +64,7 @@ impl NodeFile {
     }
 }
 
-fn log_dir(root: &Path) -> PathBuf {
+pub(super) fn log_dir(root: &Path) -> PathBuf {
     root.join("replica")
 }
 

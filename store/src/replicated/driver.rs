@@ -18,6 +18,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crane_consensus::{FileDisk, MemberId, Members, MessageError, Replica, Role};
+use crane_core::Timestamp;
 use tokio::sync::oneshot;
 
 use super::directory::{self, name_and_address};
@@ -88,6 +89,8 @@ struct Peer {
     /// Where it is now, which may differ from what the log has.
     address: Option<String>,
     heard_at: Duration,
+    /// Its clock in its last hello, and when that arrived.
+    clock: Option<(Timestamp, Duration)>,
 }
 
 /// The state of the thread. All times are those of [`boot_time`].
@@ -113,6 +116,8 @@ struct Driver {
     refused_since: Option<Duration>,
     /// The move of the horizon that is in progress.
     retiring: Option<oneshot::Receiver<Result<Outcome, Error>>>,
+    /// When the clocks of the others may be read again.
+    clocks_at: Duration,
     /// `None` while a survey is in progress.
     survey_at: Option<Duration>,
     pruned_at: Duration,
@@ -144,6 +149,7 @@ impl Driver {
             report: Report::default(),
             refused_since: None,
             retiring: None,
+            clocks_at: now,
             survey_at: Some(now),
             pruned_at: now,
             last_index: 0,
@@ -282,7 +288,7 @@ impl Driver {
         if self.leader().is_some() {
             self.led_at = self.now;
         } else {
-            self.look_for_leader();
+            self.survey();
         }
         self.shared
             .is_cut_off

@@ -149,7 +149,11 @@ pub(super) async fn dial(shared: &Shared, address: &str) -> io::Result<(Greeted,
 
 async fn greet(shared: &Shared, connection: Connection) -> io::Result<(Greeted, Arc<Hello>)> {
     let mut connection = BufStream::with_capacity(BUFFER_BYTES, BUFFER_BYTES, connection);
-    let mine = protocol::encode(&*lock(&shared.hello));
+    let now = Some((shared.options.local.now)().0);
+    let mine = protocol::encode(&Hello {
+        now,
+        ..lock(&shared.hello).clone()
+    });
     protocol::send(&mut connection, HELLO, &mine).await?;
     let (HELLO, body) = protocol::read(&mut connection).await? else {
         return Err(io::Error::other("missing hello"));

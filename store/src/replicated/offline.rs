@@ -1,17 +1,17 @@
 //! What an operator does with the directory of a stopped member. All of it blocks.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 
-use crane_consensus::{LogInfo, Replica};
+use crane_consensus::{Error as LogError, LogInfo, Replica};
 use crane_core::NodeName;
 
 use super::LOG_BYTES;
 use super::directory::{self, NodeFile, name_and_address};
 use super::machine::Machine;
 use crate::embedded::layout::Layout;
-use crate::embedded::{self, EmbeddedStore, is_replicated};
+use crate::embedded::{self, EmbeddedStore, Finding, is_replicated};
 use crate::engine::Engine;
 use crate::{Backup, Error, RunStore as _};
 
@@ -35,6 +35,30 @@ pub struct LogPosition {
 #[allow(clippy::needless_pass_by_value, reason = "as the other functions here")]
 pub fn inspect(local: embedded::Options) -> Result<LogPosition, Error> {
     position(&local, &read_log(&local)?)
+}
+
+/// Checks the log of a stopped member, and changes nothing. Returns its damage, if there is any.
+///
+/// # Errors
+/// [`Error::InUse`] while the node runs, [`Error::Unsuitable`] when the log cannot be read.
+pub fn verify_log(root: &Path) -> Result<Option<Finding>, Error> {
+    match try_read_log(root)? {
+        Ok(_) | Err(LogError::Missing) => Ok(None),
+        Err(LogError::Corrupt {
+            segment,
+            offset,
+            detail,
+        }) => Ok(Some(Finding {
+            file: directory::log_dir(root)
+                .join(format!("{segment:012}.log"))
+                .display()
+                .to_string(),
+            offset: Some(offset),
+            run: None,
+            detail: detail.to_owned(),
+        })),
+        Err(other) => Err(other.into()),
+    }
 }
 
 /// Makes a member the only one of a new cluster, after a majority is lost for good. **Writes that it has not received
@@ -116,11 +140,17 @@ fn read_log(local: &embedded::Options) -> Result<LogInfo, Error> {
         );
         return Err(Error::Unsuitable(problem.into()));
     }
-    let _lock = Layout::inspect(&local.dir)?;
+    Ok(try_read_log(&local.dir)??)
+}
+
+/// The outer error is that of the directory.
+fn try_read_log(root: &Path) -> Result<Result<LogInfo, LogError>, Error> {
+    let _lock = Layout::inspect(root)?;
+    let options = directory::log_options(LOG_BYTES)?;
     Ok(crane_consensus::inspect(
-        directory::open_disk(&local.dir)?,
-        &directory::log_options(LOG_BYTES)?,
-    )?)
+        directory::open_disk(root)?,
+        &options,
+    ))
 }
 
 fn position(local: &embedded::Options, log: &LogInfo) -> Result<LogPosition, Error> {

@@ -47,6 +47,8 @@ pub(super) struct Hello {
     pub(super) has_rows: bool,
     /// While it looks for a cluster: the ids of its seeds and itself, sorted, once all have responded.
     pub(super) founders: Vec<u64>,
+    /// Its clock when it sent this, in microseconds since 1970.
+    pub(super) now: Option<i64>,
 }
 
 /// A request to the leader or its response, with an id that the asking node has chosen.

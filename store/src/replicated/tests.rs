@@ -10,6 +10,7 @@ mod leases;
 mod members;
 mod network;
 mod random;
+mod retention;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -24,6 +24,27 @@ fn restores_the_backup_of_a_stopped_directory() {
 }
 
 #[test]
+fn refuses_a_backup_with_a_shortened_file() {
+    let home = Home::new();
+    complete_run(&home, "--data d");
+    for part in ["history", "journal"] {
+        crane(&home, &format!("store backup {part} --data d"), 0);
+        for file in std::fs::read_dir(home.path(part).join(part)).unwrap() {
+            std::fs::write(file.unwrap().path(), "").unwrap();
+        }
+        let refused = crane(&home, &format!("store restore {part} --data new"), 1);
+        assert!(refused.stderr.contains("it has 0 bytes"), "{refused:?}");
+    }
+    // In any other store, the snapshots show what the journal lacks.
+    std::fs::remove_file(home.path("journal/FILES")).unwrap();
+    let findings = crane(&home, "check --data journal", 1).stdout;
+    assert!(
+        findings.contains("which the snapshots rely on"),
+        "{findings}"
+    );
+}
+
+#[test]
 fn restores_the_backup_of_a_running_node() {
     let home = Home::new();
     let node = Serving::start(&home);

@@ -1,7 +1,7 @@
 //! Clusters with a replicated store: nodes are added, removed and lost.
 
 use std::fs::File;
-use std::net::TcpListener;
+
 use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
@@ -21,8 +21,7 @@ struct Node {
 }
 
 fn free_address() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().to_string()
+    format!("127.0.0.1:{}", crate::cluster::free_port())
 }
 
 impl Node {
@@ -171,6 +170,19 @@ fn the_printed_commands_recover_from_the_loss_of_two_nodes() {
     let id = complete_run(&c.home, &c.server());
     has_run(&c.home, &id, &c.server());
     a.kill();
+    eventually("the health of c names the lost voter", || {
+        let health = c.home.crane(&format!("health {}", c.server()));
+        (health.stdout + &health.stderr).contains("Only 2 of 3 voters")
+    });
+    crane(&a.home, "check", 0);
+    let segment = a.home.path("crane-data/replica/000000000001.log");
+    let file = std::fs::OpenOptions::new()
+        .write(true)
+        .open(segment)
+        .unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&file, b"damage", 50).unwrap();
+    let findings = crane(&a.home, "check", 1).stdout;
+    assert!(findings.contains("000000000001.log"), "{findings}");
     b.kill();
     eventually("c misses the majority and the others", || {
         let cluster = c.cluster();

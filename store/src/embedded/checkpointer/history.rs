@@ -168,11 +168,12 @@ impl Checkpointer {
         while self.history.retire_before(horizon, standing)? {
             removed = true;
         }
-        behind.ask_for(if removed {
+        let due = if removed {
             self.history.due_before(now, bytes)?
         } else {
             due
-        });
+        };
+        behind.ask_for(due, now);
         Ok(())
     }
 

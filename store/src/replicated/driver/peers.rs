@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crane_consensus::MemberId;
+use crane_core::Timestamp;
 use tokio::sync::oneshot;
 
 use super::reads::ADMISSION;
@@ -16,7 +17,7 @@ const REFUSED_FOR: Duration = Duration::from_secs(3);
 
 impl Driver {
     /// Greets all known nodes: they may have new addresses, admit this one, or show that it was removed.
-    pub(super) fn look_for_leader(&mut self) {
+    pub(super) fn survey(&mut self) {
         if self.survey_at.take_if(|due| *due <= self.now).is_none() {
             return;
         }
@@ -43,8 +44,10 @@ impl Driver {
             Peer {
                 address: Some(hello.address.clone()),
                 heard_at: self.now,
+                clock: hello.now.map(|now| (Timestamp(now), self.now)),
             },
         );
+        self.warn_of_clock(hello);
         let applied = self.replica.status().applied_index;
         let is_listed = hello.members.contains(&identity.member.get());
         let is_removed = if applied > 0 {

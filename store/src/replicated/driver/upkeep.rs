@@ -2,15 +2,22 @@
 
 use std::time::Duration;
 
+use crane_consensus::MemberId;
+use crane_core::Timestamp;
 use tokio::sync::oneshot;
 
 use super::Driver;
 use crate::embedded::horizon;
 use crate::replicated::command::Change;
+use crate::replicated::protocol::Hello;
 use crate::replicated::session::Job;
 
 /// After so long without a command, the journal catches up with the log.
 const QUIET: Duration = Duration::from_millis(500);
+/// Clocks that differ by less agree.
+const CLOCK_SKEW: Duration = Duration::from_secs(60);
+/// The pause between two surveys while the clocks disagree.
+const CLOCKS_PAUSE: Duration = Duration::from_secs(10);
 
 impl Driver {
     /// Has the journal catch up once commands have stopped, so that the directory of an idle node is complete.
@@ -23,23 +30,54 @@ impl Driver {
         }
     }
 
-    /// Proposes the horizon that the retention of this node asks for.
+    /// Proposes the horizon that the retention of this node asks for. It removes runs on all members, so a majority
+    /// must agree with the clock that it comes from.
     pub(super) fn move_horizon(&mut self) {
         self.retiring.take_if(|outcome| {
             !matches!(outcome.try_recv(), Err(oneshot::error::TryRecvError::Empty))
         });
-        let has_leader = self.leader().is_some();
-        let machine = self.replica.machine_mut();
-        let before = machine.local.wanted_horizon().0;
-        if has_leader
-            && self.retiring.is_none()
-            && before > machine.horizon().unwrap_or(horizon::NONE.0)
-        {
+        let machine = self.replica.machine();
+        let (Timestamp(before), asked_at) = machine.local.wanted_horizon();
+        let is_due = before > machine.horizon().unwrap_or(horizon::NONE.0);
+        if !is_due || self.leader().is_none() || self.retiring.is_some() {
+            return;
+        }
+        if self.has_majority_reached(asked_at) {
             let (responder, outcome) = oneshot::channel();
-            machine
-                .session
-                .push(Job::Change(Change::Retire { before }, responder));
+            let job = Job::Change(Change::Retire { before }, responder);
+            self.replica.machine_mut().session.push(job);
             self.retiring = Some(outcome);
+        } else if self.now >= self.clocks_at {
+            self.clocks_at = self.now + CLOCKS_PAUSE;
+            self.survey();
+        }
+    }
+
+    /// Whether the clocks of most voters have reached `time`, as far as their hellos show.
+    fn has_majority_reached(&self, time: Timestamp) -> bool {
+        let clock_of = |voter: MemberId| match voter == self.replica.identity().member {
+            true => Some((self.shared.options.local.now)()),
+            false => {
+                let (clock, read_at) = self.peers.get(&voter.get())?.clock?;
+                Some(clock.after(self.now - read_at))
+            }
+        };
+        let voters = || self.replica.members().voters();
+        let reached = voters()
+            .filter_map(clock_of)
+            .filter(|clock| clock.after(CLOCK_SKEW) >= time);
+        2 * reached.count() > voters().count()
+    }
+
+    pub(super) fn warn_of_clock(&self, hello: &Hello) {
+        let mine = (self.shared.options.local.now)().0;
+        let skew = Duration::from_micros(hello.now.map_or(0, |theirs| theirs.abs_diff(mine)));
+        if skew > CLOCK_SKEW {
+            tracing::warn!(
+                node = hello.node,
+                seconds = skew.as_secs(),
+                "the clock of another member differs; synchronize the clocks"
+            );
         }
     }
 }

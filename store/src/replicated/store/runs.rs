@@ -166,10 +166,10 @@ impl RunStore for ReplicatedStore {
             let (local, mut horizon) = (self.shared.local()?, horizon::NONE);
             loop {
                 local.checkpoint().await?;
-                if local.wanted_horizon() <= horizon {
+                if local.wanted_horizon().0 <= horizon {
                     return Ok(());
                 }
-                horizon = local.wanted_horizon();
+                horizon = local.wanted_horizon().0;
                 self.change(Change::Retire { before: horizon.0 }).await?;
             }
         })
