@@ -1,6 +1,7 @@
 """Sends tickets through examples/support, and kills processes while the company holds a call unanswered.
 
-`single` and `cluster` must keep every promise. `control` takes the safeguards away, and the checks must notice.
+`single`, `cluster` (three nodes with PostgreSQL) and `replicated` (three without a database) must keep every promise.
+`control` takes the safeguards away, and the checks must notice.
 """
 
 import http.client
@@ -25,7 +26,7 @@ import crane
 import postgres
 from fakes import web
 from fakes.company import Company
-from start import HERE, Node
+from start import HERE, Node, start
 
 BEGAN = time.monotonic()
 # The victim, and the call that has had its effect but no response when the victim dies.
@@ -91,9 +92,9 @@ class World(Company):
 class Desk:
     """The processes of the example, and the customers and people who use them."""
 
-    def __init__(self, folder, log, database):
+    def __init__(self, folder, log, database, replicated):
         self.folder, self.log, self.world, self.runs = folder, log, World(), {}
-        self.nodes = [Node(n, folder, database) for n in range(3 if database else 1)]
+        self.nodes = [Node(n, folder, database, replicated) for n in range(3 if database or replicated else 1)]
         self._requests = self._crashes = 0
         web.serve(web.COMPANY_PORT, self.world.respond)
         self.start_provider()
@@ -102,7 +103,7 @@ class Desk:
         config = self.variant("crane.toml", r"usd_per_day = .*", f"usd_per_day = {usd_per_day}")
         for node in self.nodes:
             node.environment["CRANE_CONFIG"] = str(config)
-        list(ThreadPoolExecutor().map(lambda node: node.start(self.log), self.nodes))
+        start(self.nodes, self.log)
 
     def variant(self, name, pattern, replacement):
         """Returns a copy of a file of the example with one change."""
@@ -141,7 +142,7 @@ class Desk:
     def restart(self, node):
         if others := {other.name for other in self.nodes} - {node.name}:
             eventually("a takeover", lambda: {shard.get("owner") for shard in self.get("/cluster")["shards"]} <= others)
-        node.start(self.log)
+        start([node], self.log)
 
     def get(self, path):
         with web.HTTP.open(f"{self.any_node().url}/api/v1{path}", timeout=30) as response:
@@ -288,9 +289,9 @@ def main(name):
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
         database = stack.enter_context(postgres.database()) if name == "cluster" else None
-        desk = Desk(folder, stack.enter_context((folder / "log").open("a")), database)
+        desk = Desk(folder, stack.enter_context((folder / "log").open("a")), database, name == "replicated")
         try:
-            outcome = {"single": survives, "cluster": survives, "control": control}[name](desk)
+            outcome = {"single": survives, "cluster": survives, "replicated": survives, "control": control}[name](desk)
         except BaseException:
             print(f"{name} failed; the log ends with:\n{(folder / 'log').read_text()[-3000:]}", file=sys.stderr)
             sys.excepthook(*sys.exc_info())
