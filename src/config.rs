@@ -385,6 +385,7 @@ impl Config {
         cluster::check(&mut reader, &mut config, host_name());
         if purpose != Purpose::Work {
             relations::check_exposure(&mut reader, &config, &mut warnings);
+            warnings.extend(relations::short_retention(&config));
             cluster::check_exposure(&mut reader, &config);
         }
         if purpose == Purpose::Serve {

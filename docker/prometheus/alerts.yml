@@ -99,28 +99,6 @@ groups:
           command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
           runbook_url: "docs/operating.md#cranetooliscutoff"
 
-      - alert: CraneTasksHaveNoWorker
-        expr: >-
-          crane_tasks_waiting > 0
-          and on (job, tool) sum by (job, tool) (crane_worker_slots) == 0
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: "no worker takes the tasks of {{ $labels.tool }} on {{ $labels.instance }}"
-          description: "Steps wait until a worker serves the tool."
-          command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranetaskshavenoworker"
-
-      - alert: CraneTasksAreLost
-        expr: increase(crane_tasks_total{outcome="lost"}[5m]) > 0
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "workers keep losing tasks of {{ $labels.tool }} on {{ $labels.instance }}"
-          description: "Workers die, or are silent for longer than their lease."
-          command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranetasksarelost"
-
       # What waits would take more than a minute, as fast as calls end at the moment.
       - alert: CraneToolIsSaturated
         expr: >-
@@ -304,6 +282,28 @@ groups:
           description: "The collector is down, too slow, or refuses spans. Runs continue."
           command: "journalctl --unit crane --grep telemetry.otlp"
           runbook_url: "docs/operating.md#cranespansaredropped"
+
+      - alert: CraneTasksHaveNoWorker
+        expr: >-
+          crane_tasks_waiting > 0
+          and on (job, tool) sum by (job, tool) (crane_worker_slots) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "no worker takes the tasks of {{ $labels.tool }} on {{ $labels.instance }}"
+          description: "Steps wait until a worker serves the tool."
+          command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
+          runbook_url: "docs/operating.md#cranetaskshavenoworker"
+
+      - alert: CraneTasksAreLost
+        expr: increase(crane_tasks_total{outcome="lost"}[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "workers keep losing tasks of {{ $labels.tool }} on {{ $labels.instance }}"
+          description: "Workers die, or are silent for longer than their lease."
+          command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
+          runbook_url: "docs/operating.md#cranetasksarelost"
 
   - name: crane-cluster
     rules:

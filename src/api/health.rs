@@ -33,6 +33,7 @@ use super::openapi::under_base;
 use super::state::Api;
 use crate::cluster::Cluster;
 use crate::life::Phase;
+use crate::output::counted;
 use crate::token::Caller;
 use crate::tool_view::milliseconds;
 
@@ -129,7 +130,10 @@ async fn get_health(State(api): State<Api>, caller: Option<Extension<Caller>>) -
         ("tools", tools(&api, caller.is_some())),
     ];
     if let Some(cluster) = api.node.cluster() {
-        let trouble = apart(cluster);
+        let store = api.node.replicated();
+        let trouble = apart(cluster)
+            .or_else(|| super::replication::view(store?.status()).warning)
+            .or_else(|| unconnected(cluster));
         checks.push(("cluster", check(trouble, Condition::Degraded)));
     }
     let worst = checks.iter().map(|(_, check)| check.status).max();
@@ -176,6 +180,17 @@ fn apart(cluster: &Cluster) -> Option<String> {
             .then_some("it stands by: another node owns what is in the database (cluster.listen)")
     };
     apart.or_else(stands_by).map(str::to_owned)
+}
+
+/// Gossip may reach a node through a third one, but requests for its runs cannot.
+fn unconnected(cluster: &Cluster) -> Option<String> {
+    let count = cluster.status().unconnected();
+    (count > 0).then(|| {
+        format!(
+            "it has no connection to {} whose runs it may be asked for; see crane cluster status",
+            counted(count, "node")
+        )
+    })
 }
 
 fn why_apart(has_joined: bool, is_working: bool) -> Option<&'static str> {

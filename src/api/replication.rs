@@ -123,8 +123,7 @@ pub(super) fn view(status: replicated::Replication) -> Replication {
         lag: member.lag.filter(|_| leader.is_some()),
         reachable: leader.is_some().then_some(member.is_reachable),
     };
-    let mut members: Vec<Replica> = status.members.into_iter().map(replica).collect();
-    members.sort_by(|one, other| one.node.cmp(&other.node));
+    let members: Vec<Replica> = status.members.into_iter().map(replica).collect();
     Replication {
         id: status.cluster,
         warning: warning(leader.is_some(), &members),

@@ -116,6 +116,18 @@ pub(super) fn of(cluster: &Cluster) -> Status {
     }
 }
 
+impl Status {
+    /// The number of other nodes that are alive and own shards, but have no session with this one.
+    pub fn unconnected(&self) -> usize {
+        let is_owner =
+            |member: &&MemberStatus| member.liveness == Liveness::Alive && member.shards > 0;
+        let owners = self.members.iter().filter(is_owner);
+        owners
+            .filter(|member| member.node != self.me && !member.connected)
+            .count()
+    }
+}
+
 impl Cluster {
     /// The URLs of the nodes that are up, this one first.
     pub fn urls(&self) -> Vec<String> {

@@ -3,6 +3,8 @@
 
 use std::net::SocketAddr;
 
+use crane_core::limits;
+
 use super::Config;
 use super::reader::Reader;
 use super::value::size_text;
@@ -91,6 +93,15 @@ pub(super) fn check_exposure(reader: &mut Reader, config: &Config, warnings: &mu
         )),
         (false, _, Some(_)) => {}
     }
+}
+
+/// A warning if retention can remove a child that its parent may still create.
+pub(super) fn short_retention(config: &Config) -> Option<String> {
+    (config.store.retention.age < limits::CHILD_CREATION_WINDOW).then(|| {
+        "store.retention_age is less than a day, so a crash may make a run with child_runs repeat a child; \
+         use at least 1d for such plans"
+            .to_owned()
+    })
 }
 
 fn is_loopback(address: SocketAddr) -> bool {

@@ -6,7 +6,7 @@
 //! | outage of the database for longer than a lease, loss of packets | of every node |
 //! | loss of the replicated store's leader or majority for longer than a lease | of the node it happens to |
 //! | kill, pause or isolation of the leader, a wiped disk | of that node: the others keep their leases |
-//! | kill or power loss of all nodes | of every node |
+//! | kill or power loss of all nodes, pause of a majority | of every node |
 //! | what is shorter than a lease or between nodes alone, restarts in order, strangers | nobody's |
 
 use std::net::Ipv4Addr;
@@ -56,6 +56,8 @@ pub(crate) enum Act {
     CutLeader,
     /// Packets from the leader to one follower are lost; both reach the third node.
     CutFollower,
+    /// `LongPause` for all nodes but one, which then has no majority.
+    PauseMajority,
     /// kill -9, and a start with an empty disk.
     Wipe,
     /// kill -9 for all nodes at once.
@@ -81,7 +83,7 @@ impl Act {
         Self::Strangers,
     ];
     /// A round for three nodes on the replicated store. After the wipe, commits depend on the new copy.
-    pub(crate) const REPLICATED: [Self; 8] = [
+    pub(crate) const REPLICATED: [Self; 9] = [
         Self::KillLeader,
         Self::ShortPause,
         Self::CutLeader,
@@ -89,6 +91,7 @@ impl Act {
         Self::Wipe,
         Self::PauseLeader,
         Self::CutFollower,
+        Self::PauseMajority,
         Self::Restart,
     ];
 }
@@ -133,6 +136,20 @@ impl Nemesis {
                 let disturbed = self.drop_packets(act, victim, fleet);
                 wait(long);
                 disturbed
+            }
+            Act::PauseMajority => {
+                let others = || {
+                    fleet
+                        .nodes
+                        .iter()
+                        .cycle()
+                        .skip(victim + 1)
+                        .take(fleet.nodes.len() - 1)
+                };
+                others().for_each(Node::pause);
+                wait(long);
+                others().for_each(Node::resume);
+                (0..fleet.nodes.len()).collect()
             }
             Act::ShortOutage => {
                 fleet.database().pause();
@@ -210,6 +227,7 @@ impl Nemesis {
             | Act::Strangers
             | Act::KillLeader
             | Act::PauseLeader
+            | Act::PauseMajority
             | Act::Wipe
             | Act::KillAll
             | Act::PowerLoss => Vec::new(),

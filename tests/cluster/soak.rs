@@ -121,11 +121,16 @@ fn five_disturbed_nodes_lose_nothing_and_repeat_nothing() {
 #[test]
 #[ignore = "needs the program of the release before, in CRANE_OLD_BIN"]
 fn a_rolling_upgrade_loses_nothing_and_repeats_nothing() {
-    let Some(_turn) = system::turn() else { return };
-    let mut fleet = Fleet::prepare(Shape {
+    upgrade(Shape::replicated());
+    upgrade(Shape {
         nodes: 3,
         ..Shape::default()
     });
+}
+
+fn upgrade(shape: Shape) {
+    let Some(_turn) = system::turn() else { return };
+    let mut fleet = Fleet::prepare(shape);
     for node in &mut fleet.nodes {
         node.program = std::env::var_os("CRANE_OLD_BIN")
             .expect("CRANE_OLD_BIN is set")

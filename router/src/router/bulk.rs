@@ -40,7 +40,7 @@ impl Router {
     /// All runs that match, newest first, each with its last event.
     ///
     /// # Errors
-    /// The filter is empty or matches too many runs, or a node with runs cannot be reached.
+    /// The filter is empty or matches too many runs, or the store is unavailable.
     pub async fn select(&self, order: &BulkOrder) -> Result<Vec<(RunId, Seq)>, RouteError> {
         let refuse = |message| {
             RouteError::invalid(&[Finding {

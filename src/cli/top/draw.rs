@@ -147,7 +147,12 @@ fn rates(points: &[StatsPoint]) -> Vec<String> {
 /// The breakers that are not closed: those of this node's tools, and the open ones that members report.
 fn breakers(overview: &Overview) -> Vec<String> {
     let mut found = Vec::new();
-    for member in &overview.cluster.members {
+    for member in overview
+        .cluster
+        .members
+        .iter()
+        .filter(|member| member.state != "down")
+    {
         found.extend(
             member
                 .open_breakers
@@ -183,6 +188,14 @@ fn node_row(member: &Member) -> Row<'static> {
     } else {
         "store fails"
     };
+    // The last figures of a node that is down describe runs that others have by now.
+    let current = |figure: String| {
+        if member.state == "down" {
+            "-".to_owned()
+        } else {
+            figure
+        }
+    };
     let cells = [
         member.node.clone(),
         if member.state == "down" {
@@ -191,8 +204,8 @@ fn node_row(member: &Member) -> Row<'static> {
             format!("{}, {phase}", member.state)
         },
         member.shards.to_string(),
-        member.load.runs.to_string(),
-        member.load.queued.to_string(),
+        current(member.load.runs.to_string()),
+        current(member.load.queued.to_string()),
     ];
     row(cells, member.state != "alive" || !member.store_ok)
 }

@@ -125,8 +125,16 @@ fn same_budget(run: &Run) -> String {
 
 /// How to continue after steps that must not be repeated and may have had their effect, if the run has any.
 pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String> {
+    // Events do not show that a worker has declared its tool as not idempotent, but the kind of the error does.
+    let is_unknown = |(_, kind): &(_, ErrorKind)| {
+        *kind == ErrorKind::OutcomeUnknown && run.failure != Some(FailureReason::Poisoned)
+    };
+    let failed = repeats::failed_calls(run).filter(is_unknown);
+    let failed = Vec::from_iter(failed.filter_map(|(step, _)| run.address(step)));
+    let planned = Vec::from_iter(run.unknown_outcomes());
     let steps: Vec<String> = run
-        .unknown_outcomes()
+        .unanswered()
+        .filter(|step| planned.contains(step) || failed.contains(step))
         .map(|step| step.to_string())
         .collect();
     let (id, step) = (run.id, steps.first()?);

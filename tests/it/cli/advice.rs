@@ -13,6 +13,27 @@ pub(super) fn assert_notes(ended: &Ended, code: i32, part: &str) {
 }
 
 #[test]
+fn suggests_assume_or_repeat_when_a_worker_is_lost() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    let declaration = br#"{"idempotent": false, "lease": "3s"}"#;
+    node.ask(
+        "PUT",
+        "/api/v1/tools/pay",
+        "content-type: application/json\r\n",
+        declaration,
+    );
+    let id = node.submit(&json!({"plan": {"steps": [{"id": "a", "tool": "pay"}]}}));
+    node.post(
+        "/work",
+        &json!({"session": "s", "tools": ["pay"], "slots": 1, "wait": "30s"}),
+    );
+    node.follow(&id, "").frames();
+    let shown = home.crane(&format!("runs show last --server http://{}", node.address));
+    assert_notes(&shown, 0, "--assume a=OUTPUT");
+}
+
+#[test]
 fn warns_of_a_retry_when_an_at_most_once_step_failed() {
     let home = Home::new();
     let plan = |rule: &str| {

@@ -55,21 +55,7 @@ fn troubled_node(home: &Home) -> BTreeMap<String, f64> {
     }
     collector.request().answer("400 Bad Request", "");
     submit(json!({"id": "a", "wait": {"approval": "Yes?"}}));
-    let declaration = br#"{"description": "Slow.", "input_schema": {"type": "object"}}"#;
-    node.ask(
-        "PUT",
-        "/api/v1/tools/slow",
-        "content-type: application/json\r\n",
-        declaration,
-    );
-    submit(
-        json!({"id": "a", "tool": "slow", "input": {}, "for_each": [1, 2, 3], "max_parallel": 3}),
-    );
-    // One task is completed, one is held, and one waits.
-    let mut question = json!({"session": "s", "tools": ["slow"], "slots": 1, "wait": "30s"});
-    let task = node.post("/work", &question).json()["tasks"][0]["task"].take();
-    question["results"] = json!([{"task": task, "output": 1}]);
-    node.post("/work", &question);
+    give_tasks_to_workers(&node);
     skip_ticks_and_fail_an_undo(&node);
     for part in [
         "schedule_skipped",
@@ -82,6 +68,7 @@ fn troubled_node(home: &Home) -> BTreeMap<String, f64> {
         "budget_exhausted",
         "wait_oldest",
         "tasks_oldest",
+        "\"lost",
     ] {
         eventually(part, || {
             scrape(&node)
@@ -90,6 +77,33 @@ fn troubled_node(home: &Home) -> BTreeMap<String, f64> {
         });
     }
     scrape(&node)
+}
+
+/// Of the tasks of `slow`, one is completed, one is held, and one waits. `lonely` loses a task with its only worker.
+fn give_tasks_to_workers(node: &Serving) {
+    for (tool, lease) in [("slow", "1m"), ("lonely", "3s")] {
+        let (path, declaration) = (
+            format!("/api/v1/tools/{tool}"),
+            json!({"lease": lease}).to_string(),
+        );
+        node.ask(
+            "PUT",
+            &path,
+            "content-type: application/json\r\n",
+            declaration.as_bytes(),
+        );
+        let step =
+            json!({"id": "a", "tool": tool, "input": {}, "for_each": [1, 2, 3], "max_parallel": 3});
+        node.submit(&json!({"plan": {"steps": [step]}}));
+    }
+    let mut question = json!({"session": "s", "tools": ["slow"], "slots": 1, "wait": "30s"});
+    let task = node.post("/work", &question).json()["tasks"][0]["task"].take();
+    question["results"] = json!([{"task": task, "output": 1}]);
+    node.post("/work", &question);
+    node.post(
+        "/work",
+        &json!({"session": "t", "tools": ["lonely"], "slots": 1, "wait": "30s"}),
+    );
 }
 
 fn skip_ticks_and_fail_an_undo(node: &Serving) {

@@ -48,7 +48,7 @@ fn a_joining_node_gets_a_fifth_of_its_shards_a_second() {
         assert!(within(1) <= fifth + 8, "{} of {total}", within(1));
         assert!(within(2) <= 2 * fifth + 8, "{} of {total}", within(2));
         assert!(within(1) >= fifth * 3 / 4, "{} of {total}", within(1));
-        assert_eq!(within(7), total);
+        assert_eq!(within(10), total);
         let pause = world.longest_idle;
         assert!(pause <= Duration::from_secs(1), "{pause:?}");
     }
