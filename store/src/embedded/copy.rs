@@ -142,7 +142,7 @@ fn copy_frames(from: &Path, to: &Path, id: u32) -> Result<(), Error> {
 }
 
 /// The file `path`, or all files below it, sorted; none if it is missing.
-pub(super) fn files_in(path: &Path) -> Result<Vec<PathBuf>, Error> {
+pub(crate) fn files_in(path: &Path) -> Result<Vec<PathBuf>, Error> {
     let entries = match fs::read_dir(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) if error.kind() == ErrorKind::NotADirectory => return Ok(vec![path.to_owned()]),

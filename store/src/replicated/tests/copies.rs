@@ -3,6 +3,7 @@
 use crane_core::NodeName;
 
 use super::kit::{Site, THREE, eventually, expect_run, join, leader, open, write_run};
+use crate::embedded::copy::files_in;
 use crate::replicated::recover;
 
 #[tokio::test]
@@ -71,12 +72,10 @@ async fn ends_a_copy_when_a_new_leader_has_the_entries() {
     // This copy would take hours.
     let mut slow = site.options("c", &THREE);
     slow.copy_rate = 100;
-    let copies = site.notices("copying");
     let electing_b = async {
-        eventually("the copy", async || {
-            (site.notices("copying") > copies).then_some(())
-        })
-        .await;
+        // From then on the copy pauses, and does not notice the end of its sender.
+        let first_file = async || files_in(&site.dir("c/incoming")).ok()?.pop();
+        eventually("the first file", first_file).await;
         drop(stores.remove(0));
     };
     let c = tokio::join!(open(slow), electing_b).0.unwrap();
