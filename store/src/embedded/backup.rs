@@ -43,7 +43,7 @@ pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, 
 
 fn list_files(dir: &Path) -> Result<(), Error> {
     let mut list = String::new();
-    for part in PARTS {
+    for part in PARTS.into_iter().chain([horizon::FILE]) {
         for path in copy::files_in(&dir.join(part))? {
             let bytes = fs::metadata(&path).at("cannot read", &path)?.len();
             list += &format!(

@@ -37,7 +37,7 @@ pub fn inspect(local: embedded::Options) -> Result<LogPosition, Error> {
     position(&local, &read_log(&local)?)
 }
 
-/// Checks the log of a stopped member, and changes nothing. Returns its damage, if there is any.
+/// Checks the log of a stopped member, if it has one. Returns its damage, if there is any.
 ///
 /// # Errors
 /// [`Error::InUse`] while the node runs, [`Error::Unsuitable`] when the log cannot be read.

@@ -42,7 +42,12 @@ impl Driver {
         if !is_due || self.leader().is_none() || self.retiring.is_some() {
             return;
         }
-        if self.has_majority_reached(asked_at) {
+        if Timestamp(before) > asked_at.after(CLOCK_SKEW) {
+            // It would remove every run that has ended since, too.
+            self.shared.notify(
+                "retention cannot free space: the oldest part of the history has a run that ended in the future, by a wrong clock",
+            );
+        } else if self.has_majority_reached(asked_at) {
             let (responder, outcome) = oneshot::channel();
             let job = Job::Change(Change::Retire { before }, responder);
             self.replica.machine_mut().session.push(job);
@@ -53,13 +58,14 @@ impl Driver {
         }
     }
 
-    /// Whether the clocks of most voters have reached `time`, as far as their hellos show.
+    /// Whether the clocks of most voters have reached `time`, as far as their recent hellos show.
     fn has_majority_reached(&self, time: Timestamp) -> bool {
         let clock_of = |voter: MemberId| match voter == self.replica.identity().member {
             true => Some((self.shared.options.local.now)()),
             false => {
                 let (clock, read_at) = self.peers.get(&voter.get())?.clock?;
-                Some(clock.after(self.now - read_at))
+                let age = self.now - read_at;
+                (age < CLOCK_SKEW).then(|| clock.after(age))
             }
         };
         let voters = || self.replica.members().voters();

@@ -42,3 +42,25 @@ async fn removes_runs_only_by_the_clocks_of_a_majority() {
     let is_removed = async || a.summary(run.run).await.ok()?.is_none().then_some(());
     eventually("the run is removed", is_removed).await;
 }
+
+#[tokio::test]
+async fn proposes_no_horizon_in_the_future() {
+    let site = Site::new(|options| {
+        (
+            options.local.retention.bytes,
+            options.local.history_segment_bytes,
+        ) = (0, 4 << 10);
+    });
+    let a = join(&site, "a", &[]).await;
+    let fences = take_over(&a).await;
+    let future = site.clock.as_clock()().after(YEAR);
+    let mut runs = Vec::from_iter((0..200).map(ModelRun::new));
+    for run in &mut runs {
+        let mut append = run.next(fences[usize::from(run.run.shard().0)].epoch, 100, true);
+        append.summary.completed_at = Some(future);
+        commit(&a, Write::Append(append)).await.unwrap();
+    }
+    let is_reported = async || (site.notices("ended in the future") > 0).then_some(());
+    eventually("the notice", is_reported).await;
+    assert!(a.summary(runs[0].run).await.unwrap().is_some());
+}
