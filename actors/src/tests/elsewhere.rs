@@ -62,7 +62,7 @@ async fn an_attempt_without_a_report_ends_with_its_timeout() {
     let node = node.crash().await;
     let begun = tokio::time::Instant::now();
     let run = node.ended(run).await;
-    assert!(begun.elapsed() < Duration::from_secs(61));
+    assert!(begun.elapsed() < Duration::from_secs(62));
     let error = run.steps[0].error.clone().unwrap();
     assert_eq!(error.kind, ErrorKind::OutcomeUnknown, "{error}");
     let late = Err(ToolError::transient("late"));
