@@ -145,7 +145,7 @@ impl Gateway {
             format!("{}#{}", options.node, options.boot),
             // ractor takes a peer with the same host and port for itself, and never connects. Its port is
             // a random one, so the host must differ between nodes; nobody looks it up.
-            format!("{:x}", random()),
+            format!("{:x}", crate::random()),
             None,
             Some(ractor_cluster::node::NodeConnectionMode::Isolated),
         )
@@ -190,10 +190,3 @@ impl Gateway {
 
 /// Largest frame of a session, in bytes: a piece of a message and what ractor adds, generously.
 const FRAME_BYTES: u64 = 1 << 20;
-
-/// Eight bytes that nobody can guess; zero if the system gives none.
-fn random() -> u64 {
-    let mut bytes = [0; 8];
-    let _ = getrandom::fill(&mut bytes);
-    u64::from_be_bytes(bytes)
-}

@@ -1,17 +1,19 @@
 //! Who is there and how are they: chitchat over sealed datagrams. A hint, never a decision.
 //!
 //! ```text
-//!   update(info) ─> Driver ──> chitchat ──> Paced ──> sealed UDP ──> peers
-//!   members() <── Tracker <── look each round ┘
+//!   update(info) ─> Driver ──> chitchat ──> sealed UDP ──> peers
+//!   members() <── Tracker <── Detector ┘ each round
 //! ```
 //! The driver is a future; the node's supervision polls it. When chitchat's task ends unexpectedly,
 //! the driver starts it again as a later incarnation of the same generation. While the node sees no
 //! other, the driver resolves its seeds again every two seconds, names with all their addresses.
 
+mod changes;
+mod detector;
 mod driver;
 pub mod info;
 pub mod members;
-pub(crate) mod pace;
+mod pace;
 pub(crate) mod seal;
 pub(crate) mod seeds;
 mod transport;
@@ -21,14 +23,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use crane_core::{Generation, NodeName};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::metrics::GossipMetrics;
 use crate::secret::Secrets;
 use driver::{Driver, Shared};
 use info::NodeInfo;
 use members::Member;
-use pace::{Pace, Paced};
+
 use transport::SealedTransport;
 
 /// What gossip is started with.
@@ -72,6 +74,7 @@ pub struct Gossip {
     leaving: Arc<watch::Sender<bool>>,
     /// Starts of chitchat in this life of the node.
     incarnations: Arc<AtomicU64>,
+    hurry: Arc<Notify>,
 }
 
 impl Gossip {
@@ -83,8 +86,8 @@ impl Gossip {
     pub async fn start(
         options: Options,
     ) -> Result<(Self, impl Future<Output = ()> + Send + use<>), Error> {
-        let (transport, pace, metrics) = sealed(&options);
-        Self::start_on(options, transport, pace, metrics).await
+        let (transport, metrics) = sealed(&options);
+        Self::start_on(options, transport, metrics).await
     }
 
     /// Starts the work again after its future has ended unexpectedly, such as by a panic. All clones of
@@ -96,14 +99,13 @@ impl Gossip {
         &self,
         options: Options,
     ) -> Result<impl Future<Output = ()> + Send + use<>, Error> {
-        let (transport, pace, metrics) = sealed(&options);
-        self.drive(options, transport, pace, metrics).await
+        let (transport, metrics) = sealed(&options);
+        self.drive(options, transport, metrics).await
     }
 
     pub(crate) async fn start_on(
         options: Options,
         transport: Box<dyn chitchat::transport::Transport>,
-        pace: Pace,
         metrics: Arc<GossipMetrics>,
     ) -> Result<(Self, impl Future<Output = ()> + Send + use<>), Error> {
         let gossip = Self {
@@ -111,8 +113,9 @@ impl Gossip {
             members: Arc::default(),
             leaving: Arc::default(),
             incarnations: Arc::default(),
+            hurry: Arc::default(),
         };
-        let driving = gossip.drive(options, transport, pace, metrics).await?;
+        let driving = gossip.drive(options, transport, metrics).await?;
         Ok((gossip, driving))
     }
 
@@ -120,7 +123,6 @@ impl Gossip {
         &self,
         options: Options,
         transport: Box<dyn chitchat::transport::Transport>,
-        pace: Pace,
         metrics: Arc<GossipMetrics>,
     ) -> Result<impl Future<Output = ()> + Send + use<>, Error> {
         // Changes count from here on, also those made while it starts.
@@ -132,8 +134,9 @@ impl Gossip {
         let shared = Shared {
             members: self.members.clone(),
             incarnations: self.incarnations.clone(),
+            hurry: self.hurry.clone(),
         };
-        let mut driver = Driver::new(options, transport, pace, metrics, shared);
+        let mut driver = Driver::new(options, transport, metrics, shared);
         driver.begin().await?;
         Ok(driver.run(info, self.leaving.subscribe()))
     }
@@ -145,6 +148,11 @@ impl Gossip {
             change(info);
             *info != before
         });
+    }
+
+    /// Ends the rest of gossip, because a node may have failed: it is found down sooner then.
+    pub fn hurry(&self) {
+        self.hurry.notify_one();
     }
 
     /// The others, to read and to wait for changes.
@@ -164,19 +172,14 @@ impl Gossip {
 }
 
 /// The way to others, over the network.
-fn sealed(options: &Options) -> (Box<Paced<SealedTransport>>, Pace, Arc<GossipMetrics>) {
+fn sealed(options: &Options) -> (Box<SealedTransport>, Arc<GossipMetrics>) {
     let metrics = Arc::new(GossipMetrics::new());
-    let pace = Pace::default();
-    let inner = SealedTransport {
+    let transport = SealedTransport {
         cluster: options.cluster.clone(),
         keys: options.secrets.gossip_keys(&options.cluster),
         metrics: metrics.clone(),
     };
-    let transport = Paced {
-        inner,
-        pace: pace.clone(),
-    };
-    (Box::new(transport), pace, metrics)
+    (Box::new(transport), metrics)
 }
 
 #[cfg(test)]

@@ -37,5 +37,12 @@ fn send_change<T: PartialEq>(info: &tokio::sync::watch::Sender<T>, value: T) {
     });
 }
 
+/// Eight bytes that nobody can guess; zero if the system gives none.
+fn random() -> u64 {
+    let mut bytes = [0; 8];
+    let _ = getrandom::fill(&mut bytes);
+    u64::from_be_bytes(bytes)
+}
+
 #[cfg(test)]
 mod tests;

@@ -40,7 +40,7 @@ use crane_core::{Epoch, Generation, NodeName, RunId, ShardId};
 
 use lease::Lease;
 use peers::Peers;
-use protocol::{Action, Call, Elapsed, Event, How, Owner, Phase, Reason, ShardRow};
+use protocol::{Action, Call, Death, Elapsed, Event, How, Owner, Phase, Reason, ShardRow};
 use table::View;
 
 /// The numbers of the protocol.
@@ -113,6 +113,8 @@ pub struct Machine {
     balance: balance::State,
     /// Nobody is declared dead for a lease before that, after one was found to last.
     declare_at: Elapsed,
+    /// The ground of the declaration that is in progress.
+    declared_on: Option<Death>,
     drain: drain::State,
     published: Option<(Phase, Option<Generation>, u64)>,
 }
@@ -136,6 +138,7 @@ impl Machine {
             life: life::State::default(),
             balance: balance::State::default(),
             declare_at: Elapsed::default(),
+            declared_on: None,
             drain: drain::State::default(),
             published: None,
         }
@@ -218,6 +221,24 @@ impl Machine {
     /// Who owns each shard, as far as this node knows; empty before the table was read.
     pub fn rows(&self) -> &[ShardRow] {
         self.view.all()
+    }
+
+    /// Until when no tick is needed, if all shards are where they belong and nothing is in progress.
+    pub fn rests_until(&self) -> Option<Elapsed> {
+        let is_placed = |(shard, row): (ShardId, &ShardRow)| {
+            let owner = row.owner.as_ref();
+            owner.is_some_and(|owner| {
+                self.wanted.owner(shard) == Some(&owner.node)
+                    && (self.held.contains_key(&shard) || self.peers.may_live(owner))
+            })
+        };
+        let rests = self.phase == Phase::Up
+            && self.busy.is_empty()
+            && !self.life.is_failing()
+            && self.in_motion() == 0
+            && !self.peers.unsettled()
+            && self.view.rows().all(is_placed);
+        rests.then(|| self.lease.next.min(self.view.next))
     }
 
     /// Number of shards that this node owns.

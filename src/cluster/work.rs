@@ -44,6 +44,7 @@ pub(super) async fn gateway(parts: GatewayParts) -> Result<BoxFuture<'static, ()
             () = driver => {}
             () = follow_members(&cluster, &gateway) => {}
             () = note_refused(&cluster, refused) => {}
+            () = hurry_gossip(&cluster) => {}
         }
     };
     Ok(work.boxed())
@@ -62,6 +63,14 @@ async fn follow_members(cluster: &Cluster, gateway: &Gateway) {
             gateway.want(known.members.iter().map(wanted).collect());
         }
         cluster.note_change();
+    }
+}
+
+/// The end of a connection is the first sign of a killed process.
+async fn hurry_gossip(cluster: &Cluster) {
+    let mut changes = cluster.peers().changes();
+    while changes.changed().await.is_ok() {
+        cluster.gossip().hurry();
     }
 }
 

@@ -172,7 +172,7 @@ fn framed(now: Elapsed, reply: &Reply, outgoing: &Mutex<Transfers>) -> Frame {
             bytes.len()
         ));
     }
-    let (transfer, total) = (super::random(), length(bytes.len()));
+    let (transfer, total) = (crate::random(), length(bytes.len()));
     let first = piece(&bytes, 0).to_vec();
     let kept = match outgoing.lock() {
         Ok(mut outgoing) => outgoing.keep(now, transfer, bytes).is_ok(),

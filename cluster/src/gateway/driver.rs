@@ -236,14 +236,14 @@ impl Driver {
             Made::Welcomed(Ok(stream)) => self.open(stream, true),
             Made::Welcomed(Err(error)) => debug!(%error, "a connection was not welcome"),
             Made::Dialed(wanted, dialed) => {
-                self.dialer.dialed(now, &wanted, super::random());
+                self.dialer.dialed(now, &wanted, crate::random());
                 match dialed {
                     Ok(stream) => self.open(stream, false),
                     Err(error) => self.not_reached(&wanted, &error),
                 }
             }
             Made::Knocked(wanted, knocked) => {
-                self.dialer.dialed(now, &wanted, super::random());
+                self.dialer.dialed(now, &wanted, crate::random());
                 let Wanted { node, boot, .. } = wanted;
                 if knocked.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
                     self.dialer.learned(&node);

@@ -195,7 +195,7 @@ impl Call<'_> {
         if bytes.len() <= CHUNK_BYTES {
             return self.frame(Frame::Whole(bytes)).await;
         }
-        let (transfer, total) = (super::random(), length(bytes.len()));
+        let (transfer, total) = (crate::random(), length(bytes.len()));
         let mut offset = 0;
         loop {
             let part = piece(&bytes, offset).to_vec();

@@ -1,6 +1,6 @@
 //! What keeps gossip going.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -9,16 +9,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use chitchat::transport::Transport;
-use chitchat::{
-    Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, spawn_chitchat,
-};
-use crane_core::{Generation, NodeName};
+use chitchat::{ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, spawn_chitchat};
+
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Fuse, FusedFuture};
-use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
+use super::changes::Watched;
+use super::detector::Detector;
 use super::info::NodeInfo;
 use super::members::{Company, Look, Member, Observation, Tracker};
 use super::pace::{self, Pace};
@@ -26,12 +26,16 @@ use super::{Error, Members, Options, seeds};
 use crate::metrics::GossipMetrics;
 use crate::ownership::protocol::{Elapsed, Liveness, Phase};
 
-/// A node is found down after so many of its usual intervals without a sign of life.
-const PHI: f64 = 8.0;
-/// Intervals that the usual one is computed from.
+/// The interval of chitchat's own rounds, in which it contacts seeds and forgets old nodes. The driver starts all others.
+const UPKEEP: Duration = Duration::from_secs(5);
+/// The threshold of chitchat's own failure detector, which only decides when [`REMEMBER`] begins.
+const PHI: f64 = 100.0;
+/// Intervals that it computes the usual one from.
 const SAMPLES: usize = 200;
 /// Longer silences do not count as intervals.
 const LONGEST: Duration = Duration::from_secs(20);
+/// A key whose only purpose is that its changes end the rest of other nodes.
+const ALERT: &str = "alert";
 /// How long a node that is down stays listed.
 const REMEMBER: Duration = Duration::from_secs(3_600);
 /// How long a removed key is remembered, and how long one with a time limit lasts.
@@ -43,7 +47,7 @@ const TOGETHER: Duration = Duration::from_secs(60);
 /// How long between two starts of chitchat.
 const RESTART: Duration = Duration::from_secs(1);
 /// Bits of chitchat's generation that count starts in one life of a node.
-const INCARNATION_BITS: u32 = 16;
+pub(super) const INCARNATION_BITS: u32 = 16;
 
 type Ended = Pin<Box<dyn Future<Output = anyhow::Result<()>> + Send>>;
 
@@ -52,19 +56,23 @@ struct Running {
     ended: Ended,
     /// The keys that it has published.
     info: BTreeMap<String, String>,
-    read: Read,
+    detector: Detector,
 }
 
 /// What outlives a driver that fails.
 pub(super) struct Shared {
     pub(super) members: Arc<watch::Sender<Arc<Members>>>,
     pub(super) incarnations: Arc<AtomicU64>,
+    /// Notified when rounds are to be fast.
+    pub(super) hurry: Arc<Notify>,
 }
 
 pub(super) struct Driver {
     options: Options,
-    transport: Box<dyn Transport>,
+    transport: Watched<Box<dyn Transport>>,
     pace: Pace,
+    /// The nodes that are not down, with this one.
+    nodes: usize,
     metrics: Arc<GossipMetrics>,
     shared: Shared,
     tracker: Tracker,
@@ -79,14 +87,17 @@ impl Driver {
     pub(super) fn new(
         options: Options,
         transport: Box<dyn Transport>,
-        pace: Pace,
         metrics: Arc<GossipMetrics>,
         shared: Shared,
     ) -> Self {
         Self {
             options,
-            transport,
-            pace,
+            transport: Watched {
+                inner: transport,
+                changed: shared.hurry.clone(),
+            },
+            pace: Pace::default(),
+            nodes: 1,
             metrics,
             shared,
             tracker: Tracker::default(),
@@ -105,7 +116,7 @@ impl Driver {
         let config = ChitchatConfig {
             chitchat_id: ChitchatId::new(node, generation, self.options.advertise),
             cluster_id: self.options.cluster.clone(),
-            gossip_interval: pace::ROUND,
+            gossip_interval: UPKEEP,
             listen_addr: self.options.listen,
             // Names are looked up here, more often than chitchat would.
             seed_nodes: seeds::addresses(&self.options.seeds),
@@ -122,16 +133,16 @@ impl Driver {
         };
         let info = self.options.info.to_keys();
         let first = info.clone().into_iter().collect();
-        let chitchat = spawn_chitchat(config, first, self.transport.as_ref())
+        let chitchat = spawn_chitchat(config, first, &self.transport)
             .await
             .map_err(|error| Error(format!("{error:#}")))?;
         let ended = Box::pin(chitchat.termination_watcher());
-        let read = Read::new();
+
         self.running = Some(Running {
             chitchat,
             ended,
             info,
-            read,
+            detector: Detector::default(),
         });
         Ok(())
     }
@@ -141,11 +152,16 @@ impl Driver {
         mut info: watch::Receiver<NodeInfo>,
         mut leave: watch::Receiver<bool>,
     ) {
-        let mut rounds = tokio::time::interval(pace::ROUND);
-        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        self.round().await;
+        let (hurry, mut round_at) = (self.shared.hurry.clone(), Instant::now());
         loop {
+            let interval = self.pace.interval(self.now(), self.nodes);
             tokio::select! {
-                _ = rounds.tick() => self.round().await,
+                () = sleep_until(round_at + interval) => {
+                    self.round().await;
+                    round_at = Instant::now();
+                }
+                () = hurry.notified() => self.pace.hurry(self.now()),
                 found = &mut self.looking_up => self.meet_seeds(found).await,
                 Ok(()) = info.changed() => {
                     self.options.info = info.borrow_and_update().clone();
@@ -169,6 +185,10 @@ impl Driver {
         }
     }
 
+    fn now(&self) -> Elapsed {
+        Elapsed(self.started.elapsed())
+    }
+
     async fn begin_again(&mut self) {
         self.running = None;
         tokio::time::sleep(RESTART).await;
@@ -181,7 +201,7 @@ impl Driver {
         if self.running.is_none() {
             self.begin_again().await;
         }
-        self.look().await;
+        self.exchange().await;
         let now = Instant::now();
         if now >= self.next_look_up && self.looking_up.is_terminated() {
             let together = self.tracker.company() == Company::Together;
@@ -191,17 +211,32 @@ impl Driver {
         }
     }
 
-    async fn look(&mut self) {
-        let Some(running) = &mut self.running else {
+    /// Looks at what the last round has brought, and sends the next.
+    async fn exchange(&mut self) {
+        let (now, patience) = (self.now(), pace::patience(self.nodes));
+        let Some(Running {
+            chitchat, detector, ..
+        }) = &mut self.running
+        else {
             return;
         };
-        let read = &mut running.read;
-        let listed = running
-            .chitchat
-            .with_chitchat(|chitchat| list(chitchat, read));
-        let observations = listed.await;
+        let observed = chitchat.with_chitchat(|state| detector.observe(state, patience));
+        let observations = observed.await;
+        if detector.misses_any() && self.pace.alert(now, self.nodes) {
+            let alerted = chitchat
+                .with_chitchat(|state| state.self_node_state().set(ALERT, now.0.as_millis()));
+            alerted.await;
+        }
+        let draw = |below: usize| crate::random() as usize % below;
+        for address in pace::targets(&observations, draw) {
+            // Fails only when chitchat has ended, which is noticed elsewhere.
+            let _ = chitchat.gossip(address);
+        }
+        self.look(now, observations);
+    }
+
+    fn look(&mut self, now: Elapsed, observations: Vec<Observation>) {
         let before = self.tracker.company();
-        let now = Elapsed(self.started.elapsed());
         let Look {
             members,
             detections,
@@ -218,11 +253,14 @@ impl Driver {
             .iter()
             .filter(|member| member.liveness != Liveness::Down)
             .count();
-        self.pace.set(pace::interval(present + 1));
+        self.nodes = present + 1;
         let others = members.iter().filter(|member| !member.has_left());
         let states = others.map(|member| member.liveness);
         self.metrics.members(states.chain([Liveness::Alive]));
         log_changes(&self.shared.members.borrow().members, &members);
+        if self.shared.members.borrow().members != members {
+            self.pace.hurry(now);
+        }
         let look = Arc::new(Members { members });
         crate::send_change(&self.shared.members, look);
     }
@@ -243,6 +281,10 @@ impl Driver {
         };
         let keys = self.options.info.to_keys();
         let before = std::mem::replace(&mut running.info, keys.clone());
+        if before == keys {
+            return;
+        }
+        self.shared.hurry.notify_one();
         running
             .chitchat
             .with_chitchat(|chitchat| {
@@ -293,39 +335,6 @@ async fn ended(running: &mut Option<Running>) -> String {
         },
         None => std::future::pending().await,
     }
-}
-
-/// What each life has published, with the version it was read at: most rounds bring nothing new.
-type Read = HashMap<ChitchatId, (u64, Arc<NodeInfo>)>;
-
-fn list(chitchat: &Chitchat, read: &mut Read) -> Vec<Observation> {
-    let me = chitchat.self_chitchat_id();
-    let live: HashSet<&ChitchatId> = chitchat.live_nodes().collect();
-    let states = chitchat.node_states();
-    read.retain(|id, _| states.contains_key(id));
-    // Of some only the name is known yet.
-    let others = states
-        .iter()
-        .filter(|(id, state)| id.node_id != me.node_id && state.max_version() > 0);
-    others
-        .map(|(id, state)| {
-            let version = state.max_version();
-            let known = read.get(id).filter(|(at, _)| *at == version);
-            let info = known.map(|(_, info)| info.clone()).unwrap_or_else(|| {
-                let info = Arc::new(NodeInfo::from_keys(state.key_values()));
-                read.insert(id.clone(), (version, info.clone()));
-                info
-            });
-            Observation {
-                node: NodeName::new(id.node_id.clone()),
-                generation: Generation(id.generation_id >> INCARNATION_BITS),
-                address: id.gossip_advertise_addr,
-                alive: live.contains(id),
-                heartbeat: state.heartbeat().into(),
-                info,
-            }
-        })
-        .collect()
 }
 
 /// Logs which nodes have come, gone or fallen silent.

@@ -9,6 +9,7 @@
 //! | `brk.TOOL` | `open`, and until when (milliseconds since the epoch): a breaker that is open |
 //! | `shards.v` | the newest version of the shard table it has seen |
 //! | `store.ok` | whether it reaches its store |
+//! | `alert` | changes when it misses a heartbeat; set by the driver, and read by nobody |
 //!
 //! All of it is a hint: a value that cannot be parsed is left at its default.
 

@@ -1,149 +1,116 @@
-//! Gossip that slows down as the cluster grows.
+//! When rounds of gossip go out, and to which nodes. Pure, so that it is tested without a network.
 //!
-//! chitchat starts a round at a fixed interval, and each message lists all nodes, so that traffic
-//! grows with the square of their number. chitchat keeps its rounds of 200 ms; this transport sends
-//! only every n-th of them. The failure detector measures the interval at which a peer's heartbeat
-//! moves, so that it adapts automatically.
+//! Each message lists all nodes, so a large cluster has longer rounds. A small one *rests* while nothing happens, since
+//! rounds are most of the work of an idle node. A change, a lost connection or a missed heartbeat ends the rest.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
-use chitchat::ChitchatMessage;
-use chitchat::transport::{Socket, Transport};
-use tokio::time::Instant;
+use super::members::Observation;
+use crate::ownership::protocol::{Elapsed, Phase};
 
-/// Interval of the rounds.
+/// The shortest interval of rounds.
 pub(crate) const ROUND: Duration = Duration::from_millis(200);
-/// Up to so many nodes every round goes out.
-const NODES: usize = 30;
+/// Their interval at rest.
+const REST: Duration = Duration::from_secs(1);
+/// The rest begins so long after the last reason to hurry.
+const CALM: Duration = Duration::from_secs(5);
+/// Up to so many nodes, rounds have the shortest interval.
+const FAST_NODES: usize = 30;
+/// Up to so many nodes, each round goes to all of them, so a missed heartbeat means something.
+const DIRECT_NODES: usize = 5;
+/// Otherwise a round goes to so many.
+const FAN_OUT: usize = 3;
 
-/// The interval for a cluster of `nodes`.
-pub(crate) fn interval(nodes: usize) -> Duration {
-    let millis = ROUND.as_millis() * nodes.max(NODES) as u128 / NODES as u128;
-    Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
-}
-
-/// The interval at which rounds go out; clones share it.
-#[derive(Clone, Debug)]
-pub(crate) struct Pace(Arc<AtomicU64>);
-
-impl Default for Pace {
-    fn default() -> Self {
-        let pace = Self(Arc::default());
-        pace.set(ROUND);
-        pace
-    }
+/// The pace of one node.
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    hurried_at: Elapsed,
+    alerted_at: Option<Elapsed>,
 }
 
 impl Pace {
-    pub(crate) fn set(&self, interval: Duration) {
-        let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
-        self.0.store(millis, Ordering::Relaxed);
+    /// Ends or postpones the rest.
+    pub(super) fn hurry(&mut self, now: Elapsed) {
+        self.hurried_at = now;
     }
 
-    pub(crate) fn get(&self) -> Duration {
-        Duration::from_millis(self.0.load(Ordering::Relaxed))
-    }
-}
-
-/// A transport that lets rounds out at a pace.
-pub(crate) struct Paced<T> {
-    pub(crate) inner: T,
-    pub(crate) pace: Pace,
-}
-
-#[async_trait]
-impl<T: Transport> Transport for Paced<T> {
-    async fn open(&self, listen: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
-        Ok(Box::new(PacedSocket {
-            inner: self.inner.open(listen).await?,
-            gate: Gate::new(self.pace.clone()),
-        }))
-    }
-}
-
-struct PacedSocket {
-    inner: Box<dyn Socket>,
-    gate: Gate,
-}
-
-#[async_trait]
-impl Socket for PacedSocket {
-    async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        let is_needed = match &message {
-            ChitchatMessage::Syn { .. } => self.gate.passes(Instant::now()),
-            // It has no heartbeats, so without changes it would only wake the other node.
-            ChitchatMessage::Ack { delta } => *delta != Default::default(),
-            ChitchatMessage::SynAck { .. } | ChitchatMessage::BadCluster => true,
-        };
-        if !is_needed {
-            return Ok(());
+    /// The same because a node may have failed. Returns whether the others must be woken, too: if only the link to it is
+    /// cut, they pass its heartbeats on.
+    pub(super) fn alert(&mut self, now: Elapsed, nodes: usize) -> bool {
+        self.hurry(now);
+        let is_due =
+            nodes <= DIRECT_NODES && self.alerted_at.is_none_or(|at| now.since(at) >= CALM / 2);
+        if is_due {
+            self.alerted_at = Some(now);
         }
-        self.inner.send(to, message).await
+        is_due
     }
 
-    async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
-        self.inner.recv().await
+    /// The time between two rounds in a cluster of `nodes` that are not down.
+    pub(super) fn interval(&self, now: Elapsed, nodes: usize) -> Duration {
+        if nodes <= DIRECT_NODES && now.since(self.hurried_at) >= CALM {
+            return REST;
+        }
+        ROUND.mul_f64(nodes.max(FAST_NODES) as f64 / FAST_NODES as f64)
     }
 }
 
-/// Decides once a round, since a round sends to several nodes.
-struct Gate {
-    pace: Pace,
-    round: Option<Instant>,
-    open: bool,
-    last: Option<Instant>,
+/// After so many rounds without a new heartbeat a node is down. In a large cluster heartbeats need several hops.
+pub(super) fn patience(nodes: usize) -> u32 {
+    3 + nodes.max(2).ilog2()
 }
 
-impl Gate {
-    fn new(pace: Pace) -> Self {
-        Self {
-            pace,
-            round: None,
-            open: true,
-            last: None,
+/// Where the next round goes: to nodes that are alive, and to one that is not. `draw(n)` is a random number below `n`.
+pub(super) fn targets(
+    others: &[Observation],
+    mut draw: impl FnMut(usize) -> usize,
+) -> Vec<SocketAddr> {
+    let addresses = |alive: bool| -> Vec<SocketAddr> {
+        let staying = others.iter().filter(|node| node.info.phase != Phase::Left);
+        let chosen = staying.filter(|node| node.alive == alive);
+        chosen.map(|node| node.address).collect()
+    };
+    let (mut alive, mut silent) = (addresses(true), addresses(false));
+    // An earlier life of a node has the address of its present one.
+    silent.retain(|address| !alive.contains(address));
+    let mut targets = match alive.len() < DIRECT_NODES {
+        true => alive,
+        false => (0..FAN_OUT)
+            .map(|_| alive.swap_remove(draw(alive.len())))
+            .collect(),
+    };
+    // A node that has just started or was cut off sees nobody alive.
+    for _ in 0..FAN_OUT.saturating_sub(targets.len()).max(1) {
+        if !silent.is_empty() {
+            targets.push(silent.swap_remove(draw(silent.len())));
         }
     }
-
-    fn passes(&mut self, now: Instant) -> bool {
-        let same = self.round.is_some_and(|start| now - start < ROUND / 2);
-        if !same {
-            self.round = Some(now);
-            let due = self.pace.get().saturating_sub(ROUND / 2);
-            self.open = self.last.is_none_or(|last| now - last >= due);
-            if self.open {
-                self.last = Some(now);
-            }
-        }
-        self.open
-    }
+    targets
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_interval_grows_with_the_number_of_nodes() {
-        assert_eq!(interval(1), Duration::from_millis(200));
-        assert_eq!(interval(30), Duration::from_millis(200));
-        assert_eq!(interval(100), Duration::from_millis(666));
+    fn at(seconds: u64) -> Elapsed {
+        Elapsed(Duration::from_secs(seconds))
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn sends_whole_rounds_at_the_pace_and_drops_the_others() {
-        let pace = Pace::default();
-        pace.set(Duration::from_millis(600));
-        let mut gate = Gate::new(pace);
-        let mut passed = Vec::new();
-        for _ in 0..9 {
-            let sent = (0..4).filter(|_| gate.passes(Instant::now())).count();
-            passed.push(sent);
-            tokio::time::advance(ROUND).await;
-        }
-        assert_eq!(passed, [4, 0, 0, 4, 0, 0, 4, 0, 0]);
+    #[test]
+    fn the_interval_grows_with_the_number_of_nodes() {
+        let millis = |nodes| Pace::default().interval(at(0), nodes).as_millis();
+        assert_eq!([1, 30, 100].map(millis), [200, 200, 666]);
+    }
+
+    #[test]
+    fn only_a_small_cluster_rests() {
+        let mut pace = Pace::default();
+        assert_eq!(pace.interval(at(5), 5), REST);
+        assert_eq!(pace.interval(at(5), 6), ROUND);
+        assert!(pace.alert(at(9), 5));
+        assert!(!pace.alert(at(10), 5));
+        assert_eq!(pace.interval(at(14), 5), ROUND);
+        assert_eq!(pace.interval(at(15), 5), REST);
     }
 }

@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::messages::Message;
@@ -20,7 +20,7 @@ use crate::gossip::{Gossip, Members};
 use crate::metrics::OwnershipMetrics;
 use crate::ports::{Messenger, OwnershipStore, RunHost};
 
-/// Longest time between two ticks.
+/// Longest time between two ticks, unless the machine rests.
 const TICK: Duration = Duration::from_millis(200);
 /// How often the host is asked how busy its shards are.
 const LOADS: Duration = Duration::from_secs(1);
@@ -139,14 +139,12 @@ struct Moved {
 
 impl Driver {
     async fn run(mut self, mut events: mpsc::Receiver<Event>, _open: mpsc::Sender<Event>) {
-        let every = TICK.min(self.parts.config.ttl / 16);
-        let mut ticks = tokio::time::interval(every);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut loads = tokio::time::interval(LOADS);
-        loads.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut ticked_at, mut loads_at) = (Instant::now(), Instant::now());
+        self.step(Event::Tick);
         let mut members = self.parts.gossip.members();
         members.mark_changed();
         while self.machine.phase() != Phase::Left {
+            let tick_at = self.next_tick(ticked_at);
             tokio::select! {
                 // Answers of the store first: the lease must not wait behind anything.
                 biased;
@@ -155,21 +153,33 @@ impl Driver {
                         self.step(event);
                     }
                 }
-                _ = ticks.tick() => self.step(Event::Tick),
+                () = sleep_until(tick_at) => {
+                    ticked_at = Instant::now();
+                    if ticked_at >= loads_at {
+                        loads_at = ticked_at + LOADS;
+                        self.step(Event::Loads(self.parts.host.loads()));
+                        self.log_moved();
+                    } else {
+                        self.step(Event::Tick);
+                    }
+                }
                 Some(event) = events.recv() => self.step(event),
                 Ok(()) = members.changed() => {
                     let members = members.borrow_and_update().clone();
                     self.members_changed(&members);
                 }
-                _ = loads.tick() => {
-                    let loads = self.parts.host.loads();
-                    self.step(Event::Loads(loads));
-                    self.log_moved();
-                }
             }
         }
         self.log_moved();
         info!("this node has left its cluster");
+    }
+
+    fn next_tick(&self, last: Instant) -> Instant {
+        let regular = last + TICK.min(self.parts.config.ttl / 16);
+        let due = self.machine.rests_until();
+        due.map_or(regular, |due| {
+            regular.max(Instant::now() + due.since((self.parts.clock)()))
+        })
     }
 
     /// Logs what has moved: a line for all, since there are hundreds at a time.

@@ -20,7 +20,8 @@ pub(super) struct Lease {
     granted: Elapsed,
     /// Steps may start until then.
     pub(super) until: Elapsed,
-    next: Elapsed,
+    /// When it is renewed, or asked for.
+    pub(super) next: Elapsed,
     /// Earlier lives of this very process, which are certainly gone.
     pub(super) earlier: Vec<Generation>,
     /// Until then no shard is taken from another node: a node that could not reach the store cannot

@@ -16,6 +16,13 @@ pub(super) struct State {
     failing_since: Option<Elapsed>,
 }
 
+impl State {
+    /// Whether writes to the journal fail.
+    pub(super) fn is_failing(&self) -> bool {
+        self.failing_since.is_some()
+    }
+}
+
 impl Machine {
     /// The store has begun a life of this node.
     pub(super) fn begin_life(&mut self) {

@@ -19,7 +19,8 @@ pub(super) struct View {
     /// When the leases were asked for; `None` before the first answer.
     asked: Option<Elapsed>,
     asking: Elapsed,
-    next: Elapsed,
+    /// When the table is read again.
+    pub(super) next: Elapsed,
 }
 
 impl View {

@@ -44,7 +44,8 @@ impl Machine {
                 }
             }
         }
-        if let Some((owner, ground)) = dying {
+        if let Some((owner, ground)) = dying.filter(|_| !self.busy.contains(&Call::Declare)) {
+            self.declared_on = Some(ground);
             self.call(Call::Declare, Action::DeclareDead { owner, ground }, out);
         }
         if !rows.is_empty() {
@@ -69,15 +70,17 @@ impl Machine {
 
     pub(super) fn declared_dead(&mut self, owner: &Owner, dead: bool) {
         self.busy.remove(&Call::Declare);
+        // Evidence that has come while the lease was checked is not used up, and does not come again.
+        if self.declared_on.take() == Some(Death::Gone) || dead {
+            self.peers.forget_gone(owner);
+        }
         if dead {
             self.view.learn_death(owner);
-            self.peers.forget_gone(owner);
             if owner.node == self.me {
                 self.lease.earlier.retain(|life| *life != owner.generation);
             }
         } else {
             // It lives, by the store's clock; see how long.
-            self.peers.forget_gone(owner);
             self.declare_at = self.now.after(self.config.ttl / 16);
             self.view.read_at(self.now);
         }

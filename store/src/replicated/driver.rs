@@ -30,7 +30,6 @@ use super::ownership::Outcome;
 use super::protocol::{Note, RAFT, Report};
 use super::shared::Shared;
 use crate::clock::boot_time;
-
 use crate::{Error, RunStore as _};
 use copying::Copying;
 use leader::Leadership;
@@ -47,6 +46,10 @@ pub(super) const HEARTBEAT_TICKS: u32 = 2;
 const HASTE: u32 = 3;
 // Only the connection in one direction may have ended, and then heartbeats must still come in time.
 const _: () = assert!(ELECTION_TICKS > HASTE * HEARTBEAT_TICKS);
+/// Ticks are so much slower while the cluster is idle.
+const REST: u32 = 2;
+// A follower that does not rest must get the heartbeats of a leader that does in time.
+const _: () = assert!(ELECTION_TICKS > REST * HEARTBEAT_TICKS);
 /// A leader that is silent for longer counts as lost, and haste ends.
 const SILENCE: Duration = Duration::from_millis(1_500);
 /// The pause between two searches of a node without a leader.
@@ -140,7 +143,6 @@ impl Driver {
             peers: HashMap::new(),
             reads: Reads::default(),
             requests: Requests::new(directory::random()?),
-
             gauges: Gauges::default(),
             leadership: None,
             view: (0, None),
@@ -179,12 +181,7 @@ impl Driver {
             // After the inputs, and one at most: a stall of this thread must not count as silence of the leader.
             if self.now >= tick_at {
                 self.tick();
-                tick_at = self.now
-                    + if self.is_in_haste() {
-                        TICK / HASTE
-                    } else {
-                        TICK
-                    };
+                tick_at = self.now + self.tick_interval();
             }
             self.flush()?;
         }
@@ -319,6 +316,34 @@ impl Driver {
         let peer = self.peers.get(&member.get());
         member == self.replica.identity().member
             || peer.is_some_and(|peer| self.now.saturating_sub(peer.heard_at) <= within)
+    }
+
+    fn tick_interval(&self) -> Duration {
+        if self.is_in_haste() {
+            TICK / HASTE
+        } else if self.is_at_rest() {
+            TICK * REST
+        } else {
+            TICK
+        }
+    }
+
+    /// Whether nothing was written lately, nothing waits, and the last heartbeat has come or was answered by all.
+    fn is_at_rest(&self) -> bool {
+        let is_heard = |member| self.has_heard(member, TICK * (REST * HEARTBEAT_TICKS + 1));
+        let is_in_touch = match &self.leadership {
+            Some(leadership) => {
+                !leadership.is_removing(self.now)
+                    && (self.replica.members().iter()).all(|(id, _)| is_heard(id))
+            }
+            None => self.view.1.is_some_and(is_heard),
+        };
+        is_in_touch
+            && self.flush_at.is_none()
+            && self.closing_since.is_none()
+            && self.replica.machine().session.is_idle()
+            && self.reads.is_idle()
+            && self.requests.is_idle()
     }
 
     fn is_in_haste(&self) -> bool {

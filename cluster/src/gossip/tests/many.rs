@@ -10,8 +10,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::gossip::info::NodeInfo;
-use crate::gossip::pace::interval;
-use crate::gossip::pace::{Pace, Paced};
+
 use crate::gossip::{Gossip, Options};
 use crate::metrics::GossipMetrics;
 use crate::ownership::protocol::Liveness;
@@ -39,12 +38,7 @@ async fn start(
         info: NodeInfo::default(),
     };
     let metrics = Arc::new(GossipMetrics::new());
-    let pace = Pace::default();
-    let transport = Box::new(Paced {
-        inner: transport.clone(),
-        pace: pace.clone(),
-    });
-    let started = Gossip::start_on(options, transport, pace, metrics).await;
+    let started = Gossip::start_on(options, Box::new(transport.clone()), metrics).await;
     let (gossip, driver) = started.expect("the address is free");
     (gossip, tasks.spawn(driver))
 }
@@ -83,9 +77,8 @@ async fn nodes_see_each_other_and_who_falls_silent() {
         nodes.iter().all(|(gossip, _)| alive(gossip) == all)
     })
     .await;
-    assert_eq!(interval(100), Duration::from_millis(666));
 
-    // Let the intervals that are measured become those of a cluster of this size.
+    // The first keys of all nodes are still spreading.
     tokio::time::sleep(Duration::from_secs(15)).await;
     let before = transport.statistics();
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -105,6 +98,62 @@ async fn nodes_see_each_other_and_who_falls_silent() {
     .await;
     eprintln!("a silent node was found down by all after {detected:?}");
     assert!(detected >= Duration::from_secs(1), "{detected:?}");
+}
+
+/// Three nodes that have had nothing to report for a while.
+async fn three_at_rest(transport: &ChannelTransport, tasks: &mut JoinSet<()>) -> Vec<Gossip> {
+    let mut nodes = Vec::new();
+    for number in 0..3 {
+        nodes.push(start(number, transport, tasks).await.0);
+    }
+    tokio::time::sleep(Duration::from_millis(20_300)).await;
+    assert!(nodes.iter().all(|gossip| alive(gossip) == 2));
+    nodes
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_cluster_rests_until_something_changes() {
+    let (transport, mut tasks) = (ChannelTransport::with_mtu(65_507), JoinSet::new());
+    let nodes = three_at_rest(&transport, &mut tasks).await;
+    let before = transport.statistics().num_messages_total;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    // Fast rounds would be 600 messages.
+    let messages = transport.statistics().num_messages_total - before;
+    assert!(messages < 180, "{messages}");
+    nodes[0].update(|info| info.table_version = 7);
+    until("the change arrives", Duration::from_millis(400), || {
+        let mut others = nodes[1..].iter();
+        others.all(|gossip| gossip.members().borrow().members[0].info.table_version == 7)
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resting_node_finds_another_one_down() {
+    for (is_hurried, limit) in [(false, 2_700), (true, 1_100)] {
+        let (transport, mut tasks) = (ChannelTransport::with_mtu(65_507), JoinSet::new());
+        let nodes = three_at_rest(&transport, &mut tasks).await;
+        transport_forget(&transport, 3, 2).await;
+        if is_hurried {
+            nodes[0].hurry();
+        }
+        let is_down = || alive(&nodes[0]) == 1;
+        until("detection", Duration::from_millis(limit), is_down).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cut_link_makes_no_resting_node_look_down() {
+    let (transport, mut tasks) = (ChannelTransport::with_mtu(65_507), JoinSet::new());
+    let nodes = three_at_rest(&transport, &mut tasks).await;
+    transport.remove_link(address(0), address(1)).await;
+    for tenth in 0..600 {
+        if tenth % 73 == 0 {
+            nodes[0].hurry();
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        assert!(nodes.iter().all(|gossip| alive(gossip) == 2), "{tenth}");
+    }
 }
 
 /// Aborting the driver leaves chitchat's own task; cut it off instead.

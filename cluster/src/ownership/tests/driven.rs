@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::TTL;
 use super::fake_store::FakeStore;
 use crate::gossip::info::NodeInfo;
-use crate::gossip::pace::{Pace, Paced};
+
 use crate::gossip::{Gossip, Options};
 use crate::metrics::GossipMetrics;
 use crate::ownership::Config;
@@ -148,14 +148,9 @@ impl World {
             secrets: Secrets::none(&[]).expect("nobody listens"),
             info: NodeInfo::default(),
         };
-        let pace = Pace::default();
-        let inner = self.transport.clone();
-        let transport = Box::new(Paced {
-            inner,
-            pace: pace.clone(),
-        });
+        let transport = Box::new(self.transport.clone());
         let metrics = Arc::new(GossipMetrics::new());
-        let gossip = Gossip::start_on(options, transport, pace, metrics).await;
+        let gossip = Gossip::start_on(options, transport, metrics).await;
         let (gossip, gossiping) = gossip.expect("the address is free");
         let host = Arc::new(Host::default());
         let config = Config {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::{TTL, at};
 use crate::ownership::protocol::{
-    Action, Call, Elapsed, Event, Handover, How, Liveness, NodeLease, Owner, Peer, Phase, Reason,
-    ShardRow, ShardTable,
+    Action, Call, Death, Elapsed, Event, Handover, How, Liveness, NodeLease, Owner, Peer, Phase,
+    Reason, ShardRow, ShardTable,
 };
 use crate::ownership::{Config, Machine};
 use crane_core::{Epoch, Generation, NodeName, ShardId};
@@ -342,4 +342,55 @@ fn reopens_a_closed_shard_when_its_next_owner_is_gone() {
     let rows = vec![Handover { shard, epoch, to }];
     machine.step(at(2_230), Event::Handed { by: LIFE, rows });
     assert!(machine.open().any(|open| open == (shard, epoch)));
+}
+
+/// A machine that owns nothing, while `other` owns both shards.
+fn beside(other: &Peer) -> Machine {
+    let rows = vec![row(owner("other", 3), 1); 2];
+    up(rows, std::slice::from_ref(other)).0
+}
+
+#[test]
+fn keeps_evidence_that_comes_while_a_lease_is_checked() {
+    let (mut other, life) = (peer("other", 3, Phase::Up), owner("other", 3));
+    let mut machine = beside(&other);
+    let now = Elapsed(TTL + Duration::from_millis(100));
+    let declaration = |ground| Action::DeclareDead {
+        owner: life.clone(),
+        ground,
+    };
+    other.liveness = Liveness::Down;
+    let actions = machine.step(now, Event::Peers(vec![other]));
+    assert!(
+        actions.contains(&declaration(Death::Expired)),
+        "{actions:?}"
+    );
+    machine.step(
+        now,
+        Event::Gone {
+            owner: life.clone(),
+        },
+    );
+    let lease_lasts = || Event::DeclaredDead {
+        owner: life.clone(),
+        dead: false,
+    };
+    let actions = machine.step(now, lease_lasts());
+    assert!(actions.contains(&declaration(Death::Gone)), "{actions:?}");
+    let actions = machine.step(now, lease_lasts());
+    assert!(!actions.contains(&declaration(Death::Gone)), "{actions:?}");
+}
+
+#[test]
+fn rests_only_while_all_shards_are_where_they_belong() {
+    assert_eq!(
+        beside(&peer("other", 3, Phase::Draining)).rests_until(),
+        None
+    );
+    let (mut machine, _) = up(vec![nobody(), nobody()], &[]);
+    assert_eq!(machine.rests_until(), None);
+    machine.step(at(2_010), taken(&[(0, 1), (1, 1)]));
+    assert!(machine.rests_until() > Some(at(2_010)));
+    machine.step(at(2_020), Event::JournalWrite { ok: false });
+    assert_eq!(machine.rests_until(), None);
 }

@@ -37,6 +37,12 @@ impl Leadership {
         }
     }
 
+    /// Whether somebody waits for the removal of a member.
+    pub(super) fn is_removing(&self, now: Duration) -> bool {
+        let mut requests = self.removals.values();
+        requests.any(|(_, last)| now - *last < REACHABLE)
+    }
+
     /// Returns for how long the removal of a member has been requested without a pause.
     fn note_removal(&mut self, member: MemberId, now: Duration) -> Duration {
         self.removals.retain(|_, (_, last)| now - *last < REACHABLE);

@@ -36,6 +36,10 @@ impl Reads {
         self.new.push(reader);
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.asked.is_empty()
+    }
+
     /// Passes the new readers to the replica.
     pub(super) fn ask(&mut self, replica: &mut Replica<FileDisk, Machine>, now: Duration) {
         if !self.new.is_empty() {
@@ -122,6 +126,10 @@ impl Requests {
 
     pub(super) fn expire(&mut self, now: Duration) {
         self.waiting.retain(|_, (_, sent)| now - *sent <= 2 * RETRY);
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
     }
 
     pub(super) fn clear(&mut self) {
