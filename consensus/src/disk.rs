@@ -6,6 +6,14 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
+/// The end of the name of each file of a [`FileDisk`].
+const SUFFIX: &str = ".log";
+
+/// The name of the file in which a [`FileDisk`] stores a segment of the log.
+pub fn segment_file_name(segment: u64) -> String {
+    format!("{segment:012}{SUFFIX}")
+}
+
 /// One directory of numbered files.
 ///
 /// A power loss may keep any part of the bytes that were written to a file since its last
@@ -51,7 +59,7 @@ impl FileDisk {
         for entry in fs::read_dir(&path)? {
             let entry = entry?;
             let name = entry.file_name();
-            let number = name.to_str().and_then(|name| name.strip_suffix(".log"));
+            let number = name.to_str().and_then(|name| name.strip_suffix(SUFFIX));
             if let Some(number) = number.and_then(|number| number.parse().ok()) {
                 let file = OpenOptions::new().read(true).write(true).open(entry.path());
                 files.insert(number, file?);
@@ -65,7 +73,7 @@ impl FileDisk {
     }
 
     fn path_of(&self, file: u64) -> PathBuf {
-        self.path.join(format!("{file:012}.log"))
+        self.path.join(segment_file_name(file))
     }
 
     fn file(&self, file: u64) -> io::Result<&File> {

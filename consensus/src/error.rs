@@ -2,7 +2,10 @@
 
 use std::io;
 
-use crate::{ClusterId, MemberId};
+use crate::{ClusterId, MemberId, segment_file_name};
+
+/// How each message about a damaged log begins.
+pub const DAMAGED_LOG: &str = "the replicated log is damaged";
 
 /// A failure after which a replica does nothing more. Open it again to continue.
 #[derive(Debug, thiserror::Error)]
@@ -12,8 +15,9 @@ pub enum Error {
     Io(#[from] io::Error),
     /// Bytes that were synced are damaged or missing.
     #[error(
-        "the replicated log is damaged in {segment:012}.log at offset {offset}: {detail}; \
-         move the node's data directory aside and start it again, and it copies the runs of the other members"
+        "{DAMAGED_LOG} in {} at offset {offset}: {detail}; \
+         move the node's data directory aside and start it again, and it copies the runs of the other members",
+        segment_file_name(*segment)
     )]
     Corrupt {
         /// The id of the segment.

@@ -36,8 +36,8 @@ mod replica;
 mod tests;
 mod wire;
 
-pub use disk::{Disk, FileDisk};
-pub use error::{Error, MessageError, Refusal};
+pub use disk::{Disk, FileDisk, segment_file_name};
+pub use error::{DAMAGED_LOG, Error, MessageError, Refusal};
 pub use inspect::{LogInfo, inspect};
 pub use machine::StateMachine;
 pub use members::{ClusterId, Identity, Member, MemberChange, MemberId, Members};

@@ -40,6 +40,7 @@ use crane_core::NodeName;
 
 use crate::embedded;
 use crate::leases::LEASE_TTL;
+pub use crane_consensus::DAMAGED_LOG;
 pub use network::{Connection, Network, Stream};
 pub use offline::{LogPosition, backup, inspect, recover, verify_log};
 pub use store::ReplicatedStore;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use super::applier::STAGING;
 use super::copy::{self, Receiver, Sender};
 use super::layout::{
-    At, PARTS, create_private, is_replicated, is_store, remove_all, replace_file, write_format,
+    At, PARTS, create_parts, is_replicated, is_store, remove_all, replace_file, write_format,
 };
 use super::{EmbeddedStore, Finding, horizon, verify};
 use crate::{Backup, Error};
@@ -31,7 +31,7 @@ pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, 
         });
         if written.is_err() {
             // It may have filled the disk. The directory was empty before.
-            for part in PARTS.into_iter().chain([STAGING, FILES, horizon::FILE]) {
+            for part in contents().chain([STAGING, FILES]) {
                 let _ = remove_all(&to.join(part));
             }
         }
@@ -41,9 +41,14 @@ pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, 
     written.await.unwrap_or_else(died)
 }
 
+/// The directories and files that a backup lists, and that are restored from it.
+fn contents() -> impl Iterator<Item = &'static str> {
+    PARTS.into_iter().chain([horizon::FILE])
+}
+
 fn list_files(dir: &Path) -> Result<(), Error> {
     let mut list = String::new();
-    for part in PARTS.into_iter().chain([horizon::FILE]) {
+    for part in contents() {
         for path in copy::files_in(&dir.join(part))? {
             let bytes = fs::metadata(&path).at("cannot read", &path)?.len();
             list += &format!(
@@ -100,16 +105,9 @@ pub fn restore(backup: &Path, dir: &Path) -> Result<Backup, Error> {
             detail: finding.detail,
         });
     }
-    let is_content = |name: &Path| {
-        PARTS
-            .iter()
-            .chain(&[horizon::FILE])
-            .any(|part| name.starts_with(part))
-    };
+    let is_content = |name: &Path| contents().any(|part| name.starts_with(part));
     let size = transfer(backup, dir, is_content)?;
-    for part in PARTS {
-        create_private(&dir.join(part))?;
-    }
+    create_parts(dir)?;
     write_format(dir, false)?;
     Ok(size)
 }

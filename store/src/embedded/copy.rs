@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::oneshot;
 
 use super::applier::STAGING;
-use super::layout::{At, PARTS, create_private, remove_all, sync_dir};
+use super::layout::{At, PARTS, create_parts, create_private, remove_all, sync_dir};
 use super::snapshots::{Cursor, Snapshots};
 use super::{EmbeddedStore, Shared, export, frame, horizon, rebuild, segments};
 use crate::Error;
@@ -50,9 +50,7 @@ impl StoreCopy {
     ) -> Result<Self, Error> {
         let copy = Self::within(&shared.root.join(OUTGOING));
         let (from, to) = (&shared.root, &copy.0);
-        for part in PARTS {
-            create_private(&to.join(part))?;
-        }
+        create_parts(to)?;
         export::write(&to.join("export"), cursor, snapshots, &Default::default())?;
         {
             let _unchanged = shared
@@ -162,9 +160,8 @@ pub(crate) fn files_in(path: &Path) -> Result<Vec<PathBuf>, Error> {
 
 /// Makes a store of the files that were received in `dir`, without its `FORMAT`.
 pub(crate) fn complete(dir: &Path) -> Result<(), Error> {
-    for part in PARTS.into_iter().chain([STAGING]) {
-        create_private(&dir.join(part))?;
-    }
+    create_parts(dir)?;
+    create_private(&dir.join(STAGING))?;
     rebuild::complete_copy(dir)?;
     sync_dir(dir)
 }

@@ -151,6 +151,14 @@ pub(crate) fn create_private(dir: &Path) -> Result<(), Error> {
     private.create(dir).at("cannot create", dir)
 }
 
+/// Creates the directories of [`PARTS`] that are missing in `dir`.
+pub(crate) fn create_parts(dir: &Path) -> Result<(), Error> {
+    for part in PARTS {
+        create_private(&dir.join(part))?;
+    }
+    Ok(())
+}
+
 /// The id of the process that has the store in `dir` open; `None` if none has. The store stays as it is.
 pub fn holder(dir: &Path) -> Option<u32> {
     let mut file = File::open(dir.join(LOCK_FILE)).ok()?;

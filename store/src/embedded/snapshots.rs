@@ -337,6 +337,17 @@ impl Snapshots {
         }))
     }
 
+    /// Reads only the cursor; `None` in a fresh or rebuilt directory.
+    pub(crate) fn cursor(&self) -> Result<Option<Cursor>, Error> {
+        let row = catch_unwind(AssertUnwindSafe(|| self.db.get(CURSOR)))
+            .map_err(|_| damaged(&self.dir, "sled panicked while it read the cursor"))?;
+        let mut contents = Contents::default();
+        if let Some(row) = row.at("cannot read", &self.dir)? {
+            self.sort(&mut contents, CURSOR, &row)?;
+        }
+        Ok(contents.cursor)
+    }
+
     /// Makes changes together; durable after [`Snapshots::flush`].
     pub(crate) fn apply(&self, batch: Batch) -> Result<(), Error> {
         self.db

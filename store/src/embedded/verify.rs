@@ -197,10 +197,8 @@ impl Check {
         let copy = copy_place();
         let outcome = copy_dir(dir, &copy).and_then(|()| {
             let snapshots = Snapshots::open(&copy)?;
-            self.cursor = snapshots
-                .contents()
-                .ok()
-                .and_then(|contents| contents.cursor);
+            // `check_all` reports a damaged cursor.
+            self.cursor = snapshots.cursor().ok().flatten();
             snapshots.check_all(|row| match row {
                 Ok((run, image)) => self.snapshot(dir, run, &image),
                 Err(error) => self.find(dir, None, None, error.to_string()),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crane_consensus::{ClusterId, FileDisk, Identity, MemberId, Members, Replica};
+use crane_consensus::{ClusterId, DAMAGED_LOG, FileDisk, Identity, MemberId, Members, Replica};
 
 use super::Options;
 use super::directory::{self, NodeFile};
@@ -110,7 +110,7 @@ fn check_end_of_log(replica: &Replica<FileDisk, Machine>, root: &Path) -> Result
         return Ok(());
     }
     let problem = format!(
-        "the replicated log in {0} is damaged: it ends at entry {last}, but this node has applied entry {applied}. Start the \
+        "{DAMAGED_LOG} in {0}: it ends at entry {last}, but this node has applied entry {applied}. Start the \
          other members. When they have a leader, move this directory aside, and the node copies their runs. If they \
          cannot get a majority, run: crane store recover --data {0}",
         root.display()

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 
-use crane_consensus::{Error as LogError, LogInfo, Replica};
+use crane_consensus::{Error as LogError, LogInfo, Replica, segment_file_name};
 use crane_core::NodeName;
 
 use super::LOG_BYTES;
@@ -50,7 +50,7 @@ pub fn verify_log(root: &Path) -> Result<Option<Finding>, Error> {
             detail,
         }) => Ok(Some(Finding {
             file: directory::log_dir(root)
-                .join(format!("{segment:012}.log"))
+                .join(segment_file_name(segment))
                 .display()
                 .to_string(),
             offset: Some(offset),

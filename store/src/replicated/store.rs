@@ -127,7 +127,7 @@ impl ReplicatedStore {
         &self.shared.options.node
     }
 
-    /// The leader and the members, as this node saw them a tenth of a second ago at most.
+    /// The leader and the members, as this node saw them a fifth of a second ago at most.
     pub fn status(&self) -> Replication {
         lock(&self.shared.status).clone()
     }

@@ -104,7 +104,7 @@ async fn refuses_a_log_that_has_lost_its_end() {
         .await
         .unwrap_err()
         .to_string();
-    assert!(error.contains("is damaged: it ends at entry"), "{error}");
+    assert!(error.contains(": it ends at entry"), "{error}");
     recover(site.local("b")).unwrap();
     let b = join(&site, "b", &THREE).await;
     expect_run(&b, &run).await;
