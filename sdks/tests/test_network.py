@@ -169,3 +169,9 @@ def test_connects_by_tls_only_when_certificate_is_trusted(system: Harness, monke
     assert len(asyncio.run(repeat())) == 100_000
     worker.expect("started")
     worker.expect_nothing_more()
+
+
+def test_starts_at_next_address_when_first_is_dead(system: Harness):
+    worker = system.worker(url=f"http://127.0.0.1:1, {system.server.url}")
+    worker.open_gate()
+    assert system.result(system.submit("quiet"))

@@ -1,10 +1,14 @@
 """Both clients against a real server. They share their methods, so only connections are tested twice."""
 
 import asyncio
+import json
+import os
+import socket
 import socketserver
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
@@ -253,3 +257,34 @@ def test_repeats_unsafe_tool_only_when_told_to():
         next(event for event in client.events(run) if event.type == "step_attempt_failed")
         client.wait(client.try_now(run, "a"))
         assert keys[2:] == [keys[2]] * 2
+
+
+def test_moves_to_next_address_and_repeats_only_what_is_safe(server: Server):
+    class Closes(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            self.request.recv(65536)
+
+    with socketserver.TCPServer(("127.0.0.1", 0), Closes) as fake:
+        threading.Thread(target=fake.serve_forever, args=[0.05], daemon=True).start()
+        dead, losing = f"http://127.0.0.1:1, {server.url}", f"http://127.0.0.1:{fake.server_address[1]},{server.url}"
+        for urls, retry_for in [(dead, 0), (losing, 15)]:
+            with Client(urls, retry_for=retry_for) as client:
+                run = client.submit(ECHO, input={"n": 1}, key=f"next-{retry_for}")
+            with Client(urls, retry_for=retry_for) as client:
+                assert list(client.events(run))[-1].type == "run_completed"
+        with Client(losing) as client, pytest.raises(crane.Unreachable):
+            client.try_now("run", "a")
+        fake.shutdown()
+
+
+def test_labels_worker_with_host_and_process_id():
+    worker = crane.Worker()
+
+    @worker.tool
+    def nothing() -> None:
+        pass
+
+    with crane.testing.server(worker) as server, server.client() as client:
+        client.wait(client.submit([{"id": "a", "tool": "nothing"}]))
+        with urlopen(f"{server.url}/api/v1/workers") as response:
+            assert json.load(response)[0]["worker"].endswith(f"@{socket.gethostname()}:{os.getpid()}")

@@ -1,7 +1,7 @@
 // The client's methods.
 
 import { randomUUID } from 'node:crypto'
-import { type Connection, Endpoint, path } from './http.js'
+import { type Connection, endpoints, path } from './http.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
@@ -111,7 +111,7 @@ export class Client {
   readonly #transport: Transport
 
   constructor(options: ClientOptions = {}) {
-    this.#transport = new Transport(new Endpoint(options), options.retryForMs ?? 15_000)
+    this.#transport = new Transport(endpoints(options), options.retryForMs ?? 15_000)
   }
 
   /** Starts a run. It is on disk when the promise resolves. */
@@ -327,7 +327,7 @@ export class Client {
 
   /** Closes the client's connections. Idle ones do not keep the process alive, so this is optional. */
   close(): void {
-    this.#transport.endpoint.close()
+    for (const node of this.#transport.nodes) node.close()
   }
 
   #reply(run: RunRef, step: string, verb: string, data: unknown, since?: string): Promise<RunSummary> {

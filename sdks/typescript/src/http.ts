@@ -10,7 +10,7 @@ const IDLE_MS = 4_000
 
 /** How to reach Crane. */
 export interface Connection {
-  /** Default: CRANE_SERVER, or http://127.0.0.1:8080. */
+  /** One URL, or those of several nodes separated by commas. Default: CRANE_SERVER, or http://127.0.0.1:8080. */
   server?: string
   /** Default: CRANE_TOKEN. */
   token?: string
@@ -43,6 +43,12 @@ export function backoff(failures: number): number {
   return Math.min(20 * 2 ** failures, 800)
 }
 
+/** Returns the nodes that a connection names; at least one. */
+export function endpoints({ server, token }: Connection): Endpoint[] {
+  const urls = server || process.env.CRANE_SERVER || 'http://127.0.0.1:8080'
+  return urls.split(',').map((url) => new Endpoint(url, token))
+}
+
 /** A node's address, the token for it, and kept-alive connections. Requests throw `ApiError` or `Unreachable`. */
 export class Endpoint {
   readonly url: string
@@ -50,8 +56,8 @@ export class Endpoint {
   readonly isTls: boolean
   readonly #agent: http.Agent
 
-  constructor({ server, token }: Connection) {
-    this.url = (server || process.env.CRANE_SERVER || 'http://127.0.0.1:8080').replace(/\/+$/, '')
+  constructor(server: string, token?: string) {
+    this.url = server.trim().replace(/\/+$/, '')
     this.token = (token ?? process.env.CRANE_TOKEN ?? '').trim()
     if (!/^https?:\/\//.test(this.url) || !URL.canParse(this.url)) {
       throw new CraneError(`invalid server "${this.url}"; use a URL such as http://127.0.0.1:8080`)

@@ -1,7 +1,7 @@
 // The client's requests: repeats where they are safe, and streams of events.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ApiError, isRetryable } from './errors.js'
+import { ApiError, isRetryable, Unreachable } from './errors.js'
 import { backoff, type Endpoint, type Response } from './http.js'
 
 // The server may take 60 s for a request, and 60 s more for its `wait`.
@@ -23,12 +23,16 @@ export interface Call {
 /** The fields of a server-sent event. */
 export type Frame = Record<string, string | undefined>
 
-/** Sends requests to one server. */
+/** Sends requests to one node until it fails. */
 export class Transport {
+  #current: Endpoint
+
   constructor(
-    readonly endpoint: Endpoint,
+    readonly nodes: Endpoint[],
     readonly retryForMs: number,
-  ) {}
+  ) {
+    this.#current = nodes[0]!
+  }
 
   /** Returns a successful response. Repeats only what cannot take effect twice. */
   async request(method: string, path: string, { data, yaml, key, repeat, signal }: Call = {}): Promise<Response> {
@@ -38,11 +42,14 @@ export class Transport {
     const request = { method, path, body: yaml ?? JSON.stringify(data), headers, signal, timeoutMs: REQUEST_MS }
     let giveUp: number | undefined
     for (let failures = 0; ; failures++) {
+      const node = this.#current
       try {
-        return await this.endpoint.request(request)
+        return await node.request(request)
       } catch (error) {
         signal?.throwIfAborted()
         if (!isRetryable(error)) throw error
+        this.#failed(node, error)
+        if (error instanceof Unreachable && !error.sent && failures + 1 < this.nodes.length) continue
         giveUp ??= performance.now() + this.retryForMs
         const hadNoEffect = error instanceof ApiError ? error.status === 429 : !error.sent
         const isSafe = repeat || method === 'GET' || key !== undefined || hadNoEffect
@@ -57,9 +64,10 @@ export class Transport {
   async *follow(path: string, after: number, signal?: AbortSignal): AsyncGenerator<Frame> {
     let giveUp = performance.now() + this.retryForMs
     for (let failures = 0; ; failures++) {
+      const node = this.#current
       try {
         const headers = { accept: 'text/event-stream', 'last-event-id': String(after) }
-        const pieces = await this.endpoint.stream({ method: 'GET', path, headers, signal, timeoutMs: STREAM_MS })
+        const pieces = await node.stream({ method: 'GET', path, headers, signal, timeoutMs: STREAM_MS })
         // Only the status 204 marks the end: a run that was retried has events behind a terminal one.
         if (!pieces) return
         giveUp = Infinity
@@ -69,10 +77,18 @@ export class Transport {
         }
       } catch (error) {
         signal?.throwIfAborted()
-        if (!isRetryable(error) || performance.now() > giveUp) throw error
+        if (!isRetryable(error)) throw error
+        this.#failed(node, error)
+        if (failures + 1 >= this.nodes.length && performance.now() > giveUp) throw error
       }
       if (failures) await pause(backoff(failures), signal)
     }
+  }
+
+  #failed(node: Endpoint, error: ApiError | Unreachable): void {
+    // Another request may have failed there first.
+    if (node !== this.#current || (error instanceof ApiError && error.status !== 503)) return
+    this.#current = this.nodes[(this.nodes.indexOf(node) + 1) % this.nodes.length]!
   }
 }
 

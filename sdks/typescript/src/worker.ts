@@ -1,5 +1,6 @@
 // The worker as its users see it: tools, start and stop.
 
+import { hostname } from 'node:os'
 import { parse } from 'node:path'
 import type { z } from 'zod'
 import { CraneError } from './errors.js'
@@ -13,7 +14,7 @@ const EXIT_MS = 1_000
 
 /** The settings of a worker. */
 export interface WorkerOptions extends Connection {
-  /** A label for people. Default: the name of the script. */
+  /** A label for people. Default: `SCRIPT@HOST:PID`. */
   name?: string
   /** Tasks at the same time. Default: 64. */
   slots?: number
@@ -64,7 +65,7 @@ export class Worker {
    * Waits for a server that is unreachable. Throws `ApiError` if the server refuses the token or a declaration.
    */
   async serve(): Promise<void> {
-    const { server, token, name = parse(process.argv[1] ?? 'node').name, slots = 64, graceMs = 25_000 } = this.options
+    const { server, token, name = defaultName(), slots = 64, graceMs = 25_000 } = this.options
     if (!this.tools.size) throw new CraneError('missing tools; call worker.tool before the worker starts')
     if (!Number.isInteger(slots) || slots < 1 || slots > MAX_SLOTS) {
       throw new CraneError(`invalid slots ${slots}; use 1 to ${MAX_SLOTS}, and more processes for more`)
@@ -88,4 +89,10 @@ export class Worker {
   stop(): void {
     this.#instance?.stop()
   }
+}
+
+function defaultName(): string {
+  // A label has at most 128 bytes.
+  const script = Buffer.from(parse(process.argv[1] ?? 'node').name).toString('utf8', 0, 48)
+  return `${script}@${hostname().slice(0, 64)}:${process.pid}`
 }

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
+import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
@@ -108,4 +108,24 @@ it('repeats a tool that is not idempotent only when told to', async () => {
   await until(run, 'step_attempt_failed')
   await client.wait(await client.tryNow(run, 'a'))
   assert.deepEqual(keys.slice(2), [keys[2], keys[2]])
+})
+
+it('moves to the next address, and repeats only what is safe', async (t) => {
+  const fake = createServer((request) => request.socket.destroy()).listen(0, '127.0.0.1')
+  t.after(() => fake.close())
+  await once(fake, 'listening')
+  const losing = { server: `http://127.0.0.1:${(fake.address() as AddressInfo).port},${node.url}` }
+  for (const options of [{ server: `http://127.0.0.1:1, ${node.url}`, retryForMs: 0 }, losing]) {
+    const run = await new Client(options).submit({ plan: YAML, key: 'next-address' })
+    const types: string[] = []
+    for await (const event of new Client(options).events(run)) types.push(event.type)
+    assert.equal(types.at(-1), 'run_completed')
+  }
+  await assert.rejects(new Client(losing).tryNow('run', 'a'), { name: 'Unreachable' })
+})
+
+it('labels a worker with its host and process id', async () => {
+  await client.submit({ plan: 'steps: [{ id: a, tool: pay }]', wait: '60s' })
+  const workers = (await (await fetch(`${node.url}/api/v1/workers`)).json()) as { worker: string }[]
+  assert.equal(workers[0]?.worker, `client.test@${hostname()}:${process.pid}`)
 })

@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 from pydantic import BaseModel
 
 from ._channel import AsyncChannel, Channel
-from ._http import Endpoint, path
+from ._http import endpoints, path
 from ._plans import YAML, Plan, YamlPlan, document, read_yaml
 from ._text import Delta, Message, fresh
 from ._transport import Transport
@@ -39,6 +39,8 @@ class Progress(BaseModel):
 class Client:
     """Starts, follows and changes runs. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN.
 
+    `server` may name several nodes, separated by commas. The client stays with one until that fails.
+
     Methods raise `ApiError` or `Unreachable`. While the server is unavailable, requests that cannot take effect
     twice are repeated for `retry_for` seconds.
     """
@@ -46,7 +48,7 @@ class Client:
     _channel: ClassVar[type[Channel]] = AsyncChannel
 
     def __init__(self, server: str | None = None, token: str | None = None, *, retry_for: float = 15) -> None:
-        self._transport = Transport(self._channel, Endpoint(server, token), retry_for)
+        self._transport = Transport(self._channel, endpoints(server, token), retry_for)
 
     async def __aenter__(self) -> "Client":
         return self

@@ -33,10 +33,10 @@ def backoff(failures: int) -> float:
 
 
 class Endpoint:
-    """A node's address and the token for it. CRANE_SERVER and CRANE_TOKEN are the defaults."""
+    """A node's address and the token for it. CRANE_TOKEN is the default."""
 
-    def __init__(self, url: str | None, token: str | None) -> None:
-        self.url = (url or os.environ.get("CRANE_SERVER") or "http://127.0.0.1:8080").rstrip("/")
+    def __init__(self, url: str, token: str | None) -> None:
+        self.url = url.strip().rstrip("/")
         self.token = (os.environ.get("CRANE_TOKEN", "") if token is None else token).strip()
         parts = urlsplit(self.url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
@@ -55,6 +55,12 @@ class Endpoint:
         headers = {"Content-Type": "application/json", **headers}
         lines = f"{self._headers}{_header_lines(headers)}Content-Length: {len(body)}\r\n"
         return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode() + body
+
+
+def endpoints(server: str | None, token: str | None) -> list[Endpoint]:
+    """Returns the nodes in `server`, which commas separate. CRANE_SERVER is the default."""
+    urls = server or os.environ.get("CRANE_SERVER") or "http://127.0.0.1:8080"
+    return [Endpoint(url, token) for url in urls.split(",")]
 
 
 def _header_lines(headers: Mapping[str, str]) -> str:

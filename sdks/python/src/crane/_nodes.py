@@ -13,13 +13,13 @@ log = logging.getLogger("crane")
 
 
 class Nodes:
-    """The configured server, followed by the nodes that responses name. Threads share it."""
+    """The configured servers, followed by the nodes that responses name. Threads share it."""
 
-    def __init__(self, configured: Endpoint) -> None:
-        self.current: Endpoint = configured
+    def __init__(self, configured: list[Endpoint]) -> None:
+        self.current: Endpoint = configured[0]
         self._configured = configured
         self._named: list[str] = []
-        self._known = {configured.url: configured}
+        self._known = {node.url: node for node in configured}
         self._failures = 0
         self._lock = threading.Lock()
 
@@ -32,12 +32,12 @@ class Nodes:
             if not named or named == self._named:
                 return
             self._named = named
-            self._known = {self._configured.url: self._configured}
+            self._known = {node.url: node for node in self._configured}
             for url in named:
                 with suppress(ValueError):
-                    node = Endpoint(url, self._configured.token)
+                    node = Endpoint(url, self.current.token)
                     # A token that was configured for TLS never travels without it.
-                    if node.tls or not self._configured.tls:
+                    if node.tls or not any(configured.tls for configured in self._configured):
                         self._known.setdefault(node.url, node)
 
     def failed(self, node: Endpoint, error: Error) -> float:

@@ -24,13 +24,14 @@ Repeat = Literal["auto", "always"]
 
 
 class Transport:
-    """Sends requests to one server. Deadlines are on the monotonic clock, and raise `TimeoutError`."""
+    """Sends requests to one node until it fails. Deadlines are on the monotonic clock, and raise `TimeoutError`."""
 
-    def __init__(self, kind: type[Channel], endpoint: Endpoint, retry_for: float) -> None:
+    def __init__(self, kind: type[Channel], endpoints: list[Endpoint], retry_for: float) -> None:
         self._kind = kind
-        self._endpoint = endpoint
+        self._endpoints = endpoints
+        self._current = endpoints[0]
         self._retry_for = retry_for
-        self._idle: list[tuple[Channel, float]] = []
+        self._idle: list[tuple[Channel, Endpoint, float]] = []
 
     async def request(
         self,
@@ -45,12 +46,17 @@ class Transport:
     ) -> tuple[bytes, dict[str, str]]:
         """Returns body and headers of a successful response. Repeats only what cannot take effect twice."""
         headers = {"Content-Type": content_type} | ({} if key is None else {"Idempotency-Key": key})
-        failures, give_up = 0, math.inf
+        failures, give_up, untried = 0, math.inf, len(self._endpoints) - 1
         while True:
+            node = self._current
             try:
-                return await self._request_once(method, path, body, headers, deadline)
+                return await self._request_once(node, method, path, body, headers, deadline)
             except (ApiError, Unreachable) as error:
                 _check(deadline)
+                self._failed(node, error)
+                if untried and isinstance(error, Unreachable) and not error.sent:
+                    untried -= 1
+                    continue
                 give_up = min(give_up, time.monotonic() + self._retry_for)
                 had_no_effect = error.status == 429 if isinstance(error, ApiError) else not error.sent
                 is_harmless = method == "GET" or key is not None or had_no_effect
@@ -67,10 +73,11 @@ class Transport:
         """Yields the frames of a stream of events. Once it was open, it reconnects for as long as it takes."""
         failures, give_up = 0, time.monotonic() + self._retry_for
         while True:
-            channel = self._take()
+            node = self._current
+            channel = self._take(node)
             try:
                 headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
-                request = self._endpoint.encode("GET", path, b"", headers)
+                request = node.encode("GET", path, b"", headers)
                 response = await _begin(channel, request, deadline, _STREAM_SECONDS)
                 # Only this status marks the end: a run that was retried has events behind a terminal one.
                 if response.status == 204:
@@ -84,7 +91,9 @@ class Transport:
                         yield frame
             except Error as error:
                 _check(deadline)
-                if not is_retryable(error) or time.monotonic() > give_up:
+                self._failed(node, error)
+                has_tried_all = failures + 1 >= len(self._endpoints)
+                if not is_retryable(error) or (has_tried_all and time.monotonic() > give_up):
                     raise
             finally:
                 channel.close()
@@ -98,31 +107,36 @@ class Transport:
             self._idle.pop()[0].close()
 
     async def _request_once(
-        self, method: str, path: str, body: bytes, headers: Mapping[str, str], deadline: float
+        self, node: Endpoint, method: str, path: str, body: bytes, headers: Mapping[str, str], deadline: float
     ) -> tuple[bytes, dict[str, str]]:
-        channel = self._take()
+        channel = self._take(node)
         try:
-            request = self._endpoint.encode(method, path, body, headers)
+            request = node.encode(method, path, body, headers)
             response = await _begin(channel, request, deadline, _REQUEST_SECONDS)
             data = await _read_all(channel, response, deadline)
         except BaseException:
             channel.close()
             raise
         if response.keeps_alive and len(self._idle) < _IDLE_CONNECTIONS:
-            self._idle.append((channel, time.monotonic()))
+            self._idle.append((channel, node, time.monotonic()))
         else:
             channel.close()
         return data, response.headers
 
-    def _take(self) -> Channel:
+    def _failed(self, node: Endpoint, error: Error) -> None:
+        # Another request may have failed there first.
+        if node is self._current and (not isinstance(error, ApiError) or error.status == 503):
+            self._current = self._endpoints[(self._endpoints.index(node) + 1) % len(self._endpoints)]
+
+    def _take(self, node: Endpoint) -> Channel:
         # Another thread may take the last one between a check and the pop.
         with suppress(IndexError):
             while True:
-                channel, since = self._idle.pop()
-                if time.monotonic() - since < _IDLE_SECONDS and channel.is_reusable():
+                channel, peer, since = self._idle.pop()
+                if peer is node and time.monotonic() - since < _IDLE_SECONDS and channel.is_reusable():
                     return channel
                 channel.close()
-        return self._kind(self._endpoint)
+        return self._kind(node)
 
 
 def _check(deadline: float) -> None:

@@ -3,7 +3,9 @@
 import asyncio
 import json
 import logging
+import os
 import signal
+import socket
 import sys
 import threading
 import uuid
@@ -14,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, overload
 
 from ._errors import Error
-from ._http import Endpoint, path
+from ._http import endpoints, path
 from ._ledger import Ledger
 from ._nodes import Nodes
 from ._runner import Runner
@@ -59,8 +61,9 @@ class ToolOptions(TypedDict, total=False):
 class Worker:
     """Serves functions as tools. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN at the start.
 
-    `name` is a label for people, `slots` the number of tasks at the same time, and `grace` the seconds that
-    running tasks get when the worker stops.
+    `server` may name several nodes, separated by commas. `name` is a label for people, by default `SCRIPT@HOST:PID`.
+    `slots` is the number of tasks at the same time, and `grace` the seconds that running tasks get when the worker
+    stops.
     """
 
     def __init__(
@@ -77,10 +80,20 @@ class Worker:
         self.server = server
         self.token = token
         self.name = name or Path(sys.argv[0]).stem.strip("-_") or "python"
+        self._is_named = bool(name)
         self.slots = slots
         self.grace = grace
         self.tools: dict[str, Tool[..., Any]] = {}
         self._stops = (Future[None](), Future[None]())
+
+    @property
+    def label(self) -> str:
+        """What `crane workers` shows: the given name, or else `SCRIPT@HOST:PID`."""
+        if self._is_named:
+            return self.name
+        # Not stored, since a process may fork after it has made its worker. A label has at most 128 bytes.
+        script = self.name.encode(errors="replace")[:48].decode(errors="ignore")
+        return f"{script}@{socket.gethostname()[:64]}:{os.getpid()}"
 
     @overload
     def tool(self, function: Callable[P, R], /, **options: "Unpack[ToolOptions]") -> Tool[P, R]: ...
@@ -124,7 +137,7 @@ class Worker:
         """
         if not self.tools:
             raise ValueError("missing tools; decorate a function with @worker.tool before the worker starts")
-        nodes = Nodes(Endpoint(self.server, self.token))
+        nodes = Nodes(endpoints(self.server, self.token))
         stop, hurry = map(asyncio.wrap_future, self._stops)
         try:
             with closing(Threads()) as threads:
@@ -134,7 +147,7 @@ class Worker:
                 log.info("serving %s for %s", ", ".join(self.tools), nodes.current.url)
                 if on_ready:
                     on_ready()
-                ledger = Ledger({"worker": self.name, "session": uuid.uuid4().hex, "tools": tools}, self.slots)
+                ledger = Ledger({"worker": self.label, "session": uuid.uuid4().hex, "tools": tools}, self.slots)
                 await Runner(self.tools, nodes, ledger, threads).serve(stop, hurry, self.grace)
         finally:
             stop.cancel()

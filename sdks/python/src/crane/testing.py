@@ -115,7 +115,7 @@ def _set_default_server(url: str | None) -> None:
 
 @contextmanager
 def _serving(original: Worker, url: str) -> Generator[None, None, None]:
-    worker = Worker(url, original.token, name=original.name, slots=original.slots, grace=0)
+    worker = Worker(url, original.token, name=original.label, slots=original.slots, grace=0)
     worker.tools = original.tools
     ready = Future[None]()
     with ThreadPoolExecutor(1) as thread:

@@ -4,17 +4,17 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isRetryable, Unreachable } from '../errors.js'
 import { backoff, Endpoint, type Request } from '../http.js'
 
-/** The configured server, followed by the nodes that responses name. */
+/** The configured servers, followed by the nodes that responses name. */
 export class Nodes {
   current: Endpoint
   #named: string[] = []
   #failures = 0
 
   constructor(
-    readonly configured: Endpoint,
+    readonly configured: Endpoint[],
     readonly log: (message: string) => void,
   ) {
-    this.current = configured
+    this.current = configured[0]!
   }
 
   /** Records a response, and the nodes that it names. */
@@ -32,12 +32,13 @@ export class Nodes {
     if (++this.#failures === 1 && !isTimeout) return 0
     if (this.#failures % 100 === 2) this.log(`${error.message} (trying again)`)
     // A token that was configured for TLS never travels without it.
-    const scheme = this.configured.isTls ? /^https:\/\// : /^https?:\/\//
+    const scheme = this.configured.some(({ isTls }) => isTls) ? /^https:\/\// : /^https?:\/\//
     const named = this.#named.filter((url) => scheme.test(url) && URL.canParse(url))
-    const urls = [...new Set([this.configured.url, ...named.map((url) => url.replace(/\/+$/, ''))])]
-    const server = urls[(urls.indexOf(node.url) + 1) % urls.length]
+    const configured = this.configured.map(({ url }) => url)
+    const urls = [...new Set([...configured, ...named.map((url) => url.replace(/\/+$/, ''))])]
+    const server = urls[(urls.indexOf(node.url) + 1) % urls.length]!
     if (server !== node.url) {
-      this.current = new Endpoint({ server, token: node.token })
+      this.current = new Endpoint(server, node.token)
       // This ends the open question, so that it moves as well.
       node.close()
     }

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { parentPort, workerData } from 'node:worker_threads'
 import { ApiError } from '../errors.js'
-import { Endpoint, path } from '../http.js'
+import { endpoints, path } from '../http.js'
 import { Ledger } from './ledger.js'
 import { Nodes } from './nodes.js'
 import type { Command, Notice, Setup } from './protocol.js'
@@ -27,7 +27,7 @@ function handle(session: Session, command: Command): void {
 }
 
 async function serve(setup: Setup): Promise<void> {
-  const nodes = new Nodes(new Endpoint(setup), (message) => send({ type: 'log', message }))
+  const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }))
   const tools: { name: string; schema: string }[] = []
   const ledger = new Ledger({ worker: setup.name, session: randomUUID(), tools }, setup.slots)
   const session = new Session(nodes, ledger, send)
