@@ -10,6 +10,7 @@
 //! | 0 | success; for a run: completed |
 //! | 1 | the command failed; for a run: failed or cancelled |
 //! | 2 | wrong usage, or an invalid plan, input or prompt |
+//! | 65 | `crane serve` does not start because its store is damaged |
 //! | 70 | the store failed; everything acknowledged is durable, start again to continue |
 //! | 130 | interrupted; accepted runs can be resumed |
 
@@ -120,7 +121,7 @@ enum Command {
     /// Check and draw plans
     #[command(subcommand)]
     Plan(plan::Command),
-    /// Store plans under a name, list, show and delete them
+    /// Store plans under a name, run, list, show and delete them
     #[command(subcommand)]
     Plans(plans::Command),
     /// List, pause, resume and run the schedules of stored plans

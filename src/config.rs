@@ -402,7 +402,7 @@ impl Config {
 }
 
 /// The name of this machine.
-fn host_name() -> Option<String> {
+pub(crate) fn host_name() -> Option<String> {
     let system = rustix::system::uname();
     let name = system.nodename().to_str().ok()?;
     Some(name.to_owned())

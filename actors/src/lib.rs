@@ -63,6 +63,7 @@ mod run;
 mod services;
 mod shard;
 mod shards;
+mod sleeping;
 mod step;
 mod supervisor;
 mod term;

@@ -29,6 +29,7 @@ use crate::planner::{ModelPlanner, Planner};
 use crate::plans::PlanCache;
 use crate::runs::{Hint, Runs};
 use crate::secrets::Secrets;
+use crate::sleeping::SleepingCalls;
 use crate::spans::SpanSink;
 use crate::term::{ShardTerm, ShardTerms};
 use crate::texts::Texts;
@@ -60,6 +61,8 @@ pub(crate) struct Services {
     pub(crate) activity: Activity,
     /// Attempts that wait for their tools.
     pub(crate) waiting: WaitingCalls,
+    /// The steps that sleep until their tools take calls again.
+    pub(crate) sleeping: SleepingCalls,
     /// Tasks for workers, and their sessions.
     pub(crate) board: SharedBoard,
     /// One permit for each run that has an actor.
@@ -117,6 +120,7 @@ impl Services {
             progress: Arc::default(),
             metrics: RuntimeMetrics::new(),
             waiting: WaitingCalls::default(),
+            sleeping: SleepingCalls::default(),
             board: SharedBoard::default(),
             queues: LocalQueues::default(),
             schedules_changed: Notify::new(),

@@ -47,14 +47,19 @@ impl Client {
     /// # Errors
     /// When the server cannot be reached.
     pub async fn bench_connection(&self) -> Result<BenchConnection, Error> {
-        let url = self.route(&["runs"]);
+        if self.0.servers.len() > 1 {
+            // Finds an address that responds. The connection stays with it.
+            self.alive().await?;
+        }
+        let client = self.only(self.address().clone());
+        let url = client.route(&["runs"]);
         let mut headers = self.0.headers.clone();
         let host = HeaderValue::from_str(url.authority());
         headers.insert(HOST, host.map_err(|error| self.invalid(&error))?);
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         let uri = format!("{}?{WAIT}", url.path()).parse();
         let mut connection = BenchConnection {
-            client: self.clone(),
+            client,
             uri: uri.map_err(|error| self.invalid(&error))?,
             headers,
             connection: None,
@@ -91,7 +96,7 @@ impl BenchConnection {
     }
 
     async fn exchange(&mut self, run: Bytes) -> Result<BufferedResponse, Error> {
-        if self.client.0.server.scheme() == "https" {
+        if self.client.address().scheme() == "https" {
             let mut url = self.client.route(&["runs"]);
             url.set_query(Some(WAIT));
             let request = self.client.0.http.post(url).headers(self.headers.clone());
@@ -133,8 +138,7 @@ impl BenchConnection {
         let unreachable = |error: io::Error| Error::unreachable(self.client.server(), &error);
         let addresses = self
             .client
-            .0
-            .server
+            .address()
             .socket_addrs(|| None)
             .map_err(unreachable)?;
         let stream = TcpStream::connect(&*addresses).await.map_err(unreachable)?;

@@ -146,7 +146,7 @@ impl Error {
                 server,
                 reason: distrust(certificate),
             },
-            Some(rustls::Error::InvalidMessage(_)) => Self::Unreachable {
+            Some(rustls::Error::InvalidMessage(_)) if error.is_connect() => Self::Unreachable {
                 server,
                 reason: "it does not speak TLS; is it http:// instead of https://?".to_owned(),
             },

@@ -25,11 +25,12 @@
 //! While a server is restarting, requests that may be repeated are repeated for half a minute, and event
 //! streams reconnect for five minutes and continue after the last event. Only the very first connection
 //! is tried once, so that a mistyped address is reported at once. Redirects are not followed: no request
-//! and no token goes to another server than the one that was named. Only a worker also asks the other nodes of its
-//! cluster.
+//! and no token goes to another server than those that were named. Only a worker also asks the other nodes of its
+//! cluster. With several addresses, the client stays with one until that fails.
 //!
 //! Architecture Invariant: this crate prints nothing and has no rules about runs.
 
+mod addresses;
 mod bench;
 mod error;
 mod events;
@@ -55,7 +56,7 @@ mod worker;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use reqwest::Url;
 use reqwest::header::HeaderMap;
@@ -81,7 +82,7 @@ pub use worker::Worker;
 #[derive(Clone)]
 pub struct Options {
     /// The server, such as `http://127.0.0.1:8080`, or behind a path of a proxy
-    /// `https://example.com/crane`.
+    /// `https://example.com/crane`. Commas separate several nodes of one cluster.
     pub server: String,
     /// The token that the server requires.
     pub token: Option<String>,
@@ -113,7 +114,7 @@ impl std::fmt::Debug for Options {
     }
 }
 
-/// A client of one server. Clones share its connections.
+/// A client of one server or cluster. Clones share its connections.
 #[derive(Clone)]
 pub struct Client(Arc<Inner>);
 
@@ -122,8 +123,10 @@ struct Inner {
     http: reqwest::Client,
     /// The headers of each request, the token among them.
     headers: HeaderMap,
-    /// The API is at `api/v1/` below it.
-    server: Url,
+    /// At least one. The API is at `api/v1/` below each.
+    servers: Vec<Url>,
+    /// The index of the server that gets the next request.
+    current: AtomicUsize,
     notify: fn(&str),
     /// Whether there has ever been a connection.
     reached: AtomicBool,
@@ -144,8 +147,8 @@ impl Client {
         Self::with_silence(options, request::SILENCE)
     }
 
-    /// The address of the server.
+    /// The address of the server; of several, the one that gets the next request.
     pub fn server(&self) -> &str {
-        self.0.server.as_str().trim_end_matches('/')
+        addresses::text(self.address())
     }
 }

@@ -63,8 +63,15 @@ impl Client {
     /// Shuts a node down, the server itself unless another one is named.
     ///
     /// # Errors
-    /// As [`Client::run`]; `not_found` for an unknown node.
+    /// As [`Client::run`]; `not_found` for an unknown node. A client with several addresses must name the node.
     pub async fn drain(&self, node: Option<&str>) -> Result<(), Error> {
+        // A repeat at the next address would shut a second node down.
+        if node.is_none() && self.0.servers.len() > 1 {
+            return Err(Error::Address {
+                text: self.servers(),
+                reason: "a drain needs the name of a node, or a single address".to_owned(),
+            });
+        }
         let url = self.route(&["admin", "drain"]);
         let request = self.0.http.post(url).query(&[("node", node)]);
         self.repeat(request).await.map(drop)

@@ -31,9 +31,9 @@ impl Client {
         self.url(&[&["api", "v1"], segments].concat())
     }
 
-    /// A path of the server.
+    /// A path below the first address. `send` moves it to the address that is in use.
     pub(crate) fn url(&self, segments: &[&str]) -> Url {
-        let mut url = self.0.server.clone();
+        let mut url = self.0.servers[0].clone();
         if let Ok(mut path) = url.path_segments_mut() {
             path.pop_if_empty();
             for segment in segments {
@@ -125,18 +125,6 @@ impl Client {
         }
         let answer = self.collect(response).await?;
         Err(Error::Refused(Box::new(Refusal::read(&answer))))
-    }
-
-    /// Sends a request once, and returns its response with any status.
-    pub(crate) async fn send(&self, request: RequestBuilder) -> Result<Response, Error> {
-        let sent = request.send().await;
-        if sent
-            .as_ref()
-            .map_or_else(|error| !error.is_connect(), |_| true)
-        {
-            self.0.reached.store(true, Ordering::Relaxed);
-        }
-        sent.map_err(|error| Error::of(self.server(), &error))
     }
 
     /// The whole of a response.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
 use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderMap, HeaderValue, USER_AGENT};
@@ -25,7 +25,7 @@ impl Client {
             ca_cert,
             notify,
         } = options.clone();
-        let server = address(&server)?;
+        let servers = addresses(&server)?;
         let mut headers = HeaderMap::new();
         headers.insert(USER_AGENT, HeaderValue::from_static(AGENT));
         headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
@@ -40,7 +40,7 @@ impl Client {
             .read_timeout(silence);
         http = match &ca_cert {
             Some(file) => http.tls_backend_preconfigured(trusting(file)?),
-            None if server.scheme() == "https" => http,
+            None if servers.iter().any(|server| server.scheme() == "https") => http,
             // Reading the system's certificates takes longer than most requests.
             None => http.tls_certs_only([]),
         };
@@ -52,10 +52,23 @@ impl Client {
             options,
             http: http.build().map_err(failed)?,
             headers,
-            server,
+            servers,
+            current: AtomicUsize::new(0),
             notify,
             reached: AtomicBool::new(false),
         })))
+    }
+}
+
+/// The addresses in `text`, which commas separate. There is at least one.
+fn addresses(text: &str) -> Result<Vec<Url>, Error> {
+    match text.rsplit_once('@') {
+        // A comma may be part of a password, whose pieces must not appear in an error.
+        Some((before, rest)) if before.contains(',') => Err(Error::Address {
+            text: rest.to_owned(),
+            reason: "it must not contain a user or password".to_owned(),
+        }),
+        _ => text.split(',').map(address).collect(),
     }
 }
 
@@ -144,8 +157,10 @@ mod tests {
             "http://x:0",
             "http://a b",
             "http://me:secret@x",
+            "http://me:secret,1@x",
+            "http://x,",
         ] {
-            let error = address(text).unwrap_err().to_string();
+            let error = addresses(text).unwrap_err().to_string();
             assert!(!error.contains("secret"), "{error}");
         }
     }

@@ -1,6 +1,7 @@
 //! The client against a server of the test, which does on purpose what servers and networks do at
 //! their worst.
 
+mod addresses;
 mod calls;
 mod server;
 mod streams;

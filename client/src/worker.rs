@@ -45,7 +45,7 @@ pub struct Worker {
     pub tool: String,
     /// What it declares about the tool.
     pub declaration: ToolDeclaration,
-    /// Its name in lists and events.
+    /// Its name in lists and events; by default `TOOL:PID`.
     pub label: String,
     /// Tasks that it works on at once, from 1 to [`limits::WORKER_PARALLEL`].
     pub parallel: usize,
@@ -56,7 +56,7 @@ impl Worker {
     pub fn new(tool: impl Into<String>) -> Self {
         let tool = tool.into();
         Self {
-            label: tool.clone(),
+            label: format!("{tool}:{}", std::process::id()),
             tool,
             declaration: ToolDeclaration::default(),
             parallel: 1,

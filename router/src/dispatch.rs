@@ -1,5 +1,5 @@
-//! Answers the requests of other nodes, which arrive through the gateway. Nothing is passed on from
-//! here: a node that does not own a run returns the owner.
+//! Answers the requests of other nodes, which arrive through the gateway. A node that does not own
+//! a run returns the owner; it passes a request on only when it is asked to relay it.
 
 use crane_cluster::gateway::Dispatch;
 use crane_cluster::gateway::envelope::{self, Reply};
@@ -10,7 +10,7 @@ use crate::door::{Door, calls};
 use crate::protocol::{Request, Unanswered};
 use crate::reports::Reports;
 use crate::routing::Routing;
-use crate::wire;
+use crate::{relay, wire};
 
 /// Answers the requests of other nodes. Clones share it.
 #[derive(Clone, Debug)]
@@ -41,6 +41,9 @@ impl Dispatch for Dispatcher {
             _ => {}
         }
         let routing = self.0.clone();
+        if wire::relayed::is_relay(message.kind) {
+            return Box::pin(async move { relay::respond(&**routing.cluster(), &message).await });
+        }
         Box::pin(async move {
             let (run, request) = match wire::decode(&message) {
                 Ok(asked) => asked,

@@ -17,7 +17,7 @@ use crate::attempts::{Attempts, Failure, Next, RetryBudget, Undelivered};
 use crate::cluster_view::{ClusterView, Place};
 use crate::protocol::{Request, Response, Unanswered};
 use crate::responder::Responder;
-use crate::wire;
+use crate::{relay, wire};
 
 /// Sends requests about runs to the nodes that have them.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Forwarder {
     cluster: Arc<dyn ClusterView>,
     /// A permit for each request that may wait.
     waiting: Semaphore,
-    /// Keeps the pauses of requests apart.
+    /// Keeps the pauses of requests apart, and spreads them over the relays.
     salt: AtomicU64,
 }
 
@@ -62,6 +62,7 @@ impl Forwarder {
         let salt = self.salt.fetch_add(1, Ordering::Relaxed);
         let mut attempts = Attempts::new(run, salt, budget, request.may_be_repeated());
         let mut permit = None;
+        let mut turn = salt;
         loop {
             let place = self.cluster.place(run.shard());
             let tried = match &place {
@@ -74,7 +75,7 @@ impl Forwarder {
                     message.epoch = *epoch;
                     message.deadline = attempts.call(start.elapsed(), request.wait());
                     message.hops = attempts.hops();
-                    self.send(node, run, &message).await
+                    self.send(node, run, &message, turn).await
                 }
                 Place::Unowned => Err(Failure::NotHere),
             };
@@ -85,6 +86,7 @@ impl Forwarder {
                 }
                 Err(failure) => failure,
             };
+            turn = turn.wrapping_add(1);
             if failure == Failure::NotHere && self.cluster.place(run.shard()) != place {
                 failure = Failure::Redirected;
             }
@@ -110,8 +112,9 @@ impl Forwarder {
         node: &NodeName,
         run: RunId,
         message: &envelope::Request,
+        turn: u64,
     ) -> Result<Response, Failure> {
-        let reply = self.cluster.call(node, message).await;
+        let reply = relay::call(&*self.cluster, node, message, turn).await;
         if let Ok(Reply::NotOwner { owner, epoch }) = &reply {
             self.cluster.learn(run.shard(), owner.clone(), *epoch);
         }

@@ -7,6 +7,8 @@
 //!                                              └────────────── response ───────────────────┘
 //! ```
 //!
+//! Without a connection to the owner, the forwarder sends through a third node (`relay`).
+//!
 //! A node alone is a cluster of one: all runs are its own, so that each request is answered by `local`
 //! at the first attempt.
 //!
@@ -25,6 +27,7 @@ mod inspection;
 mod local;
 mod protocol;
 mod reader_cache;
+mod relay;
 pub mod render;
 mod reports;
 mod responder;

@@ -16,7 +16,7 @@ use crane_actors::follow::{Piece, Tail, TailItem};
 use crane_actors::runtime::{ChangeError, ReadError};
 use crane_actors::submit::{SubmitError, Submitted};
 use crane_core::run::view::ValueBudget;
-use crane_core::{NodeName, Run, RunId, limits};
+use crane_core::{NodeName, Run, RunId, StepStatus, limits};
 use crane_store::{Filter, Page};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -379,9 +379,17 @@ fn response(run: &Run, created: bool, text: Result<Vec<u8>, serde_json::Error>) 
             text: text.into(),
             status: run.status(),
             created,
+            has_calls: has_calls(run),
         }),
         Err(error) => Response::Refused(RouteError::internal(error)),
     }
+}
+
+/// Whether a step of the run is running, or only shown as waiting for its tool.
+fn has_calls(run: &Run) -> bool {
+    let mut steps = run.steps.iter();
+    !run.status().is_ended()
+        && steps.any(|step| step.status == StepStatus::Running || step.held_up.is_some())
 }
 
 /// Why a run was not accepted; `open` is whether its shard was open here before.

@@ -1,6 +1,8 @@
 //! Finds the node that has a run: the owner of its shard runs it, and every node can read what is
 //! stored.
 
+mod owner_view;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +10,7 @@ use crane_actors::submit;
 use crane_core::{NodeName, RunId, RunStatus, limits};
 use crane_store::{Filter, Page};
 
+use self::owner_view::SilentOwners;
 use crate::attempts::{RetryBudget, Undelivered};
 use crate::cluster_view::{ClusterView, Place};
 use crate::error::{ErrorKind, RouteError};
@@ -21,6 +24,7 @@ pub(crate) struct Routing {
     forwarder: Arc<Forwarder>,
     local: Arc<dyn Responder>,
     budget: RetryBudget,
+    silent: Arc<SilentOwners>,
 }
 
 impl Routing {
@@ -34,6 +38,7 @@ impl Routing {
             forwarder: Arc::new(Forwarder::new(cluster)),
             local,
             budget: RetryBudget::of_request(allowed),
+            silent: Arc::default(),
         }
     }
 
@@ -146,7 +151,12 @@ impl Routing {
             | Request::Waits(_)
             | Request::Steps(_)
             | Request::Payload(_) => {
-                return self.stored(run, request).await;
+                let stored = self.stored(run, request).await?;
+                if !owner_view::may_differ(request, &stored) {
+                    return Ok(stored);
+                }
+                let of_owner = Box::pin(self.owner_view(run, request)).await;
+                return Ok(of_owner.unwrap_or(stored));
             }
             Request::Events(after) if after.wait.is_zero() => {
                 return self.stored(run, request).await;

@@ -38,6 +38,8 @@ pub enum Fault {
     Busy,
     /// The node dies before it carries it out.
     Dies,
+    /// The node does not know this kind of request.
+    OlderVersion,
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +48,8 @@ struct State {
     faults: HashMap<NodeName, Vec<Fault>>,
     /// Nodes that cannot be called.
     down: Vec<NodeName>,
+    /// Pairs of nodes of which the first cannot call the second.
+    cut: Vec<(NodeName, NodeName)>,
     draining: Vec<NodeName>,
     dispatchers: HashMap<NodeName, Dispatcher>,
     views: Vec<Arc<FakeView>>,
@@ -154,6 +158,12 @@ impl Network {
         self.change(|state| state.down.retain(|down| down.as_str() != node));
     }
 
+    /// From now on these two nodes cannot call each other.
+    pub fn cut(&self, one: &str, other: &str) {
+        let pairs = [(name(one), name(other)), (name(other), name(one))];
+        self.change(|state| state.cut.extend(pairs));
+    }
+
     /// From now on `node` accepts no new runs.
     pub fn drain(&self, node: &str) {
         self.change(|state| state.draining.push(name(node)));
@@ -179,18 +189,15 @@ impl Network {
     }
 
     /// The dispatcher of a node and the fault of this call to it.
-    fn call(&self, node: &NodeName) -> Result<(Dispatcher, Fault), CallError> {
+    fn call(&self, node: &NodeName) -> (Dispatcher, Fault) {
         let mut state = self.state();
-        if state.down.contains(node) {
-            return Err(CallError::NotConnected(node.clone()));
-        }
         *state.calls.entry(node.clone()).or_default() += 1;
         let faults = state.faults.entry(node.clone()).or_default();
         let fault = match faults.is_empty() {
             true => Fault::Fine,
             false => faults.remove(0),
         };
-        Ok((state.dispatchers.get(node).cloned().unwrap(), fault))
+        (state.dispatchers.get(node).cloned().unwrap(), fault)
     }
 }
 
@@ -260,7 +267,8 @@ impl ClusterView for FakeView {
     }
 
     fn reaches(&self, node: &NodeName) -> bool {
-        !self.network.state().down.contains(node)
+        let state = self.network.state();
+        !state.down.contains(node) && !state.cut.contains(&(self.me.clone(), node.clone()))
     }
 
     fn peers(&self) -> Vec<Peer> {
@@ -283,7 +291,10 @@ impl ClusterView for FakeView {
     ) -> BoxFuture<'a, Result<Reply, CallError>> {
         Box::pin(async move {
             assert!(!message.deadline.is_zero(), "a call without a deadline");
-            let (dispatcher, fault) = self.network.call(node)?;
+            if !self.reaches(node) {
+                return Err(CallError::NotConnected(node.clone()));
+            }
+            let (dispatcher, fault) = self.network.call(node);
             match fault {
                 Fault::Busy => {
                     let retry_after = Duration::from_millis(100);
@@ -293,6 +304,7 @@ impl ClusterView for FakeView {
                     self.network.down(node.as_str());
                     return Err(CallError::Lost(node.clone()));
                 }
+                Fault::OlderVersion => return Ok(Reply::NotUnderstood("unknown request".into())),
                 Fault::Fine | Fault::ReplyLost | Fault::Silence => {}
             }
             let dies = async {
@@ -313,7 +325,7 @@ impl ClusterView for FakeView {
                     tokio::time::sleep(message.deadline).await;
                     Err(CallError::Expired(node.clone()))
                 }
-                Fault::Fine | Fault::Busy | Fault::Dies => Ok(reply),
+                Fault::Fine | Fault::Busy | Fault::Dies | Fault::OlderVersion => Ok(reply),
             }
         })
     }

@@ -10,6 +10,7 @@
 //! with a text, never a guess.
 
 mod bodies;
+pub(crate) mod relayed;
 mod request;
 mod response;
 #[cfg(test)]
@@ -22,6 +23,8 @@ pub(crate) use response::{decode_response, encode_response};
 pub(crate) const WORK: u16 = 48;
 /// The kind of the requests for what a node knows of itself; they are plain JSON.
 pub(crate) const REPORT: u16 = 49;
+/// The kind of the requests that a node is to send to another one.
+const RELAY: u16 = 50;
 
 /// The only version so far.
 const VERSION: u8 = 1;

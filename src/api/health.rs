@@ -182,12 +182,12 @@ fn apart(cluster: &Cluster) -> Option<String> {
     apart.or_else(stands_by).map(str::to_owned)
 }
 
-/// Gossip may reach a node through a third one, but requests for its runs cannot.
+/// Gossip and requests for runs may reach a node through a third one, but workers and reports cannot.
 fn unconnected(cluster: &Cluster) -> Option<String> {
     let count = cluster.status().unconnected();
     (count > 0).then(|| {
         format!(
-            "it has no connection to {} whose runs it may be asked for; see crane cluster status",
+            "it has no connection to {}, so it tries to relay requests through others; see crane cluster status",
             counted(count, "node")
         )
     })

@@ -9,6 +9,8 @@ use crate::node::OpenError;
 pub(super) const FAILED: u8 = 1;
 /// Wrong usage, or an invalid argument, plan or setting.
 pub(super) const USAGE: u8 = 2;
+/// A node does not start because its store is damaged (EX_DATAERR of sysexits.h).
+const DAMAGED: u8 = 65;
 /// The store failed while the command ran (EX_SOFTWARE of sysexits.h).
 pub(super) const BROKEN: u8 = 70;
 /// Interrupted (128 + SIGINT, as shells have it).
@@ -21,6 +23,8 @@ pub(super) enum Failure {
     Usage(String),
     /// The command failed for another reason.
     Failed(String),
+    /// The store is damaged, so another start would fail in the same way.
+    Damaged(String),
     /// The store failed and the process must end.
     Broken(String),
     /// The user or the system asked the process to stop.
@@ -39,7 +43,9 @@ impl Failure {
     /// The message for the user; `None` if it was printed already.
     pub(super) fn message(&self) -> Option<String> {
         match self {
-            Self::Usage(message) | Self::Failed(message) => Some(format!("error: {message}")),
+            Self::Usage(message) | Self::Failed(message) | Self::Damaged(message) => {
+                Some(format!("error: {message}"))
+            }
             Self::Broken(reason) => Some(format!(
                 "error: the store failed, so nothing more can be recorded: {reason}\n\
                  everything acknowledged so far is on disk; fix the cause, then start again"
@@ -52,6 +58,7 @@ impl Failure {
         match self {
             Self::Usage(_) => USAGE,
             Self::Failed(_) => FAILED,
+            Self::Damaged(_) => DAMAGED,
             Self::Broken(_) => BROKEN,
             Self::Interrupted => INTERRUPTED,
         }

@@ -14,6 +14,7 @@ use serde_json::json;
 use super::failure::{Failure, USAGE};
 use super::format::Shape;
 use super::remote::Place;
+use super::supervised::WorkOptions;
 use super::threads::block_on;
 use super::{plans, request};
 use crate::config::Config;
@@ -40,6 +41,9 @@ pub(super) struct Check {
     output: Shape,
 
     #[command(flatten)]
+    work: WorkOptions,
+
+    #[command(flatten)]
     place: Place,
 }
 
@@ -52,6 +56,9 @@ pub(super) struct Graph {
     /// Language of the drawing
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t)]
     format: Drawing,
+
+    #[command(flatten)]
+    work: WorkOptions,
 
     #[command(flatten)]
     place: Place,
@@ -94,7 +101,7 @@ fn read(path: &Path, place: &Place, config: &Config) -> Result<Document, Failure
 fn check(arguments: &Check) -> Result<u8, Failure> {
     let config = arguments.place.config()?;
     let document = read(&arguments.plan, &arguments.place, &config)?;
-    let declared = declared::tools(&document, &arguments.place, &config);
+    let declared = declared::tools(&document, &arguments.work, &arguments.place, &config)?;
     let specs = declared.iter().map(|tool| tool.spec());
     let once: Vec<_> = specs
         .filter(|spec| !spec.idempotent)
@@ -147,7 +154,7 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
 fn draw(arguments: &Graph) -> Result<u8, Failure> {
     let config = arguments.place.config()?;
     let document = read(&arguments.plan, &arguments.place, &config)?;
-    let declared = declared::tools(&document, &arguments.place, &config);
+    let declared = declared::tools(&document, &arguments.work, &arguments.place, &config)?;
     let plan = request::checked_plan(&document, &config, declared)?;
     output::print(&match arguments.format {
         Drawing::Text => graph::text(&plan),

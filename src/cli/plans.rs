@@ -1,4 +1,4 @@
-//! `crane plans`: stores plans under a name, lists, shows and deletes them.
+//! `crane plans`: stores plans under a name, runs, lists, shows and deletes them.
 //!
 //! A data directory and a server return the same description of a plan; `show` turns it into text.
 
@@ -16,18 +16,20 @@ use serde_json::Value;
 use super::failure::Failure;
 use super::format::{Format, Shape};
 use super::remote::{Found, Place};
+use super::run::RunStored;
 use crate::output;
 
-/// Store plans under a name, list, show and delete them
+/// Store plans under a name, run, list, show and delete them
 #[derive(Debug, Subcommand)]
 #[command(
     after_help = "Examples:\n  crane plans put order examples/order.yaml --server http://127.0.0.1:8080\n  \
-    curl http://127.0.0.1:8080/api/v1/runs -H 'content-type: application/json' \\\n    \
-    -d '{\"plan_name\": \"order\", \"input\": {\"price\": 3}}'"
+    crane plans run order --input price=3 --server http://127.0.0.1:8080"
 )]
 pub(super) enum Command {
     /// Check a plan and store it under a name, in place of the one that has it
     Put(Put),
+    /// Execute a stored plan, with a live view, and print its result
+    Run(RunStored),
     /// List the stored plans
     List(List),
     /// Show a stored plan
@@ -87,6 +89,7 @@ fn valid_name(text: &str) -> Result<String, String> {
 pub(super) async fn run(command: Command) -> Result<u8, Failure> {
     match command {
         Command::Put(arguments) => put(arguments).await,
+        Command::Run(arguments) => Box::pin(arguments.run()).await,
         Command::List(arguments) => list(arguments).await,
         Command::Show(arguments) => show(arguments).await,
         Command::Delete(arguments) => delete(arguments).await,

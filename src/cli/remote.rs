@@ -32,8 +32,8 @@ pub(super) const TOKEN_VARIABLE: &str = "CRANE_TOKEN";
 /// A server, if one is named.
 #[derive(Clone, Debug, Args)]
 pub(super) struct ServerOptions {
-    /// Server that has the runs, such as http://127.0.0.1:8080 [env: CRANE_SERVER]; its token is
-    /// taken from CRANE_TOKEN
+    /// Server that has the runs, such as http://127.0.0.1:8080, or several nodes separated by commas
+    /// [env: CRANE_SERVER]; its token is taken from CRANE_TOKEN
     #[arg(long, value_name = "URL")]
     server: Option<String>,
 
@@ -240,7 +240,7 @@ impl ServerOptions {
             ..Options::new(server)
         })?;
         let option = match was_typed {
-            true => format!(" --server {}{options}", client.server()),
+            true => format!(" --server {}{options}", client.servers()),
             false => options,
         };
         Ok(Remote { client, option })

@@ -27,7 +27,8 @@ pub(super) const UNKNOWN_TOOL: &str = "unknown tool";
 
 /// How a tool of a worker becomes known.
 pub(super) const TOOL_HINT: &str = "hint: a tool of your own is known once a worker has declared it. Start the \
-    worker against the server once, and use --server URL; without a server: crane run PLAN --work \"COMMAND\"";
+    worker against the server once, and use --server URL; without a server: add --work \"COMMAND\" to `crane plan check` \
+    or `crane run`";
 
 /// `NAME=VALUE` of `--input`: the value is JSON if it parses, else text. A number that would print
 /// differently is text as well: `1.10` is a version, and `007` an agent.

@@ -4,11 +4,13 @@
 //!   arguments ──> Order ──┬── no server: a node in this process executes it       (here)
 //!                         └── a server: it is submitted there and followed        (remote)
 //!   --resume ──> the unfinished runs of a data directory                          (resume)
+//!   crane plans run ──> an Order with the name of a stored plan                   (stored)
 //! ```
 
 mod plan_only;
 mod remote;
 mod resume;
+mod stored;
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -33,6 +35,8 @@ use crate::node::Node;
 use crate::output;
 use crate::plan_file::Document;
 
+pub(super) use stored::RunStored;
+
 /// Execute a plan or a prompt, with a live view, and print its result
 #[derive(Debug, Args)]
 #[command(
@@ -40,6 +44,7 @@ use crate::plan_file::Document;
     crane run --prompt \"calculate (10 + 5) * 2\"\n  crane run --resume\n  \
     crane run --work \"python shop.py\" plan.yaml\n  \
     crane run examples/order.yaml --server http://127.0.0.1:8080 --detach\n\n\
+    To run a stored plan: crane plans run NAME\n\n\
     Exit codes: 0 completed, 1 failed or cancelled, 2 usage or invalid plan, \
     70 the store failed, 130 interrupted (resumable; on a server the run continues)"
 )]
@@ -98,6 +103,7 @@ pub(super) struct Arguments {
 struct Order {
     prompt: Option<String>,
     plan: Option<Document>,
+    plan_name: Option<String>,
     input: Option<Value>,
     labels: Labels,
 }
@@ -114,6 +120,7 @@ impl Order {
         let plan = arguments.plan.as_deref().map(read).transpose()?;
         Ok(Self {
             plan,
+            plan_name: None,
             prompt: arguments.prompt.clone(),
             input,
             labels,
@@ -196,7 +203,7 @@ async fn here(
     shape: Shape,
     is_verbose: bool,
 ) -> Result<u8, Failure> {
-    let plan = order.plan;
+    let (plan, plan_name) = (order.plan, order.plan_name);
     let mut request = Request {
         prompt: order.prompt,
         plan: plan.as_ref().map(|document| document.value.clone()),
@@ -209,6 +216,9 @@ async fn here(
     let outcome = session::with_workers(data, work, async |node, workers| {
         mention_others(node, data);
         let screen = Screen::new(Live::of_one().verbose(is_verbose));
+        if let Some(name) = &plan_name {
+            request.stored_plan = Some(node.runtime().named_plan(name).await?);
+        }
         node.runtime().complete(&mut request).await?;
         workers.wait_for_tools(node, &request).await;
         let submitted = node.runtime().submit(request, false).await;

@@ -6,6 +6,7 @@
 mod bulk;
 mod control;
 mod fork;
+mod last;
 mod list;
 mod local;
 mod messages;
@@ -44,7 +45,8 @@ pub(super) use reference::Reference;
     crane runs approve last --comment 'checked the invoice'\n  \
     crane runs signal ID paid --data '{\"cents\": 4200}'\n  \
     CRANE_SERVER=http://127.0.0.1:8080 crane runs list -o ids\n\n\
-    ID is the id of a run, its first characters, or `last` for the newest run.\n\n\
+    ID is the id of a run, its first characters, or `last` for the newest run.\n\
+    For `approve`, `reject` and `answer`, `last` is the run that waits for it; if several do, use an id.\n\n\
     Without a server the commands work on --data. There `retry` executes the run in this process.\n\
     `pause`, `resume`, `try-now`, `approve`, `reject`, `answer` and `signal` only save what you ask for;\n\
     `crane run --resume ID` continues the run."

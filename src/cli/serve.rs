@@ -140,6 +140,7 @@ fn cannot_open(error: OpenError) -> Failure {
         OpenError::Store(crane_store::Error::Unsuitable(reason)) if *reason == *REMOVED => {
             store_stopped(&reason)
         }
+        damaged if damaged.is_damage() => Failure::Damaged(damaged.to_string()),
         other => other.into(),
     }
 }

@@ -69,8 +69,28 @@ pub(super) async fn restoring<T>(
     work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let config = data.find()?;
-    let (node, mut interrupt) = open(&config, restore).await?;
-    let workers = match SupervisedWorkers::start(&node, &config, options) {
+    let (node, interrupt) = open(&config, restore).await?;
+    Box::pin(supervise(node, interrupt, &config, options, work)).await
+}
+
+/// As [`with_workers`], with a node that stores nothing.
+pub(super) async fn with_workers_in_memory<T>(
+    config: &Config,
+    options: &WorkOptions,
+    work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let node = Node::in_memory(config).await?;
+    supervise(node, Interrupt::listen()?, config, options, work).await
+}
+
+async fn supervise<T>(
+    node: Node,
+    mut interrupt: Interrupt,
+    config: &Config,
+    options: &WorkOptions,
+    work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let workers = match SupervisedWorkers::start(&node, config, options) {
         Ok(workers) => workers,
         Err(failure) => {
             node.close(GRACE).await?;

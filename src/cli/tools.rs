@@ -155,8 +155,7 @@ async fn show(arguments: Show) -> Result<u8, Failure> {
         && breakers.any(|breaker| breaker.state != State::Closed)
     {
         output::note(&format!(
-            "hint: steps that sleep until a breaker closes are not counted as waiting calls; to find their \
-             runs: crane runs list --status waiting --tool {name}{option}"
+            "hint: to find the runs that wait: crane runs list --status waiting --tool {name}{option}"
         ));
     }
     Ok(code)

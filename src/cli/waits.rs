@@ -1,10 +1,13 @@
 //! `crane waits`: what runs wait for and somebody can send, in a data directory or at a server.
 
+mod blocked;
+
 use clap::Args;
 use crane_client::{OpenWait, WaitPage, WaitQuery};
 use crane_core::event::WaitKind;
 use crane_router::{WaitPosition, WaitQuery as LocalQuery};
 
+use self::blocked::Source;
 use super::failure::Failure;
 use super::format::Format;
 use super::place::Data;
@@ -65,15 +68,25 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         limit: usize::from(arguments.limit),
         before: arguments.before,
     };
-    let page = match arguments.place.find()? {
+    let is_table = matches!(arguments.output, Format::Table);
+    let (page, notes) = match arguments.place.find()? {
         Found::Data(data) => {
-            let page = local(query, &data).await?;
+            let (page, notes) = local(query, &data, is_table).await?;
             if page.waits.is_empty() {
                 data.note_no_node();
             }
-            page
+            (page, notes)
         }
-        Found::Server(server) => attend(async { Ok(server.client.waits(&query).await?) }).await?,
+        Found::Server(server) => {
+            attend(async {
+                let page = server.client.waits(&query).await?;
+                let waits: &[OpenWait] = if is_table { &page.waits } else { &[] };
+                let source = Source::Server(&server.client);
+                let notes = blocked::notes(waits, source, &server.option).await;
+                Ok((page, notes))
+            })
+            .await?
+        }
     };
     match arguments.output {
         Format::Table | Format::Ids if page.waits.is_empty() => {
@@ -87,6 +100,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
             output::print(&lines.join("\n"))?;
         }
     }
+    for note in &notes {
+        output::note(note);
+    }
     if let Some(next) = &page.next {
         output::note(&format!(
             "there are more; to see the next ones: --before {next}"
@@ -95,8 +111,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// The waits of a data directory. Nothing is executed there.
-async fn local(query: WaitQuery, data: &Data) -> Result<WaitPage, Failure> {
+/// The waits of a data directory, and for a table the notes on the runs that they block. Nothing is executed there.
+async fn local(
+    query: WaitQuery,
+    data: &Data,
+    is_table: bool,
+) -> Result<(WaitPage, Vec<String>), Failure> {
     let before = query.before.map(|text| {
         WaitPosition::parse(&text).ok_or_else(|| {
             let problem = format!("invalid --before {text}; copy it from the end of a list");
@@ -115,10 +135,13 @@ async fn local(query: WaitQuery, data: &Data) -> Result<WaitPage, Failure> {
         let waits = page.waits.iter();
         let waits: Result<Vec<OpenWait>, serde_json::Error> =
             waits.map(|wait| serde_json::from_str(wait.get())).collect();
-        Ok(WaitPage {
+        let page = WaitPage {
             waits: waits.map_err(|error| Failure::failed(error.to_string()))?,
             next: page.next.map(|next| next.to_string()),
-        })
+        };
+        let waits: &[OpenWait] = if is_table { &page.waits } else { &[] };
+        let notes = blocked::notes(waits, Source::Data(node), &data.option()).await;
+        Ok((page, notes))
     })
     .await
 }

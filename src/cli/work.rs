@@ -75,6 +75,10 @@ fn variable(name: &str) -> Result<String, &'static str> {
 /// Works until Ctrl-C or SIGTERM.
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     let mut worker = Worker::new(arguments.tool);
+    if let Some(host) = crate::config::host_name() {
+        // Cut so that it fits into `limits::WORKER_NAME_BYTES`.
+        worker.label = format!("{:.48}@{host:.64}:{}", worker.tool, std::process::id());
+    }
     worker.parallel = arguments.parallel.into();
     worker.declaration.description = arguments.description;
     worker.declaration.timeout = arguments.timeout;
@@ -97,7 +101,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     output::note(&format!(
         "serving the tool {} for {}",
         worker.tool,
-        client.server()
+        client.servers()
     ));
     let handler = move |task| script.clone().call(task);
     worker.run(&client, handler, signal(), grace).await?;

@@ -1,6 +1,7 @@
 //! The reasons for which a node does not open.
 
 use crane_actors::runtime::StartError;
+use crane_store::replicated::DAMAGED_LOG;
 
 use crate::cluster;
 
@@ -38,4 +39,17 @@ pub enum OpenError {
     /// The cluster.
     #[error(transparent)]
     Cluster(#[from] cluster::StartError),
+}
+
+impl OpenError {
+    /// Whether stored bytes are damaged, so that the node cannot start until a person has repaired them.
+    pub fn is_damage(&self) -> bool {
+        let (Self::Store(error) | Self::Start(StartError::Store(error))) = self else {
+            return false;
+        };
+        match error {
+            crane_store::Error::Unsuitable(reason) => reason.starts_with(DAMAGED_LOG),
+            other => matches!(other, crane_store::Error::Corrupt { .. }),
+        }
+    }
 }

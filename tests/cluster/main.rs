@@ -48,6 +48,7 @@ mod network;
 mod node;
 #[path = "../../store/src/postgres/tests/programs.rs"]
 mod programs;
+mod relaying;
 mod restarts;
 mod retention;
 mod seeds;

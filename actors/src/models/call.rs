@@ -107,6 +107,8 @@ async fn admit_and_send(
     let permit = match admitted {
         Ok(permit) => permit,
         Err(refused) => {
+            let (gate, now) = ((&entry.gate, &None), services.clock.now());
+            services.sleeping.add(how.origin, gate, &refused, now);
             reservation.settle(&TokenUsage::default()).await;
             return Err(refused);
         }

@@ -176,6 +176,7 @@ impl RunState {
     /// Counts durable events and hands them to followers.
     pub(super) fn publish(&self, records: Vec<Record>) {
         self.services.activity.note(&self.run, &records);
+        self.services.sleeping.note(self.run.id, &records);
         self.services.metrics.count(&records, self.run.created_at);
         for record in &records {
             self.count(record);

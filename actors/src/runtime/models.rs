@@ -61,6 +61,10 @@ impl Runtime {
     fn model(&self, name: &str) -> Option<ModelView> {
         let entry = self.services.tools.model(name)?;
         let name = Arc::from(name);
+        let now = self.services.clock.now();
+        let mut gate = entry.gate.gates.view(&None, now);
+        let sleeping = self.services.sleeping.count(&entry.gate, now);
+        gate.waiting += sleeping.values().sum::<usize>();
         Some(ModelView {
             is_default: self
                 .services
@@ -72,7 +76,7 @@ impl Runtime {
             name,
             location: entry.model.location(),
             settings: entry.settings.clone(),
-            gate: entry.gate.gates.view(&None, self.services.clock.now()),
+            gate,
         })
     }
 

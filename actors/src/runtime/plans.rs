@@ -144,14 +144,19 @@ impl Runtime {
     }
 
     /// The plan that has a name now, with the stored ones that it uses, for [`submit::Request::stored_plan`].
-    /// To be asked where [`Runtime::complete`] is called.
+    /// To be asked where [`Runtime::complete`] is called. A plan without a `name` gets this one, for lists of runs.
     ///
     /// # Errors
     /// When the store fails.
     pub async fn named_plan(&self, name: &str) -> Result<NamedPlan, ReadError> {
         let plan = match self.stored_plan(name).await? {
             Some(stored) => {
-                let plan = stored.text.to_value();
+                let mut plan = stored.text.to_value();
+                if let Value::Object(fields) = &mut plan
+                    && fields.get("name").is_none_or(Value::is_null)
+                {
+                    fields.insert("name".to_owned(), name.into());
+                }
                 let used = self.used_plans(&plan).await?;
                 used.map(|used| plan::with_plans(plan, used))
             }

@@ -67,10 +67,15 @@ impl Runtime {
 
     fn view(&self, tool: &Arc<ToolEntry>) -> ToolView {
         let now = self.services.clock.now();
-        let own = tool.gated().gates.view(&None, now);
+        let sleeping = self.services.sleeping.count(tool.gated(), now);
+        let mut own = tool.gated().gates.view(&None, now);
+        own.waiting += sleeping.get(&None).unwrap_or(&0);
         let views = tool.gated().gates.views(now).into_iter();
         let endpoints: Vec<_> = views
-            .filter_map(|(endpoint, view)| Some((endpoint?, view)))
+            .filter_map(|(endpoint, mut view)| {
+                view.waiting += sleeping.get(&endpoint).unwrap_or(&0);
+                Some((endpoint?, view))
+            })
             .collect();
         let mut breaker = own.breaker.clone();
         for (_, view) in &endpoints {
@@ -78,7 +83,8 @@ impl Runtime {
                 breaker = view.breaker.clone();
             }
         }
-        let load = tool.gated().gates.load(now);
+        let mut load = tool.gated().gates.load(now);
+        load.waiting += sleeping.values().sum::<usize>();
         let (board, name) = (&self.services.board, &tool.spec().name);
         let declared = board
             .tool(name)

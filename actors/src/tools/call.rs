@@ -116,6 +116,9 @@ pub(crate) async fn call(
         let permit = match admitted {
             Ok(permit) => permit,
             Err(refusal) => {
+                let (origin, gate) = (call.origin.as_ref(), (gated, &endpoint));
+                let now = services.clock.now();
+                services.sleeping.add(origin, gate, &refusal, now);
                 return Called {
                     is_put_off: refusal.is_put_off,
                     ..Called::refused(refusal.error)

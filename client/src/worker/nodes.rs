@@ -1,14 +1,14 @@
 //! The nodes that a worker may ask, and the repeats of its requests.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use crane_core::limits;
 use reqwest::{RequestBuilder, Url};
 use serde::de::DeserializeOwned;
 
-use crate::{Client, Error, Inner};
+use crate::{Client, Error};
 
 const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(limits::WORKER_PAUSE)
@@ -16,7 +16,7 @@ const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
     .without_max_times()
     .with_jitter();
 
-/// The server that the user has named, and the other nodes of its cluster.
+/// The servers that the user has named, and the other nodes of their cluster.
 pub(super) struct Nodes {
     named: Client,
     /// The first one is asked; one that fails goes to the end.
@@ -26,8 +26,10 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn new(named: Client) -> Self {
+        let servers = named.0.servers.iter();
+        let order = servers.map(|url| named.only(url.clone())).collect();
         Self {
-            order: Mutex::new(vec![named.clone()]),
+            order: Mutex::new(order),
             named,
             is_away: AtomicBool::new(false),
         }
@@ -39,23 +41,16 @@ impl Nodes {
 
     /// Notes the nodes that a response names. A token that was sent encrypted is never sent otherwise.
     pub(super) fn learn(&self, urls: &[String]) {
-        let named = &self.named.0;
+        let named = &self.named.0.servers;
         let urls = urls.iter().filter_map(|url| url.parse::<Url>().ok());
         let urls: Vec<_> = urls
-            .filter(|url| url.scheme() == named.server.scheme())
+            .filter(|url| named.iter().all(|server| server.scheme() == url.scheme()))
             .collect();
         let mut order = self.order();
-        order.retain(|node| node.0.server == named.server || urls.contains(&node.0.server));
+        order.retain(|node| named.contains(node.address()) || urls.contains(node.address()));
         for server in urls {
-            if order.iter().all(|node| node.0.server != server) {
-                order.push(Client(Arc::new(Inner {
-                    options: named.options.clone(),
-                    http: named.http.clone(),
-                    headers: named.headers.clone(),
-                    server,
-                    notify: named.notify,
-                    reached: AtomicBool::new(false),
-                })));
+            if order.iter().all(|node| *node.address() != server) {
+                order.push(self.named.only(server));
             }
         }
     }
@@ -77,7 +72,7 @@ impl Nodes {
                 }
                 Err(error) => error,
             };
-            if !is_retryable(&error, node.server() == self.named.server()) {
+            if !is_retryable(&error, self.named.0.servers.contains(node.address())) {
                 return Err(error);
             }
             if !self.is_away.swap(true, Ordering::Relaxed) {
@@ -97,7 +92,7 @@ impl Nodes {
     }
 }
 
-/// Whether a repeat may help. Other nodes than the named one may have other tokens and certificates.
+/// Whether a repeat may help. Other nodes than the named ones may have other tokens and certificates.
 fn is_retryable(error: &Error, is_named: bool) -> bool {
     match error {
         Error::Refused(refusal) => match refusal.status.as_u16() {
@@ -124,5 +119,14 @@ mod tests {
         assert_eq!(nodes.order()[0].server(), "http://c");
         nodes.learn(&[]);
         assert_eq!(nodes.order()[0].server(), "http://a");
+    }
+
+    #[test]
+    fn keeps_all_named_addresses() {
+        let named = Client::new(Options::new("http://a,http://b")).unwrap();
+        let nodes = Nodes::new(named.clone());
+        nodes.learn(&[]);
+        nodes.pass_over(&named);
+        assert_eq!(nodes.order()[0].servers(), "http://b");
     }
 }

@@ -12,9 +12,10 @@ export const waitKey = (wait) => `${wait.run_id}/${wait.step}/${wait.since}`;
 
 /** The call that an agent wants to make, if the wait is about one. Only such steps have addresses like `solve.2.1`. */
 function callOf({ kind, step, text }) {
-  const match = kind === "approval" && /\.\d+\.\d+$/.test(step) && text.match(/^Call (\S+) with (\{.*\})\?$/s);
+  const pattern = /^(?:(Warning: [^{]*?\.) )?Call (\S+) with (\{.*\})\?$/s;
+  const match = kind === "approval" && /\.\d+\.\d+$/.test(step) && text.match(pattern);
   try {
-    return match && { tool: match[1], input: parse(match[2]) };
+    return match && { warning: match[1], tool: match[2], input: parse(match[3]) };
   } catch {
     return null;
   }
@@ -23,9 +24,12 @@ function callOf({ kind, step, text }) {
 /** What is asked. It is never shortened, since a person decides by it. */
 export function question(wait) {
   const call = callOf(wait);
-  if (call && wait.edited)
-    return [h("p.asked", {}, "The call of ", h("code", {}, call.tool), " was changed to"), code(json(wait.edited))];
-  if (call) return [h("p.asked", {}, "The agent wants to call ", h("code", {}, call.tool)), code(json(call.input))];
+  if (call) {
+    const tool = h("code", {}, call.tool);
+    const words = wait.edited ? ["The call of ", tool, " was changed to"] : ["The agent wants to call ", tool];
+    const warning = call.warning ? [h("p.error", {}, call.warning)] : [];
+    return [...warning, h("p.asked", {}, words), code(json(wait.edited || call.input))];
+  }
   return h(
     "p.asked",
     {},

@@ -28,6 +28,10 @@ pub const COUNTED_RUNS: usize = 5_000;
 pub const HELD_UP_TIME: Duration = Duration::from_millis(250);
 /// A list by status looks for those among so many runs.
 pub const HELD_UP_RUNS: usize = 5_000;
+/// How long a read waits for the owner of a run, before it returns the run as it is stored.
+pub const OWNER_VIEW_WAIT: Duration = Duration::from_secs(1);
+/// For how long reads then leave that owner out, so that a list does not wait for each of its runs.
+pub const OWNER_VIEW_PAUSE: Duration = Duration::from_secs(10);
 /// Characters of a question in the views without payloads.
 pub const BRIEF_QUESTION_CHARS: usize = 500;
 /// Runs that a search lists at a time.

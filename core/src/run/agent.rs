@@ -20,7 +20,8 @@ use serde_json::{Value, json};
 use super::follow::not_done;
 use super::graph::Part;
 use super::messages::Decision;
-use super::{Run, StepStatus};
+use super::{Run, StepState, StepStatus};
+use crate::Address;
 use crate::event::{AgentCall, Event, Numbers, WaitKind};
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
@@ -258,7 +259,12 @@ impl Run {
         {
             return Ok(Some(Json::from_value(&input)));
         }
-        let text = Some(format!("Call {} with {input}?", grant.name).into());
+        // It comes first, since lists cut long questions short.
+        let warning = self.unknown_call(agent, step).map(|earlier| {
+            format!("Warning: the earlier call {earlier} may already have had its effect. ")
+        });
+        let warning = warning.unwrap_or_default();
+        let text = Some(format!("{warning}Call {} with {input}?", grant.name).into());
         let event = Event::StepWaiting {
             kind: WaitKind::Approval,
             text,
@@ -267,6 +273,20 @@ impl Run {
         self.check_room(&event, limits)?;
         decision.note(self.about(step, event));
         Ok(None)
+    }
+
+    /// The agent's latest call that has the same tool as `step` and has ended without a known outcome.
+    fn unknown_call(&self, agent: StepIndex, step: StepIndex) -> Option<Address> {
+        let tool = |step: StepIndex| self.graph.call(step).map(|call| &call.name);
+        let is_unknown = |state: &StepState| {
+            let kind = state.error.as_ref().map(|error| error.kind);
+            state.status.is_ended()
+                && (state.is_unanswered || kind == Some(ErrorKind::OutcomeUnknown))
+        };
+        let mut calls = self.graph.parts_inside(agent).map(|part| part.first);
+        let earlier = calls
+            .rfind(|call| tool(*call) == tool(step) && self.step(*call).is_some_and(is_unknown))?;
+        self.address(earlier)
     }
 
     /// The delivery that an agent sets for the tool of this call.

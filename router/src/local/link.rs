@@ -25,6 +25,7 @@ impl Local {
                 text: text.into(),
                 status: view.status,
                 created: false,
+                has_calls: false,
             }),
             Err(error) => Response::Refused(RouteError::internal(error)),
         })

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crane_core::{RunId, RunStatus};
+use crane_core::{RunId, RunStatus, limits};
 use tokio::time::Instant;
 
 use super::world::World;
@@ -144,4 +144,36 @@ async fn gives_up_when_two_nodes_name_each_other_as_owner() {
     }
     assert!(start.elapsed() <= Duration::from_secs(11));
     assert!(world.calls("b") + world.calls("c") < 500);
+}
+
+#[tokio::test(start_paused = true)]
+async fn shows_the_owners_view_when_a_run_has_calls() {
+    let (world, nodes) = world();
+    world.stores().runs.get_mut(&run()).unwrap().has_calls = true;
+    let steps = Request::Steps(Box::default());
+    for node in &nodes {
+        for request in [&Request::load(), &Request::Summarize, &steps] {
+            let text = text(node.send(run(), request).await);
+            assert_eq!(text, format!("{} 1 waiting at b", run()));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn shows_the_stored_run_when_its_owner_does_not_respond() {
+    let (world, [a, _, _]) = world();
+    world.stores().runs.get_mut(&run()).unwrap().has_calls = true;
+    let (load, start) = (Request::load(), Instant::now());
+    world.fault("b", Fault::Busy);
+    world.fault("b", Fault::Silence);
+    for _ in 0..5 {
+        assert!(text(a.send(run(), &load).await).ends_with("running at b"));
+    }
+    // Only one of these reads has waited.
+    assert_eq!(world.calls("b"), 2);
+    assert!(start.elapsed() < 2 * limits::OWNER_VIEW_WAIT);
+    tokio::time::advance(limits::OWNER_VIEW_PAUSE).await;
+    assert!(text(a.send(run(), &load).await).ends_with("waiting at b"));
+    world.down("b");
+    assert!(text(a.send(run(), &load).await).ends_with("running at b"));
 }

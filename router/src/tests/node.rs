@@ -44,10 +44,14 @@ impl FakeNode {
                 text: Bytes::from(format!(
                     "{id} {} {} at {node}",
                     run.events,
-                    run.status.as_str()
+                    match run.has_calls && self.owns(id) {
+                        true => "waiting",
+                        false => run.status.as_str(),
+                    }
                 )),
                 status: run.status,
                 created,
+                has_calls: run.has_calls,
             }),
         }
     }
@@ -67,6 +71,7 @@ impl FakeNode {
                     events: 1,
                     status: RunStatus::Running,
                     body: body.clone(),
+                    has_calls: false,
                 }
             });
             assert_eq!(run.body, body, "the same id came with another run");

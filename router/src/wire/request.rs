@@ -16,7 +16,7 @@ use super::bodies::{CancelBody, EndBody, EventsBody, RetryBody, SubmitBody};
 use super::{NotUnderstood, VERSION, versioned};
 use crate::protocol::{After, By, Form, NewRun, Request, Wait};
 
-/// The kinds of request; 1 is ownership's, and [`super::WORK`] and [`super::REPORT`] are taken.
+/// The kinds of request; 1 is ownership's, and [`super::WORK`], [`super::REPORT`] and [`super::RELAY`] are taken.
 /// Earlier versions used 21 to 23 and 33, which must not get another meaning.
 mod kind {
     use crane_cluster::gateway::envelope::WAITS;

@@ -2,17 +2,20 @@
 
 use std::sync::Arc;
 
+use crane_actors::submit::Request;
 use crane_actors::tool::{CallContext, Outcome, Tool};
 use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 
+use super::super::failure::Failure;
 use super::super::remote::Place;
+use super::super::supervised::WorkOptions;
 use super::super::threads::block_on;
-use super::super::{request, tools};
+use super::super::{request, session, tools};
 use crate::config::Config;
-use crate::output;
 use crate::plan_file::Document;
+use crate::{output, tool_view};
 
 /// A tool of which only the declaration is known here.
 struct DescribedTool(crane_api_types::Tool);
@@ -37,20 +40,53 @@ impl Tool for DescribedTool {
     }
 }
 
-/// The declared tools of `place`, which is only asked if the plan needs more than the built-in ones.
-pub(super) fn tools(document: &Document, place: &Place, config: &Config) -> Vec<Arc<dyn Tool>> {
+/// The tools of the workers of `work` and the declared tools of `place`. Neither is asked unless the plan needs more
+/// than the built-in ones.
+pub(super) fn tools(
+    document: &Document,
+    work: &WorkOptions,
+    place: &Place,
+    config: &Config,
+) -> Result<Vec<Arc<dyn Tool>>, Failure> {
     if !request::uses_other_tools(document, config) {
-        return Vec::new();
+        return Ok(Vec::new());
     }
-    let all = block_on(tools::all(place.clone())).unwrap_or_else(|_| {
+    let mut all = match work.commands.is_empty() {
+        true => Vec::new(),
+        false => block_on(of_workers(document, work, place))?,
+    };
+    let mut stored = block_on(tools::all(place.clone())).unwrap_or_else(|_| {
         output::note("warning: cannot read the declared tools; `crane tools list` shows why");
         Vec::new()
     });
+    stored.retain(|old| all.iter().all(|new| new.name != old.name));
+    all.extend(stored);
     // No built-in tool has a dot in its name, and every tool of an MCP server has.
     let declared = all
         .into_iter()
         .filter(|tool| tool.schema.is_some() || tool.name.contains('.'));
-    declared
+    Ok(declared
         .map(|tool| Arc::new(DescribedTool(tool)) as _)
-        .collect()
+        .collect())
+}
+
+/// Starts workers until they have declared their tools. Their node stores nothing, so a check changes no declaration.
+async fn of_workers(
+    document: &Document,
+    work: &WorkOptions,
+    place: &Place,
+) -> Result<Vec<crane_api_types::Tool>, Failure> {
+    let mut config = place.config()?;
+    // Their tools come with those of the place.
+    config.mcp.clear();
+    let run = Request {
+        plan: Some(document.value.clone()),
+        ..Request::default()
+    };
+    let declared = session::with_workers_in_memory(&config, work, async |node, workers| {
+        workers.wait_for_tools(node, &run).await;
+        let views = node.runtime().tools();
+        Ok(views.iter().map(tool_view::tool).collect::<Vec<_>>())
+    });
+    Box::pin(declared).await
 }

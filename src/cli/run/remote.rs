@@ -30,15 +30,16 @@ pub(super) async fn start(
     let Order {
         prompt,
         plan,
+        plan_name,
         input,
         labels,
     } = order;
     let message = NewRun {
         prompt,
         plan: plan.as_ref().map(|document| document.value.clone()),
+        plan_name,
         input,
         labels,
-        ..NewRun::default()
     };
     let accepted = OnceCell::new();
     let outcome = attend(async {

@@ -270,7 +270,7 @@ pub(super) fn refused(error: ChangeError) -> Failure {
 pub(super) async fn send(sending: &Sending, data: &Data) -> Result<u8, Failure> {
     let message = &sending.message;
     let (run, to) = session::to_save(data, async |node: &Node| {
-        let id = find(node, &sending.run).await?;
+        let id = Box::pin(super::last::in_data(node, sending)).await?;
         let (to, since) = sending.receiver(Box::pin(loaded(node, id))).await?;
         let sent = node.runtime().signal(id, message.signal(&to, since)).await;
         let run = sent.map_err(|error| match error {

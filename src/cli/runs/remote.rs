@@ -213,7 +213,7 @@ pub(super) async fn cancel(
 pub(super) async fn send(sending: &Sending, client: &Client) -> Result<u8, Failure> {
     let message = &sending.message;
     attend(async {
-        let id = find(client, &sending.run).await?;
+        let id = Box::pin(super::last::at_server(client, sending)).await?;
         let load = Box::pin(async { client.folded(id).await.map_err(watch::about(id)) });
         let (to, since) = sending.receiver(load).await?;
         let asker = Asker { step: &to, since };

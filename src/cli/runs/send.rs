@@ -1,6 +1,7 @@
 //! `crane runs approve`, `reject`, `answer` and `signal`: what people send to runs that wait.
 
 use clap::Args;
+use crane_client::OpenWait;
 use crane_core::event::WaitKind;
 use crane_core::run::{Hold, Signal, SignalKind, SignalTo};
 use crane_core::{Address, Json, Run, RunId, StepStatus, Timestamp, number};
@@ -186,6 +187,22 @@ impl SendSignal {
 }
 
 impl Sending {
+    /// The kind of wait by which the run is chosen, for an approval or an answer to `last`.
+    pub(super) fn kind_for_last(&self) -> Option<WaitKind> {
+        let kind = match self.message {
+            Message::Decision { .. } => WaitKind::Approval,
+            Message::Answer(_) => WaitKind::Ask,
+            Message::Signal(_) => return None,
+        };
+        (self.run == Reference::Last).then_some(kind)
+    }
+
+    /// Whether a wait has the step and the time that the user has named, if any.
+    pub(super) fn fits(&self, wait: &OpenWait) -> bool {
+        self.to.as_deref().is_none_or(|to| to == wait.step.as_str())
+            && self.since.is_none_or(|since| since == wait.since)
+    }
+
     /// The step or signal, and the time of the question that the message is for. `load` reads the run if necessary.
     pub(super) async fn receiver(
         &self,

@@ -177,7 +177,10 @@ pub(super) fn run(run: &Run) -> String {
     }
     if !run.steps.is_empty() {
         lines.push(String::new());
-        lines.push(step_table(run));
+        let table = step_table(run);
+        let errors = waiting::cut_errors(run, &table);
+        lines.push(table);
+        lines.extend(errors);
         lines.extend(models::tables(run).map(|table| format!("\n{table}")));
     }
     lines.join("\n")

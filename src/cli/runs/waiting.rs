@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crane_client::{Client, Error, RunQuery, StepFilter};
+use crane_core::breaker::State;
 use crane_core::event::WaitKind;
 use crane_core::limits::PAGE_RUNS;
 use crane_core::plan::nearest;
@@ -12,12 +13,14 @@ use crane_core::{Run, RunId, RunStatus, StepStatus};
 
 use crate::cli::remote::Remote;
 use crate::cli::watch;
-use crate::output;
+use crate::output::{self, one_line};
 
 /// Most waiting steps inside of groups and loops that are asked for: one page.
 const INNER_STEPS: usize = 100;
 /// Most runs whose events are read to find the holder of a concurrency key.
 const CANDIDATES: usize = 20;
+/// Most errors that are printed whole below the steps, and most hosts of a tool whose errors are printed.
+const WHOLE_ERRORS: usize = 3;
 
 /// Marks the calls of a folded run as waiting that its node reports as such.
 pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
@@ -60,6 +63,44 @@ pub(super) fn reason(state: &StepState) -> Option<String> {
     Some(format!("{}{meaning}", kind.as_str()))
 }
 
+/// The errors of waiting steps that `table` has cut, each once and whole: the cause is at their end.
+pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    let errors = watch::steps(run).filter_map(|step| {
+        let state = run.step(step)?;
+        let waits = state.status == StepStatus::Waiting && state.held_up.is_none();
+        let error = state.error.as_ref().filter(|_| waits)?;
+        let (address, message) = (run.address(step)?, one_line(&error.message, usize::MAX));
+        let is_new = !table.contains(&message) && seen.insert(message.clone());
+        is_new.then(|| format!("\n{address} waits after this error: {message}"))
+    });
+    errors.take(WHOLE_ERRORS).collect()
+}
+
+/// Prints the last errors behind the breakers that calls of the run wait for. Their steps have no such error.
+async fn print_breaker_errors(run: &Run, client: &Client) {
+    let tools: BTreeSet<&str> = watch::steps(run)
+        .filter(|step| run.step(*step).and_then(|state| state.held_up) == Some(WaitKind::Breaker))
+        .filter_map(|step| Some(run.tool(step)?.as_str()))
+        .collect();
+    for name in tools {
+        let Ok(tool) = client.tool(name).await else {
+            continue;
+        };
+        let hosts = tool.origins.iter();
+        let hosts = hosts.map(|host| (&host.breaker, &host.last_error));
+        let own = (&tool.breaker, &tool.last_error);
+        let errors = hosts
+            .chain(tool.origins.is_empty().then_some(own))
+            .filter(|(breaker, _)| breaker.state != State::Closed)
+            .filter_map(|(_, error)| error.as_ref());
+        for error in errors.take(WHOLE_ERRORS) {
+            let message = one_line(&error.message, usize::MAX);
+            output::note(&format!("hint: the last error of {name}: {message}"));
+        }
+    }
+}
+
 /// Prints where to look next. A request that fails only makes a hint less exact.
 pub(super) async fn print_hints(run: &Run, remote: &Remote) {
     let (client, option) = (&remote.client, &remote.option);
@@ -80,6 +121,7 @@ pub(super) async fn print_hints(run: &Run, remote: &Remote) {
             ));
         }
     }
+    print_breaker_errors(run, client).await;
     if run.is_queued() {
         output::note(&match holder(run, client).await {
             Some(id) => format!("hint: run {id} holds the key: crane runs show {id}{option}"),

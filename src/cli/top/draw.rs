@@ -179,6 +179,9 @@ fn breakers(overview: &Overview) -> Vec<String> {
     }
     found.sort();
     found.dedup();
+    let blocking = overview.tools.iter();
+    let blocking = blocking.filter(|tool| tool.breaker.state != State::Closed && tool.waiting > 0);
+    found.extend(blocking.map(|tool| format!("{} waiting for {}", tool.waiting, tool.name)));
     found
 }
 

@@ -10,7 +10,7 @@ use std::process::Command;
 use rustix::process::{Resource, Rlimit, prlimit};
 
 use super::{answer, held_plan, starts};
-use crate::program::{Home, Running, Server};
+use crate::program::{Home, Running, Server, repository};
 
 /// Starts the program with the signal for files that are too large ignored.
 fn start_deaf(home: &Home, line: &str) -> Running {
@@ -61,4 +61,21 @@ fn exits_with_70_when_the_journal_cannot_write_and_recovers() {
         2,
         "its answer could not be recorded"
     );
+}
+
+#[test]
+fn serve_exits_with_65_when_the_journal_is_damaged() {
+    let home = Home::new();
+    let plan = home.file("p.yaml", "steps: [{id: a, tool: echo}]\n");
+    for name in ["a", "b", "c"] {
+        home.json(&format!("plans put {name} {plan} -o json"));
+    }
+    let segment = home.path("crane-data/journal/00000001.segment");
+    let file = std::fs::File::options().write(true).open(segment).unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&file, b"damage", 100).unwrap();
+    let ended = home.crane("serve --listen 127.0.0.1:0");
+    assert_eq!(ended.code, Some(65), "{ended:?}");
+    assert!(ended.stderr.contains("is damaged at offset"), "{ended:?}");
+    let unit = std::fs::read_to_string(repository("docker/systemd/crane.service")).unwrap();
+    assert!(unit.contains("\nRestartPreventExitStatus=2 65\n"));
 }

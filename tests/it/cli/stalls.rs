@@ -68,6 +68,49 @@ fn names_the_holder_when_a_run_is_queued() {
 }
 
 #[test]
+fn counts_the_queued_runs_when_a_wait_blocks_them() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    let plan = |key: &str| json!({"concurrency": {"key": key}, "steps": [{"id": "a", "wait": {"approval": "Pay?"}}]});
+    let other = submit(&node, &plan("other"), "waiting");
+    let holder = submit(&node, &plan("ada"), "waiting");
+    for _ in 0..2 {
+        submit(&node, &plan("ada"), "pending");
+    }
+    let check = |place: &str| {
+        let listed = home.crane(&format!("waits {place}"));
+        let note = format!("run {holder} blocks 2 runs queued for the key \"ada\"");
+        assert_notes(&listed, 0, &note);
+        assert_notes(&listed, 0, "crane runs list --status pending");
+        assert!(!listed.stderr.contains(&other), "{listed:?}");
+    };
+    check(&format!("--server http://{}", node.address));
+    node.kill();
+    check("--data d");
+}
+
+#[test]
+fn counts_a_step_and_shows_why_when_it_sleeps_for_a_breaker() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
+    assert_eq!(crane("tools open echo").code, Some(0));
+    let step = json!({"id": "a", "tool": "echo", "input": {"v": 1}});
+    let id = node.submit(&json!({"plan": {"steps": [step]}}));
+    // The step has this error once it has left the queue of its tool, and the table cuts it.
+    eventually("the end of the error", || {
+        let shown = crane(&format!("runs show {id}")).stdout;
+        shown.contains("gives it back to its own rules")
+    });
+    let waiting = || node.get("/tools/echo").json()["waiting"].clone();
+    assert_eq!(waiting(), 1);
+    let top = crane("top").stdout;
+    assert!(top.contains("1 waiting for echo"), "{top}");
+    assert_eq!(crane(&format!("runs cancel {id}")).code, Some(0));
+    eventually("no waiting call", || waiting() == 0);
+}
+
+#[test]
 fn reports_an_open_breaker_in_health_tools_and_top() {
     let home = Home::new();
     let node = Serving::start(&home);

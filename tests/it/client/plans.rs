@@ -121,3 +121,38 @@ fn a_plan_can_use_stored_plans_of_its_place() {
         );
     }
 }
+
+#[test]
+fn runs_a_stored_plan_by_its_name() {
+    let home = Home::new();
+    let node = Node::start(&home);
+    let plan = home.file("p.yaml", PLAN);
+    for (place, detached) in [
+        (format!("--server {}", node.url), 0),
+        ("--data here".to_owned(), 2),
+    ] {
+        let run = |line: &str| home.crane(&format!("plans run {line} {place}"));
+        home.json(&format!("plans put sum {plan} -o json {place}"));
+        let result = home.json(&format!("plans run sum --input n=7 {place}"));
+        assert_eq!(result, json!({ "v": 7 }));
+        let whole = home.json(&format!("plans run sum --label a=b -o json {place}"));
+        assert_eq!(whole["labels"], json!({ "a": "b" }));
+        assert_eq!(run("sum --detach").code, Some(detached));
+        let unknown = run("smu");
+        assert_eq!(unknown.code, Some(2), "{unknown:?}");
+        assert!(unknown.stderr.contains("did you mean"), "{unknown:?}");
+    }
+}
+
+#[test]
+fn lists_a_run_with_the_name_of_its_stored_plan() {
+    let home = Home::new();
+    let nameless = home.file("nameless.yaml", "steps: [{id: a, tool: echo}]\n");
+    let named = home.file("named.yaml", PLAN);
+    for (plan, goal) in [(nameless, "nightly"), (named, "own")] {
+        home.json(&format!("plans put nightly {plan} -o json"));
+        home.json("plans run nightly -o json");
+        let list = home.crane("runs list --limit 1");
+        assert!(list.stdout.trim_end().ends_with(goal), "{list:?}");
+    }
+}

@@ -140,3 +140,42 @@ fn a_step_must_be_named_when_several_wait() {
         "{rejected:?}"
     );
 }
+
+#[test]
+fn last_is_the_only_run_that_waits_for_the_message() {
+    let home = Home::new();
+    let node = Node::start(&home);
+    let waiting = |wait: &str| {
+        let plan = home.file("w.yaml", format!("steps: [{{id: a, wait: {wait}}}]"));
+        let mut running = home.start(&format!("run {plan} --server {}", node.url));
+        running.wait_for("to answer a");
+        let newest = format!("runs list --limit 1 -o ids --server {}", node.url);
+        home.crane(&newest).stdout.trim().to_owned()
+    };
+    let [first, second] = ["{approval: One}", "{approval: Two}"].map(waiting);
+    let asking = waiting("{ask: Three}");
+    let refuses = |place: &str| {
+        let ended = home.crane(&format!("runs approve last {place}"));
+        assert_eq!(ended.code, Some(1), "{ended:?}");
+        let lists = |id: &String| ended.stderr.contains(id.as_str());
+        assert!(lists(&first) && lists(&second), "{ended:?}");
+        assert!(!lists(&asking), "{ended:?}");
+    };
+    refuses(&format!("--server {}", node.url));
+    drop(node);
+    refuses("--data served");
+    let send = |line: &str| home.crane(&format!("runs {line} -o ids")).stdout;
+    assert_eq!(
+        send("answer last --data 3 --data-dir served").trim(),
+        asking
+    );
+    send(&format!("reject {second} --data served"));
+    // Until these two continue, they may ask again.
+    assert_eq!(send("approve last --data served"), "");
+    let node = Node::start(&home);
+    let server = format!("--server {}", node.url);
+    for id in [&second, &asking] {
+        home.crane(&format!("runs watch {id} {server}"));
+    }
+    assert_eq!(send(&format!("approve last {server}")).trim(), first);
+}

@@ -99,6 +99,18 @@ fn declares_its_schema_and_fills_its_slots() {
 }
 
 #[test]
+fn labels_itself_with_host_and_process_id() {
+    let home = home_with("cat");
+    let node = Serving::start(&home);
+    let _worker = worker(&home, &node, "");
+    let workers = home.json("workers --data d -o json");
+    let label = workers[0]["worker"].as_str().unwrap();
+    let (name, pid) = label.rsplit_once(':').unwrap();
+    assert!(name.starts_with("own@"), "{label}");
+    assert!(pid.parse::<u32>().is_ok(), "{label}");
+}
+
+#[test]
 fn kills_the_group_at_the_deadline_and_on_cancel() {
     let home = home_with(HANGS_ONCE);
     let node = Serving::start(&home);

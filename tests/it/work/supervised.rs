@@ -31,6 +31,16 @@ fn prints_only_the_result_and_ends_its_worker() {
 }
 
 #[test]
+fn checks_a_plan_with_the_tools_of_a_worker() {
+    let home = home("echo $$ > pid", "cat");
+    let ended = home.run(["plan", "check", "plan.json", "--work", "sh worker.sh"]);
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    assert!(ended.stdout.starts_with("plan.json is valid"), "{ended:?}");
+    wait_until_gone(&written_pid(&home));
+    assert!(!home.path("crane-data").exists());
+}
+
+#[test]
 fn listens_when_a_step_waits_for_a_worker() {
     let home = home("", "cat");
     assert_eq!(home.crane("plan check plan.json").code, Some(2));

@@ -111,6 +111,25 @@ fn repeats_only_what_may_be_repeated_after_a_crash() {
 }
 
 #[test]
+fn warns_when_an_earlier_call_may_have_had_its_effect() {
+    let tools = json!(["orders.*", {"name": "mail.send", "approve": "always"}]);
+    let mut bench = Bench::started(&agent(json!({ "tools": tools })));
+    bench.reply("a.1", "", &[MAIL]);
+    bench.turn([decision("a.1.1", json!({"approved": true}))]);
+    bench.crash();
+    bench.reply("a.2", "", &[MAIL, REFUND]);
+    let question = |address: &str| {
+        let state = bench.run.step(bench.run.find(address).unwrap()).unwrap();
+        state.question.as_deref().unwrap().to_owned()
+    };
+    assert_eq!(
+        question("a.2.1"),
+        r#"Warning: the earlier call a.1.1 may already have had its effect. Call mail.send with {"id":1}?"#
+    );
+    assert_eq!(question("a.2.2"), r#"Call orders.refund with {"id":1}?"#);
+}
+
+#[test]
 fn runs_no_calls_of_the_last_turn_until_a_retry() {
     let mut bench = Bench::empty();
     assert!(
