@@ -108,6 +108,10 @@ pub const BREAKER: &str = "the breaker of ";
 /// What the error of an attempt contains that its worker has given back.
 pub const RELEASED: &str = "released by its worker";
 
+/// How the message of a worker's error begins when the call may have had its effect. It is not a kind of its own,
+/// because older nodes refuse unknown kinds.
+pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
+
 /// The kinds of failure of a call; they decide over retries and the breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ErrorKind {

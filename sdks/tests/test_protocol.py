@@ -23,6 +23,17 @@ def test_retries_only_when_error_is_transient(system: Harness):
         assert run.execution_log[0].attempts == attempts
 
 
+def test_reports_unknown_outcome_when_tool_got_no_answer(system: Harness):
+    system.worker()
+    for how in ("unknown", "timeout", "reset"):
+        assert system.error_kind(system.submit("pay", {"how": how})) == "outcome_unknown"
+    assert system.error_kind(system.submit("pay", {"how": "refused"})) == "transient"
+    retry = {"max_attempts": 2, "initial": "1ms"}
+    for how, attempts in [("unknown", 1), ("timeout", 2)]:
+        run = system.client.wait(system.submit("pay", {"how": how}, delivery="at_least_once", retry=retry))
+        assert run.execution_log[0].attempts == attempts
+
+
 def test_keeps_serving_when_server_refuses_a_result(system: Harness):
     system.worker()
     run = system.client.wait(system.submit("misbehave", {"how": "deep"}))

@@ -96,6 +96,14 @@ def misbehave(how: str, ctx: crane.Context) -> Any:
     raise ValueError("surprise")
 
 
+@worker.tool(idempotent=False)
+def pay(how: str) -> None:
+    if how == "unknown":
+        raise crane.OutcomeUnknown("no receipt")
+    causes = {"timeout": TimeoutError(), "reset": ConnectionResetError(), "refused": ConnectionRefusedError()}
+    raise RuntimeError("no bank") from causes[how]
+
+
 def narrow(value: int) -> str:
     return worker.name
 

@@ -151,7 +151,7 @@ fn warning(has_leader: bool, members: &[Replica]) -> Option<String> {
         ),
         3.. if reached <= majority => Some(format!(
             "Only {reached} of {all} voters are reachable: the cluster stops if another one fails. \
-             Start the missing nodes, or replace them."
+             Check the logs of the missing nodes for the cause, then start or replace them."
         )),
         _ => None,
     }

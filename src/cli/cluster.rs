@@ -33,7 +33,10 @@ pub(super) enum NodeCommand {
 #[derive(Debug, Args)]
 #[command(
     after_help = "Any node of the cluster can be asked. If the cluster has lost its majority, \
-    the command prints what to do.\n\nExamples:\n  \
+    the command prints what to do.\n\n\
+    ACTIVE counts the runs that a node is executing, and QUEUED those that wait for a free slot on it. \
+    Neither counts runs that only wait, such as for an approval, a timer or a concurrency key; \
+    `crane runs list --status pending,waiting` lists those.\n\nExamples:\n  \
     crane cluster status --server http://127.0.0.1:8080\n  \
     crane cluster status -o json | jq '.shards[] | select(.owner == null)'"
 )]

@@ -82,7 +82,7 @@ async fn note_trouble(client: &Client) {
         };
         let detail = check.detail.map(|detail| format!(": {detail}"));
         let line = format!(
-            "warning: the check {name} is {status}{}",
+            "warning: check {name:?} is {status}{}",
             detail.unwrap_or_default()
         );
         output::note(&one_line(&line, usize::MAX));

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::failure::{Failure, USAGE};
 use super::format::Shape;
-use super::remote::Place;
+use super::remote::{Found, Place};
 use super::supervised::WorkOptions;
 use super::threads::block_on;
 use super::{plans, request};
@@ -112,10 +112,11 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
             output::note(&format!("warning: {}", warning.line_of(&document.file)));
         }
     };
+    let has_server = || matches!(arguments.place.clone().find(), Ok(Found::Server(_)));
     match arguments.output {
         Shape::Text => {
             let checked = request::checked_plan(&document, &config, declared);
-            let plan = checked.map_err(request::with_tool_hint)?;
+            let plan = checked.map_err(|failure| request::with_tool_hint(failure, has_server()))?;
             let (file, steps) = (&document.file, counted(plan.root.steps.len(), "step"));
             output::print(&format!("{file} is valid, {steps}"))?;
             for hint in document.locate(&plan.hints()) {
@@ -144,7 +145,7 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
                 .iter()
                 .any(|finding| finding.message.contains(request::UNKNOWN_TOOL))
             {
-                output::note(request::TOOL_HINT);
+                output::note(request::tool_hint(has_server()));
             }
             Ok(if findings.is_empty() { 0 } else { USAGE })
         }

@@ -106,11 +106,13 @@ pub(super) async fn used(plan: &Value, place: Place) -> Result<UsedPlans, Failur
 
 async fn put(arguments: Put) -> Result<u8, Failure> {
     let (name, file) = (&arguments.name, &arguments.plan);
-    let stored = match arguments.place.find()? {
+    let found = arguments.place.find()?;
+    let has_server = matches!(found, Found::Server(_));
+    let stored = match found {
         Found::Data(data) => local::put(name, file, &data).await,
         Found::Server(server) => remote::put(name, file, &server.client).await,
     };
-    let stored = stored.map_err(super::request::with_tool_hint)?;
+    let stored = stored.map_err(|failure| super::request::with_tool_hint(failure, has_server))?;
     match arguments.output {
         Shape::Json => output::print_json(&stored)?,
         Shape::Text => {

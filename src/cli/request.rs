@@ -25,8 +25,12 @@ const SERVER_BYTES: usize = 64 << 20;
 /// The words of a finding about a tool that is neither built in nor declared.
 pub(super) const UNKNOWN_TOOL: &str = "unknown tool";
 
-/// How a tool of a worker becomes known.
-pub(super) const TOOL_HINT: &str = "hint: a tool of your own is known once a worker has declared it. Start the \
+/// How a tool of a worker becomes known to a server.
+const SERVER_TOOL_HINT: &str = "hint: a tool of your own is known once a worker has declared it. Start the \
+    worker against this server, then repeat the command";
+
+/// How a tool of a worker becomes known when no server is in use.
+const TOOL_HINT: &str = "hint: a tool of your own is known once a worker has declared it. Start the \
     worker against the server once, and use --server URL; without a server: add --work \"COMMAND\" to `crane plan check` \
     or `crane run`";
 
@@ -90,11 +94,19 @@ pub(super) fn lacks_tool(findings: &[Finding]) -> bool {
         .any(|finding| finding.message.contains(UNKNOWN_TOOL))
 }
 
-/// The failure of a check, with [`TOOL_HINT`] if the plan has an unknown tool.
-pub(super) fn with_tool_hint(failure: Failure) -> Failure {
+/// How a tool of a worker becomes known, with or without a server.
+pub(super) fn tool_hint(has_server: bool) -> &'static str {
+    match has_server {
+        true => SERVER_TOOL_HINT,
+        false => TOOL_HINT,
+    }
+}
+
+/// The failure of a check, with [`tool_hint`] if the plan has an unknown tool.
+pub(super) fn with_tool_hint(failure: Failure, has_server: bool) -> Failure {
     match failure {
         Failure::Usage(errors) if errors.contains(UNKNOWN_TOOL) => {
-            Failure::Usage(format!("{errors}\n{TOOL_HINT}"))
+            Failure::Usage(format!("{errors}\n{}", tool_hint(has_server)))
         }
         other => other,
     }

@@ -61,7 +61,8 @@ pub(super) struct Arguments {
     #[arg(long, requires = "prompt", conflicts_with_all = ["plan", "resume", "detach"])]
     plan_only: bool,
 
-    /// A value of the run's input; replaces the plan's own. JSON if it parses, else a string
+    /// A value of the run's input; replaces the plan's own. JSON if it parses, else a string.
+    /// To pass a number as a string, quote it twice: `--input order='"4711"'`
     #[arg(long = "input", value_name = "NAME=VALUE", value_parser = request::named_value)]
     inputs: Vec<(String, Value)>,
 

@@ -23,7 +23,8 @@ use crate::plan_view;
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
-    after_help = "A stored plan with `schedule` ticks while `crane serve` runs.\n\nExamples:\n  \
+    after_help = "A stored plan with `schedule` ticks while `crane serve` runs. The list counts only \
+    ticks, not the runs that `crane schedules run` starts.\n\nExamples:\n  \
     crane plans put nightly examples/nightly.yaml\n  crane schedules\n  crane schedules pause nightly"
 )]
 pub(super) struct Arguments {
@@ -219,7 +220,14 @@ async fn run_here(name: &str, data: &Data, shape: Shape) -> Result<u8, Failure> 
 }
 
 fn table(schedules: &[Schedule]) -> String {
-    let mut table = Table::new(["SCHEDULE", "WHEN", "NEXT", "LAST", "RUNS", "SKIPPED"]);
+    let mut table = Table::new([
+        "SCHEDULE",
+        "WHEN",
+        "NEXT",
+        "LAST TICK",
+        "TICKS RUN",
+        "SKIPPED",
+    ]);
     for schedule in schedules {
         table.row([
             schedule.name.clone(),

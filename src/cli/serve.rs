@@ -44,6 +44,12 @@ use crate::{metrics, output, telemetry};
 #[command(
     after_help = "Press Ctrl-C or send SIGTERM to stop the node: it waits for running steps first. \
     Repeat to stop it at once.\n\n\
+    For a cluster, give each node its own name and address, and all of them the same seeds \
+    (see docs/replication.md):\n  \
+    export CRANE__NODE__NAME=node1\n  \
+    export CRANE__CLUSTER__LISTEN=127.0.0.1:7941\n  \
+    export CRANE__CLUSTER__SEEDS=127.0.0.1:7941,127.0.0.1:7942,127.0.0.1:7943\n  \
+    crane serve --data node1 --listen 127.0.0.1:8081\n\n\
     Exit codes: 0 stopped, 1 cannot start or cannot be reached by its cluster, 2 invalid \
     configuration or removed from its cluster, 70 the store failed, 130 stopped at once"
 )]

@@ -138,14 +138,21 @@ pub(super) async fn all(place: Place) -> Result<Vec<crane_api_types::Tool>, Fail
 
 async fn show(arguments: Show) -> Result<u8, Failure> {
     let name = &arguments.name;
-    let (tool, option) = match arguments.place.find()? {
+    let (tool, node, option) = match arguments.place.find()? {
         Found::Data(data) => {
             local::note_if_new(&data)?;
-            (local::view(name, &data).await?, data.option())
+            (local::view(name, &data).await?, None, data.option())
         }
-        Found::Server(server) => (remote::view(name, &server.client).await?, server.option),
+        Found::Server(server) => {
+            let tool = remote::view(name, &server.client).await?;
+            let node = match arguments.output {
+                Shape::Text => remote::node_in_cluster(&server.client).await?,
+                Shape::Json => None,
+            };
+            (tool, node, server.option)
+        }
     };
-    let code = print_tool(&tool, arguments.output)?;
+    let code = print_tool(&tool, node.as_deref(), arguments.output)?;
     let mut breakers = tool
         .origins
         .iter()
@@ -155,16 +162,17 @@ async fn show(arguments: Show) -> Result<u8, Failure> {
         && breakers.any(|breaker| breaker.state != State::Closed)
     {
         output::note(&format!(
-            "hint: to find the runs that wait: crane runs list --status waiting --tool {name}{option}"
+            "hint: to list the waiting runs that use {name}, including those that wait for something else: \
+             crane runs list --status waiting --tool {name}{option}"
         ));
     }
     Ok(code)
 }
 
-fn print_tool(tool: &Tool, shape: Shape) -> Result<u8, Failure> {
+fn print_tool(tool: &Tool, node: Option<&str>, shape: Shape) -> Result<u8, Failure> {
     match shape {
         Shape::Json => output::print_json(tool)?,
-        Shape::Text => output::print(&show::describe(tool))?,
+        Shape::Text => output::print(&show::describe(tool, node))?,
     }
     Ok(0)
 }
@@ -211,7 +219,7 @@ async fn force(arguments: Force, mode: Mode) -> Result<u8, Failure> {
         Found::Server(server) => remote::force(&name, mode, &server.client).await?,
     };
     match shape {
-        Shape::Json => print_tool(&tool, shape),
+        Shape::Json => print_tool(&tool, None, shape),
         Shape::Text => {
             let state = show::breaker(&tool.breaker);
             output::print(&format!("the breaker of {name} is {state}"))?;

@@ -146,7 +146,7 @@ async fn local(
     .await
 }
 
-/// The waits, a line each.
+/// The waits, a line each, and below them the whole of each question that its line has cut.
 fn table(waits: &[OpenWait]) -> String {
     let columns = ["RUN", "STEP", "KIND", "SINCE", "EXPIRES", "TEXT"];
     let mut table = Table::new(columns).optional(&["EXPIRES", "SINCE"]);
@@ -160,5 +160,12 @@ fn table(waits: &[OpenWait]) -> String {
             one_line(wait.text.as_deref().unwrap_or_default(), TEXT_CHARS),
         ]);
     }
-    table.render()
+    let table = table.render();
+    let rows = waits.iter().zip(table.lines().skip(1));
+    let whole = rows.filter_map(|(wait, row)| {
+        let text = one_line(wait.text.as_deref()?, usize::MAX);
+        (!row.ends_with(&text)).then(|| format!("{} {} asks: {text}", wait.run_id, wait.step))
+    });
+    let parts: Vec<String> = std::iter::once(table.clone()).chain(whole).collect();
+    parts.join("\n\n")
 }

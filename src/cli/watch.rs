@@ -110,11 +110,14 @@ pub(super) fn report(run: &Run, node: &str, shape: Shape, option: &str) -> Resul
     Ok(code_of(run))
 }
 
-/// Prints how to continue a run, if it has failed or was cancelled.
+/// Prints the calls whose outcome is unknown, and how to continue a run that has failed or was cancelled.
 pub(super) fn advise(run: &Run, option: &str) {
     // The planner refuses the same prompt again.
     let is_hopeless = run.failure == Some(FailureReason::Planning);
-    if matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless {
+    let can_retry =
+        matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless;
+    advice::print_unknown_calls(run, can_retry);
+    if can_retry {
         advice::print(run, option);
     }
 }

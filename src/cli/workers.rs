@@ -11,6 +11,10 @@ use crate::output::{self, Table, one_line, seconds};
 
 /// List the workers that are connected
 #[derive(Debug, Args)]
+#[command(
+    after_help = "NODE is the node that the worker is connected to now. FIRST SEEN is when the node that \
+    responds to this command got the worker's first request; a worker that moves to another node keeps it."
+)]
 pub(super) struct Arguments {
     /// How to print it
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
@@ -41,7 +45,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 }
 
 fn table(workers: &[WorkerSession]) -> String {
-    let mut table = Table::new(["WORKER", "STATE", "TASKS", "FREE", "NODE", "SINCE", "TOOLS"]);
+    let mut table = Table::new([
+        "WORKER",
+        "STATE",
+        "TASKS",
+        "FREE",
+        "NODE",
+        "FIRST SEEN",
+        "TOOLS",
+    ]);
     for worker in workers {
         table.row([
             one_line(worker.worker.as_deref().unwrap_or("-"), WORKER_NAME_BYTES),

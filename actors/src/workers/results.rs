@@ -1,8 +1,10 @@
 //! What workers send about their tasks: results and progress. The store is read only for tasks that are not on the
 //! board.
 
+use std::sync::Arc;
+
 use crane_core::run::Outcome;
-use crane_core::tool::ToolError;
+use crane_core::tool::{ErrorKind, OUTCOME_UNKNOWN, ToolError};
 use crane_core::{Json, ToolName, limits};
 use serde_json::Value;
 
@@ -84,10 +86,7 @@ impl Sweeper {
                 message,
                 retry_after,
             } => {
-                let error = match is_permanent {
-                    true => ToolError::permanent(message),
-                    false => ToolError::transient(message),
-                };
+                let error = reported_error(is_permanent, message);
                 Outcome::Failed(self.services.secrets.mask_error(ToolError {
                     retry_after,
                     ..error
@@ -133,4 +132,15 @@ impl Sweeper {
             data: self.masked(id, data).ok()?,
         })
     }
+}
+
+/// The error that a worker has reported. An `at_most_once` step turns `Disconnected` into `OutcomeUnknown`.
+fn reported_error(is_permanent: bool, message: Arc<str>) -> ToolError {
+    let kind = match (is_permanent, message.starts_with(OUTCOME_UNKNOWN)) {
+        (true, true) => ErrorKind::OutcomeUnknown,
+        (true, false) => ErrorKind::Permanent,
+        (false, true) => ErrorKind::Disconnected,
+        (false, false) => ErrorKind::Transient,
+    };
+    ToolError::new(kind, message)
 }

@@ -29,7 +29,7 @@ use crate::limits::{self, Limits};
 use crate::model::conversation::arguments;
 use crate::model::grant::{Grant, Grantable, wire_name};
 use crate::model::task::ModelTask;
-use crate::model::{AGENT, Reply};
+use crate::model::{AGENT, Reply, ToolCall};
 use crate::plan::{Delivery, agent_entries, parse_duration};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolCatalog, ToolError};
@@ -235,11 +235,7 @@ impl Run {
         }
         let agent = self.agent_of(step).unwrap_or(step);
         let task = self.task(agent)?;
-        let call = self.graph.part(self.graph.part_of(step)).and_then(|part| {
-            let reply = self.reply(self.graph.agent_step(agent, part.number, 0)?)?;
-            reply.calls.into_iter().nth(part.call as usize - 1)
-        });
-        let call = call.unwrap_or_default();
+        let call = self.asked_call(agent, step).unwrap_or_default();
         let grant = task
             .grant(&call.name)
             .ok_or_else(|| invented(&call.name, &task))?;
@@ -263,6 +259,7 @@ impl Run {
         let warning = self.unknown_call(agent, step).map(|earlier| {
             format!("Warning: the earlier call {earlier} may already have had its effect. ")
         });
+        let warning = warning.or_else(|| self.repetition(agent, step, &input));
         let warning = warning.unwrap_or_default();
         let text = Some(format!("{warning}Call {} with {input}?", grant.name).into());
         let event = Event::StepWaiting {
@@ -273,6 +270,45 @@ impl Run {
         self.check_room(&event, limits)?;
         decision.note(self.about(step, event));
         Ok(None)
+    }
+
+    /// The call of a tool as the agent's model wrote it.
+    fn asked_call(&self, agent: StepIndex, step: StepIndex) -> Option<ToolCall> {
+        let part = self.graph.part(self.graph.part_of(step))?;
+        let reply = self.reply(self.graph.agent_step(agent, part.number, 0)?)?;
+        let position = (part.call as usize).checked_sub(1)?;
+        reply.calls.into_iter().nth(position)
+    }
+
+    /// Whether an agent's call was made with this input: by a person's edit, or else by the model.
+    fn was_called_with(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<bool> {
+        let edited = self.agents.approved.get(&step).and_then(Option::as_ref);
+        let used = match edited.or(self.step(step)?.input.as_ref()) {
+            // One decision may load only so many bytes of payloads.
+            Some(used) if used.size() != Json::from_value(input).size() => return Some(false),
+            Some(used) => self.payloads.value(used)?.to_value(),
+            None => arguments(&self.asked_call(agent, step)?.arguments).ok()?,
+        };
+        Some(used == *input)
+    }
+
+    /// The warning for `step` if the agent has already called its tool with this input.
+    fn repetition(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<String> {
+        let tool = |step: StepIndex| self.graph.call(step).map(|call| &call.name);
+        let was_made = |state: &StepState| {
+            state.attempt.0 > 0
+                && matches!(state.status, StepStatus::Completed | StepStatus::Failed)
+        };
+        let mut calls = self.graph.parts_inside(agent).map(|part| part.first);
+        let earlier = calls.rfind(|call| {
+            tool(*call) == tool(step)
+                && self.step(*call).is_some_and(was_made)
+                && self.was_called_with(agent, *call, input) == Some(true)
+        })?;
+        let (address, status) = (self.address(earlier)?, self.step(earlier)?.status.as_str());
+        Some(format!(
+            "Warning: the earlier call {address} had the same arguments and {status}. "
+        ))
     }
 
     /// The agent's latest call that has the same tool as `step` and has ended without a known outcome.

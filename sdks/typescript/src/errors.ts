@@ -7,6 +7,11 @@ export class Permanent extends Error {
   override name = 'Permanent'
 }
 
+/** Thrown by a tool that may have had its effect. Its step fails with `outcome_unknown` and is not repeated. */
+export class OutcomeUnknown extends Error {
+  override name = 'OutcomeUnknown'
+}
+
 /** Thrown by a tool to fail this attempt, like any other error, and to delay the next one. */
 export class Transient extends Error {
   override name = 'Transient'
@@ -81,4 +86,17 @@ function parse(body: string): ErrorBody {
 export function isRetryable(error: unknown): error is ApiError | Unreachable {
   if (error instanceof ApiError) return error.status === 408 || error.status === 429 || error.status >= 500
   return error instanceof Unreachable
+}
+
+// The names and codes of Node and its `fetch`. An `AbortError` is how many clients end a request that takes too long.
+const UNANSWERED =
+  /^(TimeoutError|AbortError|ETIMEDOUT|ECONN(RESET|ABORTED)|EPIPE|UND_ERR_(SOCKET|(HEADERS|BODY)_TIMEOUT))$/
+
+/** Whether the error or one of its causes is a timeout or a lost connection. */
+export function isUnanswered(error: unknown): boolean {
+  for (const seen = new Set<unknown>(); error instanceof Error && !seen.has(error); error = error.cause) {
+    if (UNANSWERED.test(error.name) || ('code' in error && UNANSWERED.test(String(error.code)))) return true
+    seen.add(error)
+  }
+  return false
 }

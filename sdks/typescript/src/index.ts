@@ -1,7 +1,7 @@
 // Crane for TypeScript: `Worker` serves your functions as tools, `Client` starts and follows runs.
 
 export * from './client.js'
-export { ApiError, CraneError, Permanent, Transient, Unreachable } from './errors.js'
+export { ApiError, CraneError, OutcomeUnknown, Permanent, Transient, Unreachable } from './errors.js'
 export type { Connection } from './http.js'
 export type { YamlPlan } from './plans.js'
 export type { Context, StepInput, StepOptions, Tool, ToolOptions } from './tool.js'

@@ -78,6 +78,7 @@ export class Worker {
       { server, token, name, slots, declarations },
       {
         call: (task, context) => this.tools.get(task.tool)!(task.input as never, context),
+        isIdempotent: (tool) => this.tools.get(tool)?.declaration.idempotent !== false,
         log: this.options.log ?? ((message) => console.error(`crane: ${message}`)),
         onReady: this.options.onReady,
       },

@@ -1,7 +1,7 @@
 // The worker process of the tests in sdks/tests, and the twin of their tools.py.
 
 import { once } from 'node:events'
-import { type Context, Permanent, Transient, Worker } from 'crane-runtime'
+import { type Context, OutcomeUnknown, Permanent, Transient, Worker } from 'crane-runtime'
 import { z } from 'zod'
 
 const { name, slots, grace, lease } = JSON.parse(process.argv[2]!)
@@ -98,6 +98,17 @@ worker.tool('misbehave', {
     if (how === 'deep') return JSON.parse('['.repeat(200) + ']'.repeat(200))
     if (how === 'crash') process.kill(process.pid, 'SIGKILL')
     throw new Error('surprise')
+  },
+})
+
+worker.tool('pay', {
+  idempotent: false,
+  input: z.object({ how: z.string() }),
+  run({ how }) {
+    if (how === 'unknown') throw new OutcomeUnknown('no receipt')
+    if (how === 'timeout') throw new DOMException('too late', 'TimeoutError')
+    const code = how === 'reset' ? 'ECONNRESET' : 'ECONNREFUSED'
+    throw new Error('no bank', { cause: Object.assign(new Error(code), { code }) })
   },
 })
 

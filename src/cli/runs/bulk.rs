@@ -1,9 +1,11 @@
 //! `crane runs bulk`: counts the runs that match, and with `--expect` changes them.
 
+mod examples;
+
 use clap::Args;
 use crane_api_types::{BulkPreview, BulkRequest};
 use crane_core::bulk::BulkAction;
-use crane_core::{RunStatus, Seq, Timestamp};
+use crane_core::{RunId, RunStatus, Seq, Timestamp};
 use crane_router::{BulkOrder, ErrorKind, RouteError};
 use serde_json::{Value, json};
 
@@ -31,7 +33,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "N")]
     expect: Option<usize>,
 
-    /// Count the runs that match, and change none
+    /// Count the runs that match, show the newest, and change none
     #[arg(long, conflicts_with = "expect")]
     preview: bool,
 
@@ -73,7 +75,7 @@ struct Conditions {
 
     /// Only the child runs of this run
     #[arg(long, value_name = "ID")]
-    parent: Option<crane_core::RunId>,
+    parent: Option<RunId>,
 
     /// Only runs that use this tool
     #[arg(long, value_name = "NAME")]
@@ -139,7 +141,9 @@ impl Arguments {
         };
         let selected = node.router().select(&order).await.map_err(refused)?;
         let Some(expect) = self.expect else {
-            return self.print_count(&bulk_preview(&selected));
+            let preview = bulk_preview(&selected);
+            let rows = examples::here(self.shown(&preview), node).await;
+            return self.print_count(&preview, rows);
         };
         let id = node
             .router()
@@ -171,7 +175,9 @@ impl Arguments {
 
     async fn on_server(&self, request: &BulkRequest, server: &Remote) -> Result<u8, Failure> {
         if self.expect.is_none() {
-            return self.print_count(&server.client.preview_bulk(request).await?);
+            let preview = server.client.preview_bulk(request).await?;
+            let rows = examples::on_server(self.shown(&preview), &server.client).await;
+            return self.print_count(&preview, rows);
         }
         let id = server.client.bulk(request, None).await?.run_id;
         output::note(&format!(
@@ -181,7 +187,15 @@ impl Arguments {
         self.print_results(&watch::remote_to_the_end(&server.client, id, Seq(0), None).await?)
     }
 
-    fn print_count(&self, preview: &BulkPreview) -> Result<u8, Failure> {
+    /// The runs whose details are printed.
+    fn shown<'a>(&self, preview: &'a BulkPreview) -> &'a [RunId] {
+        match self.output {
+            Shape::Text if self.preview => &preview.examples,
+            Shape::Text | Shape::Json => &[],
+        }
+    }
+
+    fn print_count(&self, preview: &BulkPreview, rows: Vec<examples::Row>) -> Result<u8, Failure> {
         let (action, count) = (self.action.as_str(), preview.count);
         let matches = format!("the filter matches {}", counted(count, "run"));
         match self.output {
@@ -191,11 +205,9 @@ impl Arguments {
                 )));
             }
             Shape::Json => output::print_json(preview)?,
-            Shape::Text => super::print_lines(
-                [matches]
-                    .into_iter()
-                    .chain(preview.examples.iter().map(|id| format!("  {id}"))),
-            )?,
+            Shape::Text => {
+                super::print_lines([matches].into_iter().chain(examples::table(rows, count)))?
+            }
         }
         Ok(0)
     }

@@ -31,7 +31,8 @@ pub(crate) struct Arguments {
     #[arg(value_name = "ID")]
     id: Reference,
 
-    /// A value that replaces that of the source's input. JSON if it parses, else a string
+    /// A value that replaces that of the source's input. JSON if it parses, else a string.
+    /// To pass a number as a string, quote it twice: `--input order='"4711"'`
     #[arg(long = "input", value_name = "NAME=VALUE", value_parser = request::named_value)]
     inputs: Vec<(String, Value)>,
 

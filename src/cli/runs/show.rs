@@ -176,14 +176,21 @@ pub(super) fn run(run: &Run) -> String {
         line("result", payload(result));
     }
     if !run.steps.is_empty() {
-        lines.push(String::new());
-        let table = step_table(run);
-        let errors = waiting::cut_errors(run, &table);
-        lines.push(table);
-        lines.extend(errors);
-        lines.extend(models::tables(run).map(|table| format!("\n{table}")));
+        lines.extend(steps(run));
     }
     lines.join("\n")
+}
+
+/// The table of the steps, what it has cut short, and the tables of models.
+fn steps(run: &Run) -> Vec<String> {
+    let table = step_table(run);
+    let errors = waiting::cut_errors(run, &table);
+    let questions = waiting::cut_questions(run, &table);
+    let mut lines = vec![String::new(), table];
+    lines.extend(questions);
+    lines.extend(errors);
+    lines.extend(models::tables(run).map(|table| format!("\n{table}")));
+    lines
 }
 
 /// The other runs that belong to a run.

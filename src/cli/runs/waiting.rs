@@ -63,6 +63,18 @@ pub(super) fn reason(state: &StepState) -> Option<String> {
     Some(format!("{}{meaning}", kind.as_str()))
 }
 
+/// The questions that `table` has cut, each whole, since a person decides by them.
+pub(super) fn cut_questions(run: &Run, table: &str) -> Vec<String> {
+    let questions = table.lines().filter_map(|row| {
+        let address = row.split_whitespace().next()?;
+        let state = run.step(run.find(address)?)?;
+        let question = one_line(state.question.as_deref()?, usize::MAX);
+        let is_cut = state.status == StepStatus::Waiting && !row.ends_with(&question);
+        (is_cut && row.ends_with('…')).then(|| format!("\n{address} asks: {question}"))
+    });
+    questions.collect()
+}
+
 /// The errors of waiting steps that `table` has cut, each once and whole: the cause is at their end.
 pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
     let mut seen = BTreeSet::new();

@@ -21,6 +21,13 @@ pub(super) async fn view(name: &str, client: &Client) -> Result<Tool, Failure> {
     .await
 }
 
+/// The name of the node that responds, if it is one of several. A request that fails only leaves the name out.
+pub(super) async fn node_in_cluster(client: &Client) -> Result<Option<String>, Failure> {
+    let cluster = attend(async { Ok(client.cluster().await.ok()) }).await?;
+    let cluster = cluster.filter(|cluster| cluster.members.len() > 1);
+    Ok(cluster.map(|cluster| cluster.node))
+}
+
 pub(super) async fn call(name: &str, input: &Value, client: &Client) -> Result<ToolTrial, Failure> {
     attend(async {
         let tried = client.try_tool(name, input).await;

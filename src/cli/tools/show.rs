@@ -22,8 +22,8 @@ pub(super) fn list(tools: &[Tool]) -> String {
     table.render()
 }
 
-/// One tool with all its details.
-pub(super) fn describe(tool: &Tool) -> String {
+/// One tool with all its details. In a cluster, `node` is the node that has counted its calls.
+pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
     let mut lines = vec![
         format!("tool         {}", tool.name),
         format!("description  {}", tool.description),
@@ -40,8 +40,11 @@ pub(super) fn describe(tool: &Tool) -> String {
         let (at, reason) = (transition.at, &transition.reason);
         lines.push(format!("             {at} {from} -> {to}: {reason}"));
     }
+    let scope = node.map_or_else(String::new, |node| {
+        format!(" on {node}; each node has its own calls and breakers")
+    });
     lines.push(format!(
-        "calls        {}",
+        "calls        {}{scope}",
         calls(tool.running, tool.waiting)
     ));
     if let Some((workers, slots)) = tool.workers.zip(tool.slots) {

@@ -181,7 +181,11 @@ fn breakers(overview: &Overview) -> Vec<String> {
     found.dedup();
     let blocking = overview.tools.iter();
     let blocking = blocking.filter(|tool| tool.breaker.state != State::Closed && tool.waiting > 0);
-    found.extend(blocking.map(|tool| format!("{} waiting for {}", tool.waiting, tool.name)));
+    // Members do not report their waiting calls.
+    let node = &overview.cluster.node;
+    found.extend(
+        blocking.map(|tool| format!("{} waiting for {} on {node}", tool.waiting, tool.name)),
+    );
     found
 }
 

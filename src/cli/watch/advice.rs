@@ -1,8 +1,9 @@
-//! How to continue a run that has failed or was cancelled. All of it goes to standard error.
+//! How to continue a run that has failed or was cancelled, and which calls have an unknown outcome. All of it goes
+//! to standard error.
 
 use crane_core::budget::{BudgetKind, DAILY_BUDGET};
 use crane_core::event::FailureReason;
-use crane_core::plan::{OnError, WaitFor};
+use crane_core::plan::{Delivery, OnError, WaitFor};
 use crane_core::tool::ErrorKind;
 use crane_core::{Address, Run, StepStatus};
 
@@ -38,6 +39,33 @@ pub(super) fn print(run: &Run, option: &str) {
         ));
     }
     output::note(&next_command(run, option));
+}
+
+/// Warns of each call that must not be repeated and may have had its effect. A run can complete with such calls.
+/// With `can_retry`, it leaves out those that the advice for a retry names.
+pub(super) fn print_unknown_calls(run: &Run, can_retry: bool) {
+    let named: Vec<Address> = run.unanswered().filter(|_| can_retry).collect();
+    let warnings = repeats::steps(run).filter_map(|step| {
+        let state = run.step(step)?;
+        let kind = state.error.as_ref().map(|error| error.kind);
+        let is_unknown = matches!(state.status, StepStatus::Failed | StepStatus::Cancelled)
+            && state.is_unanswered
+            && run.definition(step)?.is_call()
+            && (kind == Some(ErrorKind::OutcomeUnknown)
+                || run.delivery(step) == Delivery::AtMostOnce);
+        if !is_unknown {
+            return None;
+        }
+        let address = run.address(step).filter(|step| !named.contains(step))?;
+        let tool = output::one_line(run.tool(step)?.as_str(), usize::MAX);
+        Some(format!(
+            "warning: the outcome of step {address} is unknown: the call of {tool} may have had its \
+             effect; check that before you repeat it"
+        ))
+    });
+    for warning in warnings {
+        output::note(&warning);
+    }
 }
 
 /// The command that suits the cause of the failure.

@@ -34,6 +34,38 @@ fn suggests_assume_or_repeat_when_a_worker_is_lost() {
 }
 
 #[test]
+fn warns_of_an_unknown_outcome_when_the_run_completes() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    super::stalls::declare(&node, "pay", &json!({"idempotent": false}));
+    let step = json!({"id": "a", "tool": "pay", "on_error": "continue"});
+    let id = node.submit(&json!({"plan": {"steps": [step]}}));
+    let question = json!({"tools": ["pay"], "slots": 1, "wait": "30s"});
+    let given = node.post("/work", &question).json();
+    let error = json!({"message": "outcome unknown: TimeoutError"});
+    let result = json!({"task": given["tasks"][0]["task"], "error": error});
+    node.post("/work", &json!({"results": [result]}));
+    node.follow(&id, "").frames();
+    let shown = home.crane(&format!("runs show last --server http://{}", node.address));
+    assert!(shown.stdout.contains("status     completed"), "{shown:?}");
+    assert_notes(&shown, 0, "the outcome of step a is unknown");
+}
+
+#[test]
+fn prints_a_question_whole_when_the_table_cuts_it() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    let text = format!("Pay {}to ada?", "a lot ".repeat(30));
+    node.submit(&json!({"plan": {"steps": [{"id": "ok", "wait": {"approval": text}}]}}));
+    for command in ["waits", "runs show last"] {
+        eventually("the whole question", || {
+            let shown = home.crane(&format!("{command} --server http://{}", node.address));
+            shown.stdout.contains(&format!("ok asks: {text}"))
+        });
+    }
+}
+
+#[test]
 fn warns_of_a_retry_when_an_at_most_once_step_failed() {
     let home = Home::new();
     let plan = |rule: &str| {
@@ -182,6 +214,11 @@ fn explains_declarations_when_a_tool_is_unknown() {
         assert_notes(&home.crane(line), 2, "once a worker has declared it");
     }
     let node = Serving::start(&home);
+    for line in ["plan check p.yaml", "plans put p p.yaml"] {
+        let refused = home.crane(&format!("{line} --server http://{}", node.address));
+        assert_notes(&refused, 2, "Start the worker against this server");
+        assert!(!refused.stderr.contains("--work"), "{refused:?}");
+    }
     super::stalls::declare(&node, "pay", &json!({"idempotent": false}));
     let checked = home.crane(&format!(
         "plan check p.yaml --server http://{}",

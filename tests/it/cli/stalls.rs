@@ -105,7 +105,7 @@ fn counts_a_step_and_shows_why_when_it_sleeps_for_a_breaker() {
     let waiting = || node.get("/tools/echo").json()["waiting"].clone();
     assert_eq!(waiting(), 1);
     let top = crane("top").stdout;
-    assert!(top.contains("1 waiting for echo"), "{top}");
+    assert!(top.contains("1 waiting for echo on local"), "{top}");
     assert_eq!(crane(&format!("runs cancel {id}")).code, Some(0));
     eventually("no waiting call", || waiting() == 0);
 }
@@ -124,14 +124,14 @@ fn reports_an_open_breaker_in_health_tools_and_top() {
     eventually("an open breaker", || {
         crane("health")
             .stderr
-            .contains("the check tools is degraded")
+            .contains("check \"tools\" is degraded")
     });
     let health = crane("health");
     assert_eq!((health.code, &*health.stdout), (Some(0), "ready\n"));
     assert_notes(
         &crane("tools show http"),
         0,
-        "crane runs list --status waiting --tool http",
+        "something else: crane runs list --status waiting --tool http",
     );
 
     let message = format!("{} the cause", "context ".repeat(30));
@@ -161,4 +161,22 @@ fn lists_only_paused_runs() {
     assert_eq!(list(&server).stdout.trim(), paused);
     node.kill();
     assert_eq!(list("--data d").stdout.trim(), paused);
+}
+
+#[test]
+fn shows_goals_and_waits_in_the_preview_of_a_bulk_action() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    let plan = json!({"name": "refund", "steps": [{"id": "ok", "wait": {"approval": "Pay?"}}]});
+    let id = submit(&node, &plan, "waiting");
+    let check = |place: &str| {
+        let line = format!("runs bulk cancel --status waiting --preview {place}");
+        let shown = home.crane(&line);
+        for part in ["matches 1 run", id.as_str(), "approval: Pay?", "refund"] {
+            assert!(shown.stdout.contains(part), "{part}: {shown:?}");
+        }
+    };
+    check(&format!("--server http://{}", node.address));
+    node.kill();
+    check("--data d");
 }

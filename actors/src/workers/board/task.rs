@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
 use crane_core::event::TaskLease;
-use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::tool::{ErrorKind, OUTCOME_UNKNOWN, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
 use crane_core::{Address, Event, Json, Timestamp, ToolName, limits};
 
@@ -188,6 +188,9 @@ impl<'a> AttemptEnd<'a> {
                 let outcome = match error.kind {
                     ErrorKind::Interrupted => TaskOutcome::Released,
                     ErrorKind::Poisoned => TaskOutcome::Lost,
+                    _ if is_unknown && error.message.starts_with(OUTCOME_UNKNOWN) => {
+                        TaskOutcome::Failed
+                    }
                     _ if is_unknown && error.message.contains(crane_core::tool::RELEASED) => {
                         TaskOutcome::Released
                     }

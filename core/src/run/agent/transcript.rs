@@ -10,7 +10,7 @@ use crate::model::conversation::{excerpt, stub};
 use crate::model::task::ModelTask;
 use crate::model::{CallResult, Conversation, Message, Reply};
 use crate::plan::Step;
-use crate::tool::ErrorKind;
+use crate::tool::{ErrorKind, OUTCOME_UNKNOWN};
 
 /// How much of a conversation is wanted.
 #[derive(Clone, Copy)]
@@ -202,7 +202,9 @@ impl Run {
             .filter(|_| state.status == StepStatus::Failed)
         {
             Some(error) if error.kind == ErrorKind::OutcomeUnknown => {
-                format!("outcome unknown: {error}")
+                let message = error.to_string();
+                let cause = message.trim_start_matches(OUTCOME_UNKNOWN);
+                format!("{OUTCOME_UNKNOWN}{cause}")
             }
             Some(error) => error.to_string(),
             None if state.attempt.0 > 0 => "cancelled; the call may have had its effect".to_owned(),

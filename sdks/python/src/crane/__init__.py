@@ -3,7 +3,7 @@
 from . import models, sync, testing
 from ._client import Client, Progress
 from ._context import Context
-from ._errors import ApiError, Error, Permanent, Transient, Unreachable
+from ._errors import ApiError, Error, OutcomeUnknown, Permanent, Transient, Unreachable
 from ._text import Delta, Message
 from ._tool import Step, Tool
 from ._worker import Worker
@@ -18,6 +18,7 @@ __all__ = [
     "Event",
     "Message",
     "OpenWait",
+    "OutcomeUnknown",
     "Permanent",
     "Progress",
     "Run",

@@ -1,13 +1,25 @@
 """The errors that the SDK raises, and those that tools raise."""
 
+import asyncio
+import concurrent.futures
 import json
 from typing import Any
 
 from ._values import Duration, duration
 
+# Before Python 3.11, the three timeouts are different classes.
+_TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
+_LOST = (ConnectionResetError, ConnectionAbortedError, BrokenPipeError)
+# The same in http.client, httpx, requests and aiohttp, whose errors have other bases.
+_NAMES = {"IncompleteRead", "ReadTimeout", "ReadError", "RemoteProtocolError", "ServerDisconnectedError"}
+
 
 class Permanent(Exception):
     """Raised by a tool to fail its step without another attempt."""
+
+
+class OutcomeUnknown(Exception):
+    """Raised by a tool that may have had its effect. Its step fails with `outcome_unknown` and is not repeated."""
 
 
 class Transient(Exception):
@@ -61,3 +73,14 @@ class ApiError(Error):
 def is_retryable(error: Error) -> bool:
     """Whether the same request may succeed later."""
     return not isinstance(error, ApiError) or error.status in (408, 429) or error.status >= 500
+
+
+def is_unanswered(error: BaseException | None) -> bool:
+    """Whether the error or one of its causes is a timeout or a lost connection."""
+    seen: set[int] = set()
+    while error is not None and id(error) not in seen:
+        if isinstance(error, _TIMEOUTS + _LOST) or type(error).__name__ in _NAMES:
+            return True
+        seen.add(id(error))
+        error = error.__cause__ or error.__context__
+    return False

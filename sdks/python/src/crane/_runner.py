@@ -14,7 +14,7 @@ from typing import Any
 from pydantic_core import from_json
 
 from ._context import Context
-from ._errors import ApiError, Permanent, Transient
+from ._errors import ApiError, OutcomeUnknown, Permanent, Transient, is_unanswered
 from ._http import path
 from ._ledger import INLINE_BYTES, Ledger, failure, success
 from ._nodes import Nodes
@@ -27,6 +27,8 @@ log = logging.getLogger("crane")
 
 _CLEANUP_SECONDS = 1
 _FORGET_SECONDS = 60
+# Tells the server that the call may have had its effect.
+_UNKNOWN = "outcome unknown: "
 
 
 @dataclass(slots=True)
@@ -126,7 +128,7 @@ class Runner:
                 result = await self._execute(job)
         except (Exception, asyncio.CancelledError, SystemExit) as error:
             if not job.context.cancelled:
-                result = _failure(job, error)
+                result = _failure(job, error, self._tools.get(job.task["tool"]))
         finally:
             timer.cancel()
             del self._jobs[job.id], self._running[job.id]
@@ -183,15 +185,19 @@ def _cancel(job: _Job, reason: str) -> None:
         job.interruptible = None
 
 
-def _failure(job: _Job, error: BaseException) -> bytes:
+def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> bytes:
     name = type(error).__name__
+    if isinstance(error, OutcomeUnknown):
+        return failure(job.id, "permanent", _UNKNOWN + (str(error) or name))
     if isinstance(error, Permanent):
         return failure(job.id, "permanent", str(error) or name)
     if isinstance(error, Transient):
         return failure(job.id, "transient", str(error) or name, error.retry_after)
     details = (type(error), error, _tool_traceback(error))
     job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
-    return failure(job.id, "transient", f"{name}: {error}" if str(error) else name)
+    is_once = tool is not None and tool.declaration.get("idempotent") is False
+    prefix = _UNKNOWN if is_once and is_unanswered(error) else ""
+    return failure(job.id, "transient", prefix + (f"{name}: {error}" if str(error) else name))
 
 
 def _tool_traceback(error: BaseException) -> TracebackType | None:

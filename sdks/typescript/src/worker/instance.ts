@@ -9,7 +9,7 @@ import { Wakeup } from './wakeup.js'
 const CLEANUP_MS = 1_000
 
 /** The functions that an instance calls. */
-export type Hooks = Pick<Host, 'call' | 'log'> & { onReady?: () => void }
+export type Hooks = Pick<Host, 'call' | 'isIdempotent' | 'log'> & { onReady?: () => void }
 
 /** A started worker. */
 export class Instance {

@@ -1,13 +1,15 @@
 // Executes a session's tasks on the program's own event loop.
 
 import { inspect } from 'node:util'
-import { Permanent, Transient } from '../errors.js'
+import { isUnanswered, OutcomeUnknown, Permanent, Transient } from '../errors.js'
 import type { Context } from '../tool.js'
 import { duration } from '../values.js'
 import { type Command, failure, type Outcome, type Task } from './protocol.js'
 import { LONGEST_TIMER_MS } from './wakeup.js'
 
 const PROGRESS_BYTES = 64 * 1024
+// Tells the server that the call may have had its effect.
+const UNKNOWN = 'outcome unknown: '
 
 interface Job {
   task: Task
@@ -21,6 +23,7 @@ interface Job {
 export interface Host {
   slots: number
   call(task: Task, context: Context): Promise<unknown>
+  isIdempotent(tool: string): boolean
   send(command: Command): void
   log(message: string): void
   onIdle(): void
@@ -113,11 +116,13 @@ export class Runner {
     }
   }
 
-  #failure({ task, step, run_id }: Task, error: unknown): string {
+  #failure({ task, tool, step, run_id }: Task, error: unknown): string {
+    if (error instanceof OutcomeUnknown) return failure(task, 'permanent', UNKNOWN + (error.message || error.name))
     if (error instanceof Permanent) return failure(task, 'permanent', error.message || error.name)
     if (error instanceof Transient) return failure(task, 'transient', error.message, duration(error.retryAfter))
     this.host.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
-    return failure(task, 'transient', error instanceof Error ? String(error) : inspect(error))
+    const prefix = !this.host.isIdempotent(tool) && isUnanswered(error) ? UNKNOWN : ''
+    return failure(task, 'transient', prefix + (error instanceof Error ? String(error) : inspect(error)))
   }
 }
 

@@ -130,6 +130,25 @@ fn warns_when_an_earlier_call_may_have_had_its_effect() {
 }
 
 #[test]
+fn warns_when_an_earlier_call_had_the_same_arguments() {
+    let tools = json!([{"name": "mail.send", "approve": "always"}]);
+    let mut bench = Bench::started(&agent(json!({ "tools": tools })));
+    bench.reply("a.1", "", &[MAIL]);
+    bench.turn([decision("a.1.1", json!({"approved": true}))]);
+    bench.fail("a.1.1", ErrorKind::Permanent);
+    bench.reply("a.2", "", &[MAIL, (MAIL.0, r#"{"id":2}"#)]);
+    let question = |address: &str| {
+        let state = bench.run.step(bench.run.find(address).unwrap()).unwrap();
+        state.question.as_deref().unwrap().to_owned()
+    };
+    assert_eq!(
+        question("a.2.1"),
+        r#"Warning: the earlier call a.1.1 had the same arguments and failed. Call mail.send with {"id":1}?"#
+    );
+    assert_eq!(question("a.2.2"), r#"Call mail.send with {"id":2}?"#);
+}
+
+#[test]
 fn runs_no_calls_of_the_last_turn_until_a_retry() {
     let mut bench = Bench::empty();
     assert!(
