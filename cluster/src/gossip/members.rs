@@ -113,7 +113,8 @@ impl Tracker {
         let mut latest: BTreeMap<NodeName, Observation> = BTreeMap::new();
         for observation in observations {
             let listed = latest.get(&observation.node);
-            if listed.is_none_or(|listed| listed.generation < observation.generation) {
+            // Incarnations of one life have the same generation, and are listed oldest first.
+            if listed.is_none_or(|listed| listed.generation <= observation.generation) {
                 latest.insert(observation.node.clone(), observation);
             }
         }
@@ -236,6 +237,13 @@ mod tests {
         let look = tracker.look(at(0), lives);
         assert_eq!(look.members.len(), 1);
         assert_eq!(look.members[0].generation, Generation(3));
+    }
+
+    #[test]
+    fn of_several_incarnations_the_latest_counts() {
+        let lives = vec![observation("a", 1, false, 9), observation("a", 1, true, 2)];
+        let look = Tracker::default().look(at(0), lives);
+        assert_eq!(states(&look), [("a", Liveness::Alive)]);
     }
 
     #[test]

@@ -44,7 +44,8 @@ pub(super) const ELECTION_TICKS: u32 = 7;
 pub(super) const HEARTBEAT_TICKS: u32 = 2;
 /// Ticks are so much faster when the connection to the leader has ended, which a slow disk does not cause.
 const HASTE: u32 = 3;
-// Only the connection in one direction may have ended, and then heartbeats must still come in time.
+// Only the connection in one direction may have ended, and then heartbeats must still come in time. Those of a leader at
+// rest may not; the others then refuse the pre-vote, and the leader ends its rest.
 const _: () = assert!(ELECTION_TICKS > HASTE * HEARTBEAT_TICKS);
 /// Ticks are so much slower while the cluster is idle.
 const REST: u32 = 2;
