@@ -1,5 +1,7 @@
 //! Undos, case by case. `random.rs` checks their order in random runs.
 
+use std::collections::BTreeSet;
+
 use super::growth::{call, echo, result, run};
 use super::*;
 
@@ -7,6 +9,8 @@ use super::*;
 pub(super) fn check_order(run: &Run, records: &[Record]) -> Result<(), String> {
     // Effects that stand, and those of them that the run has not tried to undo yet.
     let (mut standing, mut untried, mut current) = (Vec::new(), Vec::new(), None);
+    // Failed children have tried their own undos, so only a request repeats these.
+    let mut failed_children = BTreeSet::new();
     let mut copy = Run::empty(run.id);
     for record in records {
         let step = record.step.unwrap_or_default().0;
@@ -19,8 +23,31 @@ pub(super) fn check_order(run: &Run, records: &[Record]) -> Result<(), String> {
             .map_err(|error| error.to_string())?;
         let is_completed = matches!(record.event, Event::StepCompleted { .. });
         match &record.event {
-            Event::RunUndoing { .. } | Event::RunReopened { undo: true, .. } => {
-                untried.clone_from(&standing)
+            Event::RunReopened { undo: true, .. } => untried.clone_from(&standing),
+            // The undo of its step in the parent has taken back all that it did.
+            Event::RunReopened {
+                restart: Some(restart),
+                ..
+            } if restart.is_undone => standing.clear(),
+            Event::RunUndoing { .. } => {
+                untried.clone_from(&standing);
+                untried.retain(|step| !failed_children.contains(step));
+            }
+            Event::ChildEnded(end) if current.take_if(|undone| *undone == step).is_some() => {
+                standing.retain(|other| *other != step || end.not_undone > 0)
+            }
+            Event::ChildEnded(end) => {
+                let definition = copy.definition(step).unwrap();
+                let has_undos =
+                    end.not_undone > 0 && (definition.slices().is_some() || !end.is_done);
+                standing.retain(|other| *other != step);
+                if has_undos || end.is_done && definition.undo.is_some() {
+                    standing.push(step);
+                    untried.retain(|other| *other != step);
+                    untried.extend(end.is_done.then_some(step));
+                }
+                failed_children.remove(&step);
+                failed_children.extend((!end.is_done).then_some(step));
             }
             Event::StepUndoing
                 if untried.pop() != Some(step) || current.replace(step).is_some() =>

@@ -124,6 +124,9 @@ fn every_parent_ends_behind_its_only_children() {
             "{spent:?} of {budget:?}"
         );
         prop_assert_eq!(&family.parent().read_back(), &family.parent().run);
+        for Bench { run, records, .. } in family.runs.values() {
+            prop_assert_eq!(super::super::undos::check_order(run, records), Ok(()));
+        }
         Ok(())
     });
 }
