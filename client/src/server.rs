@@ -62,14 +62,24 @@ impl Client {
 
 /// The addresses in `text`, which commas separate. There is at least one.
 fn addresses(text: &str) -> Result<Vec<Url>, Error> {
-    match text.rsplit_once('@') {
-        // A comma may be part of a password, whose pieces must not appear in an error.
-        Some((before, rest)) if before.contains(',') => Err(Error::Address {
+    // A comma may be part of a password, whose pieces must not appear in an error.
+    if let Some((before, rest)) = text.rsplit_once('@')
+        && before.contains(',')
+    {
+        return Err(Error::Address {
             text: rest.to_owned(),
             reason: "it must not contain a user or password".to_owned(),
-        }),
-        _ => text.split(',').map(address).collect(),
+        });
     }
+    let all: Vec<Url> = text.split(',').map(address).collect::<Result<_, _>>()?;
+    // A forgotten https:// would send the token in the clear when a node fails.
+    if all.iter().any(|url| url.scheme() != all[0].scheme()) {
+        return Err(Error::Address {
+            text: text.to_owned(),
+            reason: "either all addresses or none must start with https://".to_owned(),
+        });
+    }
+    Ok(all)
 }
 
 /// The address in `text`, without the path of the API if that was included.

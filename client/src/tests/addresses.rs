@@ -54,3 +54,9 @@ async fn names_all_addresses_when_none_is_reached() {
     let expected = format!("cannot reach {DEAD},{DEAD}: connection refused");
     assert!(error.to_string().starts_with(&expected), "{error}");
 }
+
+#[test]
+fn refuses_addresses_when_only_some_have_tls() {
+    let error = Client::new(options("https://a:8443,b:8443")).unwrap_err();
+    assert!(error.to_string().contains("https://"), "{error}");
+}

@@ -92,11 +92,19 @@ export function isRetryable(error: unknown): error is ApiError | Unreachable {
 const UNANSWERED =
   /^(TimeoutError|AbortError|ETIMEDOUT|ECONN(RESET|ABORTED)|EPIPE|UND_ERR_(SOCKET|(HEADERS|BODY)_TIMEOUT))$/
 
-/** Whether the error or one of its causes is a timeout or a lost connection. */
+/** The error, and all that are inside it if it is an `AggregateError`. */
+export function members(error: unknown): unknown[] {
+  return [error, ...(error instanceof AggregateError ? error.errors.flatMap(members) : [])]
+}
+
+/** Whether the error, one inside it or one of their causes is a timeout or a lost connection. */
 export function isUnanswered(error: unknown): boolean {
-  for (const seen = new Set<unknown>(); error instanceof Error && !seen.has(error); error = error.cause) {
-    if (UNANSWERED.test(error.name) || ('code' in error && UNANSWERED.test(String(error.code)))) return true
-    seen.add(error)
+  // The loop over a set also visits what is added meanwhile, and nothing twice.
+  const all = new Set(members(error))
+  for (const one of all) {
+    if (!(one instanceof Error)) continue
+    if (UNANSWERED.test(one.name) || ('code' in one && UNANSWERED.test(String(one.code)))) return true
+    for (const cause of members(one.cause)) all.add(cause)
   }
   return false
 }

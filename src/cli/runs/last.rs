@@ -24,6 +24,9 @@ const NAMED: usize = 10;
 /// Longest question in that list, in characters.
 const QUESTION_CHARS: usize = 100;
 
+/// The statuses of runs that the user may mean before they ask.
+const MAY_ASK: [RunStatus; 3] = [RunStatus::Pending, RunStatus::Running, RunStatus::Waiting];
+
 /// The run of a data directory that gets the message.
 pub(super) async fn in_data(node: &Node, sending: &Sending) -> Result<RunId, Failure> {
     let Some(kind) = sending.kind_for_last() else {
@@ -50,7 +53,7 @@ pub(super) async fn in_data(node: &Node, sending: &Sending) -> Result<RunId, Fai
         }
     }
     let filter = Filter {
-        statuses: may_ask(sending),
+        statuses: MAY_ASK.to_vec(),
         lineage: Lineage::TopLevel,
         ..Filter::default()
     };
@@ -88,7 +91,7 @@ pub(super) async fn at_server(client: &Client, sending: &Sending) -> Result<RunI
         }
     }
     let query = RunQuery {
-        statuses: may_ask(sending),
+        statuses: MAY_ASK.to_vec(),
         limit: 1,
         ..RunQuery::default()
     };
@@ -110,15 +113,6 @@ fn add(waits: &mut Vec<OpenWait>, wait: OpenWait, sending: &Sending) {
     if is_new && sending.fits(&wait) {
         waits.push(wait);
     }
-}
-
-/// The statuses of runs that the user may mean before they ask. A step that is named can be answered at any time.
-fn may_ask(sending: &Sending) -> Vec<RunStatus> {
-    let mut statuses = vec![RunStatus::Pending, RunStatus::Running];
-    if sending.to.is_some() {
-        statuses.push(RunStatus::Waiting);
-    }
-    statuses
 }
 
 /// The only run that waits, if any does. `newer` is a run that was created after it and may still ask.

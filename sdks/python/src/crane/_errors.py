@@ -3,7 +3,7 @@
 import asyncio
 import concurrent.futures
 import json
-from typing import Any
+from typing import Any, cast
 
 from ._values import Duration, duration
 
@@ -75,12 +75,23 @@ def is_retryable(error: Error) -> bool:
     return not isinstance(error, ApiError) or error.status in (408, 429) or error.status >= 500
 
 
-def is_unanswered(error: BaseException | None) -> bool:
-    """Whether the error or one of its causes is a timeout or a lost connection."""
+def members(error: BaseException) -> list[BaseException]:
+    """The error, and all that are inside it if it is an exception group."""
+    inside = getattr(error, "exceptions", ())
+    grouped = cast("tuple[object, ...]", inside) if isinstance(inside, tuple) else ()
+    return [error, *(one for part in grouped if isinstance(part, BaseException) for one in members(part))]
+
+
+def is_unanswered(error: BaseException) -> bool:
+    """Whether the error, one inside it or one of their causes is a timeout or a lost connection."""
+    pending = members(error)
     seen: set[int] = set()
-    while error is not None and id(error) not in seen:
-        if isinstance(error, _TIMEOUTS + _LOST) or type(error).__name__ in _NAMES:
+    while pending:
+        one = pending.pop()
+        if isinstance(one, _TIMEOUTS + _LOST) or type(one).__name__ in _NAMES:
             return True
-        seen.add(id(error))
-        error = error.__cause__ or error.__context__
+        seen.add(id(one))
+        cause = one.__cause__ or one.__context__
+        if cause is not None and id(cause) not in seen:
+            pending.extend(members(cause))
     return False

@@ -14,7 +14,7 @@ from typing import Any
 from pydantic_core import from_json
 
 from ._context import Context
-from ._errors import ApiError, OutcomeUnknown, Permanent, Transient, is_unanswered
+from ._errors import ApiError, OutcomeUnknown, Permanent, Transient, is_unanswered, members
 from ._http import path
 from ._ledger import INLINE_BYTES, Ledger, failure, success
 from ._nodes import Nodes
@@ -187,8 +187,9 @@ def _cancel(job: _Job, reason: str) -> None:
 
 def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> bytes:
     name = type(error).__name__
-    if isinstance(error, OutcomeUnknown):
-        return failure(job.id, "permanent", _UNKNOWN + (str(error) or name))
+    for one in members(error):
+        if isinstance(one, OutcomeUnknown):
+            return failure(job.id, "permanent", _UNKNOWN + (str(one) or type(one).__name__))
     if isinstance(error, Permanent):
         return failure(job.id, "permanent", str(error) or name)
     if isinstance(error, Transient):

@@ -1,7 +1,7 @@
 // Executes a session's tasks on the program's own event loop.
 
 import { inspect } from 'node:util'
-import { isUnanswered, OutcomeUnknown, Permanent, Transient } from '../errors.js'
+import { isUnanswered, members, OutcomeUnknown, Permanent, Transient } from '../errors.js'
 import type { Context } from '../tool.js'
 import { duration } from '../values.js'
 import { type Command, failure, type Outcome, type Task } from './protocol.js'
@@ -117,7 +117,8 @@ export class Runner {
   }
 
   #failure({ task, tool, step, run_id }: Task, error: unknown): string {
-    if (error instanceof OutcomeUnknown) return failure(task, 'permanent', UNKNOWN + (error.message || error.name))
+    const unknown = members(error).find((one) => one instanceof OutcomeUnknown)
+    if (unknown) return failure(task, 'permanent', UNKNOWN + (unknown.message || unknown.name))
     if (error instanceof Permanent) return failure(task, 'permanent', error.message || error.name)
     if (error instanceof Transient) return failure(task, 'transient', error.message, duration(error.retryAfter))
     this.host.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
