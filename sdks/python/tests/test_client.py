@@ -244,7 +244,7 @@ def test_repeats_unsafe_tool_only_when_told_to():
     @worker.tool(idempotent=False)
     def pay(ctx: crane.Context) -> None:
         keys.append(ctx.key)
-        raise TimeoutError
+        raise ConnectionRefusedError
 
     step = {"id": "a", "tool": "pay", "retry": {"max_attempts": 2, "initial": "1h", "max": "1h"}}
     with crane.testing.server(worker) as server, server.client() as client:

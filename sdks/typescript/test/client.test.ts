@@ -22,7 +22,7 @@ worker.tool('pay', {
   idempotent: false,
   run(_, { key }) {
     keys.push(key)
-    throw new DOMException('the bank is slow', 'TimeoutError')
+    throw new Error('the bank has declined')
   },
 })
 const node = await server({ workers: [worker] })

@@ -32,7 +32,9 @@ fn plans_of_a_server_are_those_of_a_data_directory() {
         ];
         let texts = texts.map(|line| {
             let ended = run(&line);
-            (ended.code, ended.stdout, ended.stderr)
+            // How to declare a tool differs with a server.
+            let error = ended.stderr.split("hint: a tool of your own").next();
+            (ended.code, ended.stdout, error.unwrap().to_owned())
         });
         (stored, shown, texts)
     });
