@@ -162,7 +162,12 @@ fn attempt_failed(
 
 fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: Paint) -> String {
     let status = paint.step(StepStatus::Waiting);
-    let text = text.map(|text| one_line(text, ERROR_CHARS));
+    // Nobody should approve what they have not seen.
+    let chars = match kind {
+        WaitKind::Approval => usize::MAX,
+        _ => ERROR_CHARS,
+    };
+    let text = text.map(|text| one_line(text, chars));
     let text = text.unwrap_or_default();
     let what = match kind {
         WaitKind::Time => String::new(),

@@ -183,10 +183,10 @@ fn breakers(overview: &Overview) -> Vec<String> {
     let blocking = blocking.filter(|tool| tool.breaker.state != State::Closed && tool.waiting > 0);
     // Members do not report their waiting calls.
     let node = &overview.cluster.node;
-    found.extend(
-        blocking.map(|tool| format!("{} waiting for {} on {node}", tool.waiting, tool.name)),
-    );
-    found
+    let waiting =
+        blocking.map(|tool| format!("{} waiting for {} on {node}", tool.waiting, tool.name));
+    // First, since a count without its node would mislead when the line is cut.
+    waiting.chain(found).collect()
 }
 
 fn node_row(member: &Member) -> Row<'static> {

@@ -55,7 +55,7 @@ fn warns_of_an_unknown_outcome_when_the_run_completes() {
 fn prints_a_question_whole_when_the_table_cuts_it() {
     let home = Home::new();
     let node = Serving::start(&home);
-    let text = format!("Pay {}to ada?", "a lot ".repeat(30));
+    let text = format!("Pay {}to ada?", "a lot ".repeat(80));
     node.submit(&json!({"plan": {"steps": [{"id": "ok", "wait": {"approval": text}}]}}));
     for command in ["waits", "runs show last"] {
         eventually("the whole question", || {
@@ -63,6 +63,10 @@ fn prints_a_question_whole_when_the_table_cuts_it() {
             shown.stdout.contains(&format!("ok asks: {text}"))
         });
     }
+    let plan = json!({"steps": [{"id": "ok", "wait": {"approval": text}}]});
+    home.file("p.json", plan.to_string());
+    let line = home.start("run p.json").wait_for("for a yes or no");
+    assert!(line.contains(&text), "{line}");
 }
 
 #[test]
