@@ -181,8 +181,11 @@ async fn accept_all(shared: Arc<Shared>) {
 }
 
 async fn serve(shared: &Shared, connection: Connection) -> io::Result<()> {
+    // Read before the greeting, which may make this node join. The caller must then connect again: the driver starts
+    // only now, and needs a hello to find the leader.
+    let cluster = lock(&shared.hello).cluster;
     let (mut connection, hello) = timeout(GREETING, greet(shared, connection)).await??;
-    if hello.cluster.is_none() || hello.cluster != lock(&shared.hello).cluster {
+    if cluster.is_none() || hello.cluster != cluster {
         return Ok(());
     }
     loop {
