@@ -4,7 +4,8 @@
 * A block whose first line is a file's name in a comment is saved.
 * A command that serves runs in the background, until another command needs a node of its own.
 * What a page takes for granted is in setup.bash. `ID` is a new run from there.
-* A block that builds or installs, or needs an engine, is not run. Only its syntax and crane's options are checked.
+* Other scripts of .ci/ take the blocks that build, install or need an engine from their pages (blocks.py).
+* Any other command that does not run as written must be in exceptions.toml.
 """
 
 import re
@@ -13,30 +14,25 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
-NOT_HERE = re.compile(r"(?m)^(cargo|docker|kubectl|systemctl|packaging)\b")
+from blocks import EXCEPTIONS, HERE, MUST_SUCCEED, ROOT, blocks, commands, find, without_comment
 
-
-def commands(block):
-    """Splits a block into whole commands."""
-    command = ""
-    for line in block.splitlines(keepends=True):
-        command += line
-        parsed = subprocess.run(["bash", "-n"], input=command, text=True, capture_output=True)
-        if not line.endswith("\\\n") and not parsed.stderr:
-            if command.strip():
-                yield command.strip()
-            command = ""
-    assert not command, f"invalid shell syntax: {command}"
+NOT_HERE = re.compile(r"(\w+=\S* )*(cargo|docker|systemctl|sudo|packaging|benches|make)\b")
+TAKEN = {
+    find(page, text)
+    for script in HERE.parent.iterdir()
+    if script.is_file()
+    for page, text in re.findall(r"(?m)^[^#\n]*\.ci/pages/blocks\.py (\S+) '([^']+)'", script.read_text())
+}
+TAKEN_COMMANDS = {without_comment(command) for block in TAKEN for command in commands(block)}
 
 
 def adapt(command):
     """Returns the lines that run one command."""
-    bare = re.sub(r"\s+# .*$", "", command)
+    bare = without_comment(command)
     if re.match(r"crane serve|python3 examples/support/start.py", bare):
         return f"serve {bare.removesuffix('&')}"
     if bare.startswith("crane work "):
@@ -47,52 +43,72 @@ def adapt(command):
         bare = f"new_run {shlex.quote(bare)}\n" + re.sub(r"\bID\b", "${ID}", bare)
     if expected := re.search(r"# prints: (.*)", command):
         return f"{bare} | tee printed\ngrep -qF -- {shlex.quote(expected[1])} printed"
-    return bare
+    return bare + MUST_SUCCEED * ("&&" in bare)
+
+
+def decide(command, block):
+    """Returns how a command counts, and the lines that this script runs for it."""
+    bare = without_comment(command)
+    how, instead = EXCEPTIONS.get(bare, (None, None))
+    if block in TAKEN or (NOT_HERE.match(bare) and bare in TAKEN_COMMANDS):
+        return how or "run by other steps", ""
+    if not how and NOT_HERE.match(bare):
+        instead = "echo 'run this command in another step (blocks.py), or add it to exceptions.toml'; false"
+    return how or "run", f"echo {shlex.quote('$ ' + command)}\n{instead or adapt(command)}"
 
 
 def script(text):
-    """Yields each piece of a page's script, with how it counts: "run", "checked" or None."""
-    for kind, block in re.findall(r"(?ms)^ *```(\w*)\n(.*?)^ *```", text):
+    """Yields each piece of a page's script, with how it counts."""
+    for kind, block in blocks(text):
         if name := re.match(r"(?:#!.*\n)?# (\w+\.\w+)\n", block):
             yield None, f"save {name[1]} {shlex.quote(block)}"
         elif kind in ("sh", "bash"):
-            for command in commands(block):
-                if not NOT_HERE.search(block):
-                    yield "run", f"echo {shlex.quote('$ ' + command)}\n{adapt(command)}"
-                else:
-                    yield "checked", f"{command.split('#')[0]} --help >/dev/null" * command.startswith("crane ")
+            yield from (decide(command, block) for command in commands(block))
+
+
+def summary(counts):
+    return ", ".join(f"{count} {how}" for how, count in counts.most_common())
 
 
 def run(page, text):
-    """Returns whether a page has passed, and a report."""
+    """Returns whether a page has passed, a report, and the counts of its commands."""
     pieces = list(script(text))
+    counts = Counter(how for how, _ in pieces if how)
     if not pieces:
-        return True, ""
-    counts, lines = zip(*pieces, strict=True)
+        return True, "", counts
     with tempfile.TemporaryDirectory() as folder:
         shutil.copytree(ROOT / "examples", f"{folder}/examples", ignore=shutil.ignore_patterns("crane-data"))
-        whole = "\n".join([shlex.join([".", str(HERE / "setup.bash"), page]), *lines])
+        whole = "\n".join([shlex.join([".", str(HERE / "setup.bash"), page]), *(lines for _, lines in pieces)])
         command = [ROOT / ".ci/isolated", "120", "bash", "-euo", "pipefail", "-c", whole]
         ended = subprocess.run(
             command, cwd=folder, input="", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )
     if ended.returncode:
-        return False, f"{page} FAILED with {ended.returncode}:\n{ended.stdout[-1500:]}\n"
-    return True, f"{page}: {counts.count('run')} commands run, {counts.count('checked')} only checked\n"
+        return False, f"{page} FAILED with {ended.returncode}:\n{ended.stdout[-1500:]}\n", counts
+    return True, f"{page}: {summary(counts)}\n", counts
 
 
 def main():
     for broken in (
         "crane run examples/missing.yaml\ntrue",
+        "false && true\ntrue",
         "crane run examples/order.yaml  # prints: 360.5",
         "crane serve\ncurl -s http://127.0.0.1:8080/api/v1/missing | jq .",
-        "docker ps\ncrane check --missing",
+        "cargo --version",
+        "has_tests it missing::",
+        "has_bench crane missing",
+        "has_bench crane scale 'name: \"missing\"'",
     ):
         assert not run("control", f"```sh\n{broken}\n```")[0], f"not noticed: {broken}"
+    documents = "".join(page.read_text() for page in [ROOT / "README.md", *ROOT.glob("docs/*.md")])
+    for command in EXCEPTIONS:
+        assert re.search(rf"(?m)^{re.escape(command)}( +#|$)", documents), f"unused in exceptions.toml: {command}"
     with ThreadPoolExecutor(2) as pool:
-        results = list(pool.map(lambda page: run(page, Path(page).read_text()), sys.argv[1:]))
-    print(*(report for _, report in results), sep="", end="")
-    sys.exit(not all(passed for passed, _ in results))
+        results = pool.map(lambda page: run(page, Path(page).read_text()), sys.argv[1:])
+    passed, reports, counts = zip(*results, strict=True)
+    total = sum(counts, Counter())
+    print(*reports, f"{total.total()} commands: {summary(total)} (see .ci/pages/exceptions.toml)", sep="")
+    sys.exit(not all(passed))
 
 
 main()

@@ -2,6 +2,7 @@
 # Sourced before the commands of the page $1: provides the servers, files and runs that its text takes for granted.
 url=http://127.0.0.1:8080
 server=
+root=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 echo 'fail-with-body' >.curlrc
 export CURL_HOME=$PWD
 
@@ -35,7 +36,7 @@ save() {
 }
 
 outside() {
-    python "$(dirname "${BASH_SOURCE[0]}")/outside.py" &
+    python "$root/.ci/pages/outside.py" &
     disown
     await curl http://127.0.0.1:8000
 }
@@ -74,8 +75,50 @@ new_run() {
     esac
 }
 
+# Starts the API server of Kubernetes. It validates and stores objects, but has no nodes that could run pods.
+kubernetes() {
+    export KUBECONFIG=$PWD/kubeconfig KUBECACHEDIR=$PWD/cache
+    openssl genrsa -out accounts.key 2048
+    echo secret,admin,1,system:masters >users.csv
+    etcd &>etcd.log &
+    await etcdctl endpoint health
+    kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir . --token-auth-file users.csv \
+        --advertise-address 192.0.2.1 --service-cluster-ip-range 10.0.0.0/24 \
+        --service-account-issuer ci --service-account-{,signing-}key-file=accounts.key &>kubernetes.log &
+    disown -a
+    kubectl config set-cluster ci --server https://127.0.0.1:6443 --insecure-skip-tls-verify
+    kubectl config set-credentials ci --token secret
+    kubectl config set-context ci --cluster ci --user ci
+    kubectl config use-context ci
+    await kubectl get --raw /readyz
+    await kubectl get service kubernetes
+}
+
+# Fails unless the newest build of the test program $1 has tests that the other arguments select.
+has_tests() {
+    local newest
+    newest=$(find "${CARGO_TARGET_DIR:-$root/target}/debug/deps" -name "$1-*" -executable -printf '%T@ %p\n' | sort -n | tail -n 1)
+    "${newest#* }" --list "${@:2}" | grep -c ': test$'
+}
+
+# Fails unless the package $1 has the benchmark $2, and its source contains the other arguments.
+has_bench() {
+    local main text
+    main=$(cd "$root" && cargo metadata --no-deps --offline --format-version 1 | jq -er --arg package "$1" --arg name "$2" \
+        '.packages[] | select(.name == $package).targets[] | select(.kind == ["bench"] and .name == $name).src_path')
+    for text in "${@:3}"; do grep -rqF -- "$text" "${main%/main.rs}"; done
+}
+
 case $1 in
     README.md) outside ;;
+    docs/console.md)
+        cp -r "$root/console" .
+        ln -s "${node_modules:?}" .
+        ;;
+    docs/deploying.md)
+        cp -r "$root/docker" .
+        kubernetes
+        ;;
     docs/agents.md)
         with_model
         sed -i 's|https://[^"]*|http://127.0.0.1:8000|g' examples/research.yaml
@@ -90,7 +133,8 @@ case $1 in
         work crane work --tool mail -- sh -c 'jq -r .link >link'
         submit waiting '{id: a, tool: mail, input: {link: "${signals.b.url}"}}, {id: b, wait: {approval: Pay}}'
         await test -s link
-        LINK=$(<link)
+        LINK=$(<./link)
+        export LINK
         ;;
     docs/workers.md)
         save resize.json '{"type": "object"}'
