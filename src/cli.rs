@@ -170,13 +170,15 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Starts logging, except for a server: its configuration, which is read later, sets the log up.
 fn start_logging(cli: &Cli) -> Result<(), telemetry::Error> {
+    // The live view reports failed undos.
+    let quiet = format!("{DEFAULT_FILTER},crane_actors::undo=error");
     let default = match cli.command {
         Command::Serve(_) => return Ok(()),
         // `--log` is one of the settings that this command checks.
         Command::Config(_) => return telemetry::start(DEFAULT_FILTER, telemetry::Format::Auto),
         // A user who forces a breaker needs no warning that it changed.
         Command::Tools(_) | Command::Models(_) => "error",
-        _ => DEFAULT_FILTER,
+        _ => quiet.as_str(),
     };
     let filter = cli.log.as_deref().unwrap_or(default);
     telemetry::start(filter, telemetry::Format::Auto)

@@ -338,7 +338,7 @@ impl Config {
             default.exists().then(|| default.to_owned())
         });
         let file = match &path {
-            Some(path) => File::read(path).map_err(Refused)?,
+            Some(path) => File::read(path)?,
             None => File::default(),
         };
         Self::read(file, sources.flags, sources.purpose, variables).map(|mut loaded| {
@@ -391,7 +391,10 @@ impl Config {
         if purpose == Purpose::Serve {
             certificates::check(&mut reader, &config);
         }
-        let settings = reader.finish().map_err(Refused)?;
+        let settings = reader.finish().map_err(|findings| Refused {
+            findings,
+            is_json_log: config.log.format == Format::Json,
+        })?;
         Ok(Loaded {
             config,
             settings,

@@ -197,13 +197,13 @@ fn check_directive(directive: &str) -> Result<(), String> {
 fn log_panics() {
     std::panic::set_hook(Box::new(|panic| {
         let payload = panic.payload();
-        let message = payload
+        let reason = payload
             .downcast_ref::<&str>()
             .copied()
             .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
             .unwrap_or("(no message)");
         let location = panic.location().map(ToString::to_string);
-        tracing::error!(message, location, "panic");
+        tracing::error!(reason, location, "panic");
     }));
 }
 

@@ -137,10 +137,12 @@ pub(crate) enum Rejection {
     Lost,
     /// It got to no node that could take it in.
     Unplaced,
+    /// Its concurrency key or its schedule has no room for it.
+    Occupied,
 }
 
 /// The same as labels, in the same order.
-const REJECTIONS: [&str; 8] = [
+const REJECTIONS: [&str; 9] = [
     "invalid",
     "key_reused",
     "too_many_runs",
@@ -149,6 +151,7 @@ const REJECTIONS: [&str; 8] = [
     "store",
     "lost",
     "unplaced",
+    "occupied",
 ];
 /// What steps are counted under whose tool this node does not have (any more).
 const UNKNOWN_TOOL: &str = "unknown";

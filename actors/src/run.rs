@@ -66,6 +66,8 @@ pub(crate) enum RunMsg {
     Save,
     /// This step actor has left the report of its attempt, and may take another one.
     StepEnded(ActorId),
+    /// This step actor reports on the call that it is about to make.
+    StepInput(ActorId, Queued),
     /// The response to an order for a child run.
     ChildResponded(Input),
     /// Stop if there is nothing to do until the next timer.
@@ -289,6 +291,7 @@ impl Actor for RunActor {
             RunMsg::Durable(seq, result, pending) => state.durable(seq, result, pending).await?,
             RunMsg::Save => state.alarmed(),
             RunMsg::StepEnded(actor) => state.step_reported(actor),
+            RunMsg::StepInput(actor, queued) => state.step_input(actor, queued),
             RunMsg::Passivate => {
                 state.passivate();
                 return Ok(());

@@ -20,7 +20,9 @@ use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
 use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal};
-use crane_core::{Address, Json, Run, RunId, RunStatus, Seq, ShardId, limits};
+use crane_core::{
+    Address, Json, Run, RunId, RunStatus, Seq, ShardId, StepIndex, StepStatus, limits,
+};
 use crane_store::{Filter, Listing, Page, Summary};
 use ractor::Actor;
 use tokio::sync::{oneshot, watch};
@@ -282,15 +284,29 @@ impl Runtime {
             .map(|run| self.with_waiting_calls(run)))
     }
 
-    /// Adds what only this node knows: the calls that wait for their tools.
+    /// Shows the calls that wait for their tools as waiting. Of tasks, the board may know more than the journal.
     fn with_waiting_calls(&self, mut run: Run) -> Run {
-        let now = self.services.clock.now();
-        self.services.waiting.show(&mut run, now);
         if self.services.board.is_used() {
+            let now = self.services.clock.now();
             self.services.board.lock().show(&mut run, now);
         }
         run.show_queued();
         run
+    }
+
+    /// Whether attempts of a loaded run wait for workers or are held by them. Only its owner knows how they stand now.
+    pub fn has_tasks(&self, run: &Run) -> bool {
+        let is_task = |step: StepIndex| {
+            let tool = run.tool(step);
+            tool.is_some_and(|tool| self.services.board.tool(tool).is_some())
+        };
+        let mut steps = run.steps.iter().enumerate();
+        !run.status().is_ended()
+            && steps.any(|(position, state)| match state.status {
+                _ if state.is_in_tool_queue => false,
+                StepStatus::Running => is_task(StepIndex::from_position(position)),
+                _ => state.held_up.is_some(),
+            })
     }
 
     /// Reads the inputs and outputs of runs that are stored apart; a loaded run has references in their places.

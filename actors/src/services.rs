@@ -34,7 +34,6 @@ use crate::spans::SpanSink;
 use crate::term::{ShardTerm, ShardTerms};
 use crate::texts::Texts;
 use crate::tools::{Registry, ToolSet};
-use crate::waiting::WaitingCalls;
 use crate::workers::board::SharedBoard;
 
 /// Everything that the actors of a node share.
@@ -59,8 +58,6 @@ pub(crate) struct Services {
     pub(crate) texts: Arc<Texts>,
     pub(crate) metrics: RuntimeMetrics,
     pub(crate) activity: Activity,
-    /// Attempts that wait for their tools.
-    pub(crate) waiting: WaitingCalls,
     /// The steps that sleep until their tools take calls again.
     pub(crate) sleeping: SleepingCalls,
     /// Tasks for workers, and their sessions.
@@ -119,7 +116,6 @@ impl Services {
             hub: Arc::default(),
             progress: Arc::default(),
             metrics: RuntimeMetrics::new(),
-            waiting: WaitingCalls::default(),
             sleeping: SleepingCalls::default(),
             board: SharedBoard::default(),
             queues: LocalQueues::default(),

@@ -21,7 +21,7 @@ use crane_core::plan::Delivery;
 use crane_core::run::{Outcome, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::{SpanKey, TraceContext};
-use crane_core::{Address, Attempt, Json, Round, RunId, StepIndex, Timestamp, ToolName};
+use crane_core::{Address, Attempt, Json, Round, RunId, StepIndex, Timestamp, ToolName, limits};
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 
 use crate::mailbox::Mailbox;
@@ -36,6 +36,7 @@ use crate::tool::{self, Followers, Origin};
 use crate::tools::call::{self, Call};
 use crate::tools::entry::{ToolEntry, WaitLimit};
 use crate::tools::outage;
+use crate::waiting::WaitRecorder;
 
 /// The actor that carries out attempts.
 #[derive(Debug)]
@@ -59,6 +60,8 @@ pub(crate) struct Work {
     pub(crate) tool: Option<Arc<ToolEntry>>,
     pub(crate) run: RunId,
     pub(crate) start: Box<StartStep>,
+    /// Whether the call, if it has to wait, begins only when the end of its wait is durable.
+    pub(crate) needs_durable_permit: bool,
     /// The labels and the trace of the run.
     pub(crate) accepted: Option<Arc<Accepted>>,
     pub(crate) followers: Followers,
@@ -88,7 +91,8 @@ impl StepWorker {
             services: ActorGuard::new(services.clone(), ActorKind::Step),
             first: Some(work),
             outbox: outbox.clone(),
-            run: is_kept.then(|| run.clone()),
+            run: Some(run.clone()),
+            is_kept,
         });
         let supervisor = run.actor().get_cell();
         let (actor, _) = StepActor::spawn_linked(None, StepActor, state, supervisor).await?;
@@ -126,8 +130,10 @@ struct StepState {
     services: ActorGuard,
     first: Option<Box<Work>>,
     outbox: Outbox,
-    /// The actor of its run, if that has more attempts for this one; `None` if it ends with its first.
+    /// The actor of its run; `None` for a self-test.
     run: Option<Mailbox<RunMsg>>,
+    /// Whether its run has more attempts for it; otherwise it ends with its first.
+    is_kept: bool,
 }
 
 /// What came of an attempt.
@@ -153,9 +159,17 @@ impl Report {
 impl StepState {
     /// Carries out an attempt and leaves the report.
     async fn work(&self, work: Box<Work>, myself: &ActorRef<StepMsg>) {
-        let report = work.attempt(&self.services).await;
+        let recorder = self.run.as_ref().map(|run| WaitRecorder {
+            run,
+            actor: myself.get_id(),
+            step: work.start.step,
+            attempt: work.start.attempt,
+            timeout: work.timeout(),
+            needs_durable_permit: work.needs_durable_permit,
+        });
+        let report = work.attempt(&self.services, recorder).await;
         *self.outbox.lock().unwrap_or_else(PoisonError::into_inner) = Some(report);
-        match &self.run {
+        match self.run.as_ref().filter(|_| self.is_kept) {
             Some(run) => run.send(RunMsg::StepEnded(myself.get_id())),
             None => myself.stop(None),
         }
@@ -198,6 +212,13 @@ impl Work {
         )
     }
 
+    /// The longest time of the call.
+    fn timeout(&self) -> Duration {
+        let tool = self.tool.as_ref().filter(|_| self.start.model.is_none());
+        let declared = tool.map_or(limits::MODEL_REQUEST_TIME, |tool| tool.spec().timeout);
+        self.start.timeout.unwrap_or(declared)
+    }
+
     /// How long the attempt may still wait for its tool or model.
     fn wait_limit(&self, services: &Services) -> WaitLimit {
         let waited = self
@@ -208,7 +229,12 @@ impl Work {
     }
 
     /// Sends one request to a model, and its text to those who follow the run.
-    async fn ask_model(&self, services: &Services, call: &ModelCall) -> Report {
+    async fn ask_model(
+        &self,
+        services: &Services,
+        call: &ModelCall,
+        recorder: Option<WaitRecorder<'_>>,
+    ) -> Report {
         let (origin, no_labels) = (self.origin(), Labels::new());
         let how = Calling {
             origin: Some(&origin),
@@ -219,6 +245,7 @@ impl Work {
             trace: self.trace(),
             timeout: self.start.timeout,
             wait_limit: self.wait_limit(services),
+            recorder,
         };
         let mut text = self.followers.text(&origin);
         let term = self.term.as_deref().filter(|term| term.is_leased());
@@ -236,9 +263,9 @@ impl Work {
         }
     }
 
-    async fn attempt(&self, services: &Services) -> Report {
+    async fn attempt(&self, services: &Services, recorder: Option<WaitRecorder<'_>>) -> Report {
         if let Some(call) = &self.start.model {
-            return Box::pin(self.ask_model(services, call)).await;
+            return Box::pin(self.ask_model(services, call, recorder)).await;
         }
         let Some(tool) = &self.tool else {
             if self.start.tool.as_str() == crate::bulk::TOOL {
@@ -270,6 +297,7 @@ impl Work {
                 followers: self.followers.clone(),
                 timeout: self.start.timeout,
                 wait_limit: self.wait_limit(services),
+                recorder,
             },
         )
         .await;
@@ -278,8 +306,7 @@ impl Work {
         if called.reached {
             tool.metrics.duration.record(called.took);
         }
-        let timeout = self.start.timeout.unwrap_or(tool.spec().timeout);
-        let left = timeout.saturating_sub(called.took);
+        let left = self.timeout().saturating_sub(called.took);
         let is_taken = matches!(called.result, Ok(tool::Outcome::Later));
         Report {
             taken_until: is_taken.then(|| services.clock.now().after(left)),
@@ -372,6 +399,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
             delivery: Delivery::AtLeastOnce,
             model: None,
         }),
+        needs_durable_permit: false,
         accepted: None,
         followers: Followers::default(),
         scheduled: tokio::time::Instant::now(),
@@ -381,6 +409,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
         first: Some(work),
         outbox: Outbox::default(),
         run: None,
+        is_kept: false,
     });
     let Ok((actor, ended)) = StepActor::spawn(None, StepActor, state).await else {
         return false;

@@ -80,7 +80,8 @@ impl SubmitError {
         Some(match self {
             Self::Invalid(_) | Self::NoSource(_) => Rejection::Invalid,
             Self::KeyReused(_) | Self::Exists(_) => Rejection::KeyReused,
-            Self::TooMany { .. } | Self::Occupied(_) => Rejection::TooManyRuns,
+            Self::TooMany { .. } => Rejection::TooManyRuns,
+            Self::Occupied(_) => Rejection::Occupied,
             Self::Stopping => Rejection::Draining,
             Self::Store(crane_store::Error::DiskReserve { .. }) => Rejection::DiskReserve,
             Self::Store(_) => Rejection::Store,

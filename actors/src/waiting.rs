@@ -1,87 +1,108 @@
-//! Running attempts whose tool has not taken their call yet: it has no free permit, is at its rate, or is
-//! cut off. The journal does not know of them, and readers see their steps as waiting.
+//! Records in its run that a call waits in the queue of its tool: for a place, the rate, or a breaker.
+//!
+//! ```text
+//!   acquire ──┬── within 200 ms ───────────────────────────────────────────────> the permit
+//!             └── CallQueued, again for a new reason ── CallAdmitted ── durable ──┘
+//! ```
+//!
+//! Recovery and cancellation rely on the last arrow: a call that is recorded as waiting has had no effect. Pure calls and
+//! those of models skip it, since a permit that is held through a sync cuts the capacity of a fast tool. Their
+//! `CallAdmitted` may be refused or lost; their outcome ends the wait then, and a cancellation kills their actor.
 
-use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::pin::pin;
+use std::time::Duration;
 
-use crane_core::{Run, RunId, StepIndex, Timestamp};
+use crane_core::run::Input;
+use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::{Attempt, StepIndex, limits};
+use futures_util::FutureExt as _;
+use ractor::ActorId;
+use tokio::sync::oneshot;
 
-use crate::tool::Origin;
-use crate::tools::entry::ToolEntry;
+use crate::clock::Clock;
+use crate::mailbox::Mailbox;
+use crate::queued::{Queued, Reply};
+use crate::run::RunMsg;
+use crate::tools::entry::{CallPermit, Refused, ToolEntry};
 use crate::tools::gates::Endpoint;
 
-/// The attempts of a node that wait for their tools, by run.
-#[derive(Debug, Default)]
-pub(crate) struct WaitingCalls(Mutex<HashMap<RunId, Vec<WaitingCall>>>);
-
-/// A call that is to be made as soon as its tool takes it.
-#[derive(Clone, Debug)]
-struct WaitingCall {
-    step: StepIndex,
-    tool: Arc<ToolEntry>,
-    endpoint: Endpoint,
+/// The way from an attempt to its run, for recording that its call waits.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WaitRecorder<'a> {
+    pub(crate) run: &'a Mailbox<RunMsg>,
+    /// The step actor that makes the attempt.
+    pub(crate) actor: ActorId,
+    pub(crate) step: StepIndex,
+    pub(crate) attempt: Attempt,
+    /// The longest time of the call once it has begun.
+    pub(crate) timeout: Duration,
+    /// Whether the call begins only when the end of its wait is durable.
+    pub(crate) needs_durable_permit: bool,
 }
 
-impl WaitingCalls {
-    /// Notes that an attempt waits for an endpoint of its tool, until the returned value is dropped.
-    pub(crate) fn enter(
-        &self,
-        attempt: &Origin,
-        tool: &Arc<ToolEntry>,
-        endpoint: &Endpoint,
-    ) -> Entered<'_> {
-        let (run, step) = (attempt.run, attempt.index);
-        let call = WaitingCall {
-            step,
-            tool: Arc::clone(tool),
-            endpoint: endpoint.clone(),
+impl WaitRecorder<'_> {
+    /// Waits for a permit of this endpoint, and records the wait if it is long. A free permit costs no timer.
+    pub(crate) async fn record(
+        self,
+        acquire: impl Future<Output = Result<CallPermit, Refused>>,
+        (entry, endpoint): (&ToolEntry, &Endpoint),
+        clock: &Clock,
+    ) -> Result<CallPermit, Refused> {
+        let mut acquire = pin!(acquire);
+        if let Some(at_once) = acquire.as_mut().now_or_never() {
+            return at_once;
+        }
+        let Self { step, attempt, .. } = self;
+        let (mut pause, mut recorded) = (limits::UNRECORDED_WAIT, None);
+        let mut permit = loop {
+            if let Ok(acquired) = tokio::time::timeout(pause, acquire.as_mut()).await {
+                break acquired?;
+            }
+            pause = limits::PASSIVATE_AFTER;
+            let kind = entry.waits_for(endpoint, clock.now());
+            if recorded.replace(kind) != Some(kind) {
+                let input = Input::CallQueued {
+                    step,
+                    attempt,
+                    kind,
+                };
+                self.send(input, Reply::None);
+            }
         };
-        self.change(|runs| runs.entry(run).or_default().push(call));
-        Entered {
-            calls: self,
-            run,
-            step,
+        if recorded.is_some() {
+            self.record_permit(clock).await?;
+            permit.restart();
         }
+        Ok(permit)
     }
 
-    /// Shows the steps of this run that wait as such, with what holds them up now.
-    pub(crate) fn show(&self, run: &mut Run, now: Timestamp) {
-        let calls = self.change(|runs| runs.get(&run.id).cloned());
-        for call in calls.into_iter().flatten() {
-            run.show_waiting(call.step, call.tool.waits_for(&call.endpoint, now));
+    /// Records that the call begins, and returns when it may.
+    async fn record_permit(self, clock: &Clock) -> Result<(), Refused> {
+        let input = Input::CallAdmitted {
+            step: self.step,
+            attempt: self.attempt,
+            until: clock.now().after(self.timeout),
+        };
+        if !self.needs_durable_permit {
+            self.send(input, Reply::None);
+            return Ok(());
         }
+        let (reply, verdict) = oneshot::channel();
+        self.send(input, Reply::Durable(reply));
+        if matches!(verdict.await, Ok(Ok(()))) {
+            return Ok(());
+        }
+        let message = "the tool was not called because the run has stopped or moved";
+        let error = ToolError::new(ErrorKind::Unavailable, message);
+        Err(Refused::for_now(error, Duration::ZERO))
     }
 
-    /// The runs that have such attempts.
-    pub(crate) fn runs(&self) -> BTreeSet<RunId> {
-        self.change(|runs| runs.keys().copied().collect())
-    }
-
-    fn change<T>(&self, change: impl FnOnce(&mut HashMap<RunId, Vec<WaitingCall>>) -> T) -> T {
-        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
-
-/// An attempt that waits for its tool.
-#[derive(Debug)]
-pub(crate) struct Entered<'a> {
-    calls: &'a WaitingCalls,
-    run: RunId,
-    step: StepIndex,
-}
-
-impl Drop for Entered<'_> {
-    fn drop(&mut self) {
-        self.calls.change(|runs| {
-            let Some(calls) = runs.get_mut(&self.run) else {
-                return;
-            };
-            if let Some(place) = calls.iter().position(|call| call.step == self.step) {
-                calls.swap_remove(place);
-            }
-            if calls.is_empty() {
-                runs.remove(&self.run);
-            }
-        });
+    fn send(self, input: Input, reply: Reply) {
+        let queued = Queued {
+            input,
+            by: None,
+            reply,
+        };
+        self.run.send(RunMsg::StepInput(self.actor, queued));
     }
 }

@@ -1,5 +1,7 @@
 //! Bulk actions: the request, and the preview.
 
+use std::collections::BTreeMap;
+
 use crane_core::RunId;
 use crane_core::bulk::BulkAction;
 use serde::{Deserialize, Serialize};
@@ -28,4 +30,10 @@ pub struct BulkPreview {
     /// The newest of them.
     #[schema(value_type = Vec<String>)]
     pub examples: Vec<RunId>,
+    /// How many of them wait, by the kind of their wait; left out if none does.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub waiting_for: BTreeMap<String, usize>,
+    /// How many of them were not read for `waiting_for`, since they are too many or a read failed; left out if all were.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unread: Option<usize>,
 }

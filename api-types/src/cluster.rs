@@ -1,5 +1,7 @@
 //! The nodes of a cluster, and who owns which shards.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -60,6 +62,29 @@ pub struct Member {
     pub load: MemberLoad,
     /// Tools whose breaker is open there.
     pub open_breakers: Vec<String>,
+    /// What holds up its work; only with `reports=true`, and if the node has responded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub report: Option<MemberReport>,
+}
+
+/// What holds up the work of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MemberReport {
+    /// Its waiting calls, by tool and reason.
+    pub waiting: Vec<WaitingCalls>,
+    /// Its health checks `tools` and `storage` if they are degraded, each with what is wrong.
+    pub degraded: BTreeMap<String, String>,
+}
+
+/// Calls of one tool that wait for the same reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WaitingCalls {
+    /// The tool; `NAME.*` for all tools of an MCP server, `model NAME` for a model.
+    pub tool: String,
+    /// `breaker` or `no_worker`; null if they wait for a free place or for the rate.
+    pub kind: Option<String>,
+    /// How many they are.
+    pub count: usize,
 }
 
 /// How busy a node is.

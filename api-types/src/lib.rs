@@ -48,7 +48,7 @@ pub use agent::{BudgetLimits, Message, MessageCall, Spent, StepUsage};
 pub use answer::ReceivedAnswer;
 pub use backup::{Backup, NewBackup};
 pub use bulk::{BulkPreview, BulkRequest};
-pub use cluster::{Cluster, Member, MemberLoad, ShardOwner};
+pub use cluster::{Cluster, Member, MemberLoad, MemberReport, ShardOwner, WaitingCalls};
 pub use declaration::{BreakerSettings, ToolDeclaration};
 pub use error::{ApiError, ErrorType};
 pub use event::{Event, EventMessage};

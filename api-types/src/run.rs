@@ -88,6 +88,9 @@ pub struct Run {
     /// The number of signals that no wait has taken, by name, if there are any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unused_signals: BTreeMap<String, u32>,
+    /// The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_outcomes: Vec<String>,
     /// Any JSON, once the run has completed.
     #[schema(value_type = Value)]
     pub result: Option<Json>,
@@ -149,6 +152,9 @@ pub struct RunSummary {
     /// Steps that have had a failed attempt and have not ended.
     #[serde(default)]
     pub retrying: usize,
+    /// The number of calls whose outcome is unknown, if there are any. A completed run can have some.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unknown_outcome_count: Option<usize>,
     /// What it waits for, while it waits; of several things the one that matters first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,

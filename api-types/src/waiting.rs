@@ -19,6 +19,10 @@ pub struct Waiting {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String, format = DateTime)]
     pub until: Option<Timestamp>,
+    /// When a step that waits for its tool fails if the tool still refuses it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String, format = DateTime)]
+    pub gives_up_at: Option<Timestamp>,
     /// The question, or the name of the signal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String)]

@@ -1,7 +1,7 @@
 //! The condition of a server and its cluster, and orders to nodes.
 
 use crane_api_types::{Cluster, Health, Identity, Ready};
-use reqwest::Url;
+use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 
 use super::{Client, Error, Refusal};
@@ -58,6 +58,22 @@ impl Client {
     /// As [`Client::run`].
     pub async fn cluster(&self) -> Result<Cluster, Error> {
         self.get(self.route(&["cluster"])).await
+    }
+
+    /// The cluster, with the waiting calls and degraded checks of each node that responds.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn cluster_with_reports(&self) -> Result<Cluster, Error> {
+        let mut url = self.route(&["cluster"]);
+        url.set_query(Some("reports=true"));
+        match self.get(url).await {
+            // During an upgrade, the node may not know the parameter.
+            Err(Error::Refused(refusal)) if refusal.status == StatusCode::BAD_REQUEST => {
+                self.cluster().await
+            }
+            response => response,
+        }
     }
 
     /// Shuts a node down, the server itself unless another one is named.

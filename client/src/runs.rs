@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crane_core::event::WaitKind;
 use crane_core::run::RetryOptions;
 use crane_core::{RunId, RunStatus, Seq, Timestamp};
 use reqwest::{StatusCode, Url};
@@ -27,6 +28,8 @@ pub struct RunQuery {
     pub text: Option<String>,
     /// Only runs that are paused.
     pub paused: bool,
+    /// Only runs that wait for one of these; empty for all runs.
+    pub waiting_for: Vec<WaitKind>,
     /// Longest page, from 1 to 100.
     pub limit: usize,
     /// Runs to leave out at the top.
@@ -128,6 +131,9 @@ impl Client {
             if query.paused {
                 pairs.append_pair("paused", "true");
             }
+            for kind in &query.waiting_for {
+                pairs.append_pair("waiting_for", kind.as_str());
+            }
             if let Some(run) = query.parent {
                 pairs.append_pair("parent", &run.to_string());
             }
@@ -157,6 +163,16 @@ impl Client {
     /// When the server refuses (`run_not_found` for an unknown run) or does not respond.
     pub async fn run(&self, id: RunId) -> Result<Run, Error> {
         self.get(self.route(&["runs", &id.to_string()])).await
+    }
+
+    /// A run without its plan, inputs and outputs.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn summary(&self, id: RunId) -> Result<RunSummary, Error> {
+        let mut url = self.route(&["runs", &id.to_string()]);
+        url.set_query(Some("view=summary"));
+        self.get(url).await
     }
 
     /// The events of a run so far.

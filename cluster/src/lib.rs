@@ -26,15 +26,15 @@ pub mod streams;
 
 pub use ownership::protocol::Owner;
 
-/// Sends `value`, unless it is the last one that was sent.
-fn send_change<T: PartialEq>(info: &tokio::sync::watch::Sender<T>, value: T) {
+/// Sends `value`, unless it is the last one that was sent. Returns whether it has sent it.
+fn send_change<T: PartialEq>(info: &tokio::sync::watch::Sender<T>, value: T) -> bool {
     info.send_if_modified(|last| {
         let changed = *last != value;
         if changed {
             *last = value;
         }
         changed
-    });
+    })
 }
 
 /// Eight bytes that nobody can guess; zero if the system gives none.

@@ -74,7 +74,8 @@ export class Run {
   /** Applies an event of the stream. */
   apply({ seq, type, step, at, attempt }) {
     if (!STATUS_AFTER[type]) return;
-    this.texts.delete(step);
+    // The attempt continues after these two, and its first text may precede `step_taken`.
+    if (type !== "step_waiting" && type !== "step_taken") this.texts.delete(step);
     if (seq <= this.view.seq) return;
     this.#recent.push({ seq, type, step, at, attempt });
     this.#fold(this.#recent.at(-1));

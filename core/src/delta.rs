@@ -21,14 +21,13 @@ impl StepDelta {
     /// Its name in an event stream.
     pub const NAME: &str = "step_delta";
 
-    /// The types of the events after which an attempt has no more text.
-    pub const ENDED_BY: [&str; 7] = [
+    /// The types of the events after which an attempt has no more text. It continues after `step_waiting`.
+    pub const ENDED_BY: [&str; 6] = [
         "step_completed",
         "step_failed",
         "step_attempt_failed",
         "step_attempt_lost",
         "step_cancelled",
-        "step_waiting",
         "step_repeats",
     ];
 }

@@ -273,7 +273,8 @@ pub enum Event {
     },
     /// The run was cancelled.
     RunCancelled,
-    /// The attempt continues outside this node, also when the node restarts; its report is awaited.
+    /// The attempt continues outside this node, also when the node restarts; its report is awaited. After a wait in the
+    /// queue of a tool of the node, it means that the call begins.
     StepTaken {
         /// When the attempt fails if there is no report.
         until: Timestamp,
@@ -296,7 +297,7 @@ pub enum Event {
     StepWaiting {
         /// For what.
         kind: WaitKind,
-        /// The question, or the name of the signal.
+        /// The question, the name of the signal, or the tool of the node in whose queue the call waits.
         text: Option<Arc<str>>,
         /// When the time is over.
         until: Option<Timestamp>,

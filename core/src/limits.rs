@@ -208,6 +208,8 @@ pub const TOOL_QUEUE: usize = 100_000;
 pub const TOOL_ENDPOINTS: usize = 1_000;
 /// Most calls to all endpoints of one tool that run at once.
 pub const TOOL_CALLS: usize = 4_096;
+/// How long a call waits in the queue of its tool before its run records that.
+pub const UNRECORDED_WAIT: Duration = Duration::from_millis(200);
 /// How long a step waits for an open breaker, unless it has a `start_within`.
 pub const BREAKER_WAIT: Duration = Duration::from_secs(600);
 /// How long a step sleeps that its tool refuses for nobody knows how long.

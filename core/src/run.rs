@@ -61,6 +61,7 @@ mod status;
 mod step;
 #[cfg(test)]
 mod tests;
+mod tool_queue;
 mod try_now;
 mod turn;
 mod undo;
@@ -189,7 +190,7 @@ pub struct Run {
     running: usize,
     /// Those of them that continue outside the node.
     outside: usize,
-    /// Those of them that are recorded as waiting for a worker.
+    /// Those of them that are recorded as waiting for a worker, or in the queue of their tool.
     queued: usize,
     /// Whether a crash was counted against one of its steps: its starts are eager from then on.
     is_suspect: bool,
@@ -294,8 +295,7 @@ impl Run {
         }
     }
 
-    /// Shows a running attempt as waiting, since its tool has not taken the call yet. Only for readers:
-    /// the journal knows nothing of it.
+    /// Shows a running attempt as waiting, since its tool has not taken the call yet. Only for readers.
     pub fn show_waiting(&mut self, step: StepIndex, cause: WaitKind) {
         if let Some(state) = self.steps.get_mut(step.position())
             && state.status == StepStatus::Running

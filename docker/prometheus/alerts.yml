@@ -89,21 +89,27 @@ groups:
           command: "crane runs list --status failed --server http://{{ $labels.instance }}"
           runbook_url: "docs/operating.md#cranerunsfail"
 
+      # The breaker is half-open (1) during each trial call, which must not restart the wait.
       - alert: CraneToolIsCutOff
-        expr: crane_tool_breaker_state == 2
+        expr: max_over_time(crane_tool_breaker_state[2m]) == 2 and crane_tool_breaker_state > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "the breaker of {{ $labels.tool }} is open on {{ $labels.instance }}"
           description: "Steps wait until the tool works again, and fail if that takes too long."
-          command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
+          command: >-
+            crane {{ if match "^model:" $labels.tool }}models{{ else }}tools show
+            {{ $labels.tool }}{{ end }} --server http://{{ $labels.instance }}
           runbook_url: "docs/operating.md#cranetooliscutoff"
 
-      # What waits would take more than a minute, as fast as calls end at the moment.
+      # What waits would take more than a minute, as fast as calls end at the moment. Or calls wait
+      # behind an old one, while those to other hosts end quickly.
       - alert: CraneToolIsSaturated
         expr: >-
           crane_tool_waiting > on (instance, tool)
           60 * sum by (instance, tool) (rate(crane_tool_calls_total[5m]))
+          or sum by (instance, tool)
+          (crane_tool_waiting > 0 and crane_tool_oldest_call_seconds > 300)
         for: 5m
         labels: { severity: warning }
         annotations:

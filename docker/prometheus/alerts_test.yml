@@ -668,3 +668,49 @@ tests:
               description: "The cluster stops when either of them fails."
               command: "crane cluster status"
               runbook_url: "docs/operating.md#cranehasonlytwovoters"
+
+  - name: trial calls do not hide an open breaker; one closes, the other stays half-open without calls
+    interval: 30s
+    input_series:
+      - series: 'crane_tool_breaker_state{instance="a",tool="http"}'
+        values: "2x3 1 2x3 1 2x3 1 0x10"
+      - series: 'crane_tool_breaker_state{instance="a",tool="model:m"}'
+        values: "2x12 1x12"
+    alert_rule_test:
+      - alertname: CraneToolIsCutOff
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { instance: a, tool: http, severity: warning }
+            exp_annotations:
+              summary: "the breaker of http is open on a"
+              description: "Steps wait until the tool works again, and fail if that takes too long."
+              command: "crane tools show http --server http://a"
+              runbook_url: "docs/operating.md#cranetooliscutoff"
+          - exp_labels: { instance: a, tool: "model:m", severity: warning }
+            exp_annotations:
+              summary: "the breaker of model:m is open on a"
+              description: "Steps wait until the tool works again, and fail if that takes too long."
+              command: "crane models --server http://a"
+              runbook_url: "docs/operating.md#cranetooliscutoff"
+      - { alertname: CraneToolIsCutOff, eval_time: 9m, exp_alerts: [] }
+
+  - name: calls to other hosts do not hide one that hangs
+    interval: 1m
+    input_series:
+      - series: 'crane_tool_waiting{job="crane",instance="a",tool="http"}'
+        values: "4x12 0x3"
+      - series: 'crane_tool_oldest_call_seconds{job="crane",instance="a",tool="http"}'
+        values: "0+60x12 0x3"
+      - series: 'crane_tool_calls_total{job="crane",instance="a",tool="http"}'
+        values: "0+600x16"
+    alert_rule_test:
+      - alertname: CraneToolIsSaturated
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { instance: a, tool: http, severity: warning }
+            exp_annotations:
+              summary: "4 calls wait for http on a"
+              description: "All places for calls are taken, and calls end too slowly."
+              command: "crane tools show http --server http://a"
+              runbook_url: "docs/operating.md#cranetoolissaturated"
+      - { alertname: CraneToolIsSaturated, eval_time: 14m, exp_alerts: [] }

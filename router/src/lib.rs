@@ -19,6 +19,7 @@
 mod alone;
 mod attempts;
 mod cluster_view;
+pub mod condition;
 mod dispatch;
 mod door;
 mod error;

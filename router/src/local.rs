@@ -16,7 +16,7 @@ use crane_actors::follow::{Piece, Tail, TailItem};
 use crane_actors::runtime::{ChangeError, ReadError};
 use crane_actors::submit::{SubmitError, Submitted};
 use crane_core::run::view::ValueBudget;
-use crane_core::{NodeName, Run, RunId, StepStatus, limits};
+use crane_core::{NodeName, Run, RunId, limits};
 use crane_store::{Filter, Page};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -151,6 +151,23 @@ impl Local {
         rendered.await.map_err(|_| Unanswered::Unknown)
     }
 
+    /// The answer with a run without payloads.
+    fn summarized(&self, run: &Run, node: &NodeName) -> Response {
+        self.response(run, false, render::summary(run, node.as_str()))
+    }
+
+    fn response(&self, run: &Run, created: bool, text: serde_json::Result<Vec<u8>>) -> Response {
+        match text {
+            Ok(text) => Response::Run(RenderedRun {
+                text: text.into(),
+                status: run.status(),
+                created,
+                has_tasks: self.runtime.has_tasks(run),
+            }),
+            Err(error) => Response::Refused(RouteError::internal(error)),
+        }
+    }
+
     /// Why a run was not changed.
     fn of_change(&self, error: ChangeError) -> Answered {
         match error {
@@ -211,7 +228,7 @@ impl Responder for Local {
                         .await
                 }
                 Request::Summarize => {
-                    self.read(run, |run| ready(Ok(summarized(&run, node))))
+                    self.read(run, |run| ready(Ok(self.summarized(&run, node))))
                         .await
                 }
                 Request::Cancel(by) => match self.runtime.cancel_by(run, by.clone()).await {
@@ -229,14 +246,15 @@ impl Responder for Local {
                 Request::Order(order) => Box::pin(self.order(run, order, node)).await,
                 Request::Signal(signal) => {
                     match self.runtime.signal(run, (**signal).clone()).await {
-                        Ok(run) => Ok(summarized(&run, node)),
+                        Ok(run) => Ok(self.summarized(&run, node)),
                         Err(error) => self.of_change(error),
                     }
                 }
                 Request::Steps(query) => self.read(run, |run| self.steps(run, query)).await,
                 Request::Payload(query) => self.read(run, |run| self.piece(run, query)).await,
                 Request::Waits(query) => {
-                    let waits = |run| ready(Ok(response(&run, false, render::waits(&run, query))));
+                    let waits =
+                        |run| ready(Ok(self.response(&run, false, render::waits(&run, query))));
                     self.read(run, waits).await
                 }
                 Request::Inspect(view) => Box::pin(self.inspect(run, view, node))
@@ -366,30 +384,6 @@ impl Written {
         }
         all.freeze()
     }
-}
-
-/// The answer with a run without payloads.
-fn summarized(run: &Run, node: &NodeName) -> Response {
-    response(run, false, render::summary(run, node.as_str()))
-}
-
-fn response(run: &Run, created: bool, text: Result<Vec<u8>, serde_json::Error>) -> Response {
-    match text {
-        Ok(text) => Response::Run(RenderedRun {
-            text: text.into(),
-            status: run.status(),
-            created,
-            has_calls: has_calls(run),
-        }),
-        Err(error) => Response::Refused(RouteError::internal(error)),
-    }
-}
-
-/// Whether a step of the run is running, or only shown as waiting for its tool.
-fn has_calls(run: &Run) -> bool {
-    let mut steps = run.steps.iter();
-    !run.status().is_ended()
-        && steps.any(|step| step.status == StepStatus::Running || step.held_up.is_some())
 }
 
 /// Why a run was not accepted; `open` is whether its shard was open here before.

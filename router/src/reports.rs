@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::to_vec;
 
 use crate::cluster_view::{ClusterView, Place};
+use crate::condition::NodeCondition;
 use crate::routing::Routing;
 use crate::wire::REPORT;
 
@@ -34,6 +35,7 @@ enum Topic {
     Audit(AuditQuery),
     Changes(ChangeCursor),
     HeldUp,
+    Condition,
     ForceBreaker(String, Mode),
     /// Asks for no report: it travels the same way, once and without a guarantee.
     Hint(Hint),
@@ -104,6 +106,11 @@ impl Reports {
         range: StatsRange,
     ) -> Gathered<StatsReport> {
         self.gather(nodes, &Topic::Stats(range)).await
+    }
+
+    /// The waiting calls and degraded checks of each node. A node of an earlier version is among the missing ones.
+    pub async fn conditions(&self) -> Gathered<NodeCondition> {
+        self.gather(self.nodes(), &Topic::Condition).await
     }
 
     /// The audit entries that each node knows. Most are the same.
@@ -200,6 +207,7 @@ impl Reports {
                 Ok(records) => to_vec(&records),
                 Err(error) => return Reply::Failed(error.to_string()),
             },
+            Ok(Topic::Condition) => to_vec(&NodeCondition::of(runtime)),
             Ok(Topic::HeldUp) => to_vec(&Box::pin(runtime.held_up()).await),
             Ok(Topic::ForceBreaker(tool, mode)) => to_vec(&runtime.force_breaker(&tool, mode)),
             Ok(Topic::Changes(cursor)) => {

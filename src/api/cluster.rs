@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::State;
-use crane_api_types::{Cluster, Member, MemberLoad, ShardOwner};
+use axum::extract::{RawQuery, State};
+use crane_api_types::{Cluster, Member, MemberLoad, MemberReport, ShardOwner, WaitingCalls};
 use crane_cluster::ownership::protocol::{Liveness, Phase as Standing};
-use crane_core::ShardId;
 use crane_core::ids::SHARD_COUNT;
+use crane_core::{NodeName, ShardId};
+use crane_router::condition::NodeCondition;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::error::ApiError;
 use super::openapi::under_base;
-use super::replication;
 use super::state::Api;
+use super::{query, replication};
 use crate::cluster::{MemberStatus, ShardStatus, Status, StoreKind};
 use crate::life::Phase;
 
@@ -31,9 +33,19 @@ const REPLICATED: &str = "Each node has a copy of all runs: a run continues on a
 /// Lists the nodes with their state and load, the owners of shards and the copies of the store, as this node knows them.
 #[utoipa::path(
     get, path = "/cluster", tag = "operating", operation_id = "cluster",
+    params(("reports" = Option<bool>, Query,
+        description = "Also ask each node for its waiting calls and degraded checks; this can take 2 seconds")),
     responses((status = OK, description = "The cluster", body = Cluster)),
 )]
-async fn get_cluster(State(api): State<Api>) -> Json<Cluster> {
+async fn get_cluster(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+) -> Result<Json<Cluster>, ApiError> {
+    let [reports] = query::values(query.as_deref(), ["reports"])?;
+    let mut conditions = match query::flag("reports", reports)? {
+        Some(true) => api.node.router().reports().conditions().await.reports,
+        Some(false) | None => BTreeMap::new(),
+    };
     let mut cluster = match api.node.cluster() {
         Some(cluster) => Cluster::from(cluster.status()),
         None => alone(&api),
@@ -46,7 +58,25 @@ async fn get_cluster(State(api): State<Api>) -> Json<Cluster> {
         cluster.members.retain(is_listed);
         cluster.replication = Some(replication);
     }
-    Json(cluster)
+    for member in &mut cluster.members {
+        member.report = conditions
+            .remove(&NodeName::new(member.node.as_str()))
+            .map(report);
+    }
+    Ok(Json(cluster))
+}
+
+fn report(condition: NodeCondition) -> MemberReport {
+    let waiting = condition.waiting.into_iter();
+    let waiting = waiting.map(|(tool, kind, count)| WaitingCalls {
+        tool,
+        kind: kind.map(|kind| kind.as_str().to_owned()),
+        count,
+    });
+    MemberReport {
+        waiting: waiting.collect(),
+        degraded: condition.degraded,
+    }
 }
 
 fn alone(api: &Api) -> Cluster {
@@ -83,6 +113,7 @@ fn alone(api: &Api) -> Cluster {
             cpu: 0,
         },
         open_breakers: open.map(|(tool, _)| tool).collect(),
+        report: None,
     };
     let shards = (0..SHARD_COUNT).map(ShardId).map(|shard| ShardOwner {
         shard: shard.0,
@@ -133,10 +164,11 @@ impl From<Status> for Cluster {
 impl From<MemberStatus> for Member {
     fn from(member: MemberStatus) -> Self {
         let info = member.info;
+        // What such a node reported last no longer holds.
+        let is_down = member.liveness == Liveness::Down;
         let phase = match member.phase.as_str() {
             "left" => "left",
-            // What it reported last no longer holds.
-            _ if member.liveness == Liveness::Down => "down",
+            _ if is_down => "down",
             phase => phase,
         };
         Self {
@@ -154,11 +186,12 @@ impl From<MemberStatus> for Member {
             zone: info.zone.clone(),
             version: info.version.clone(),
             load: MemberLoad {
-                runs: info.load.runs,
-                queued: info.load.queued,
+                runs: if is_down { 0 } else { info.load.runs },
+                queued: if is_down { 0 } else { info.load.queued },
                 cpu: info.load.cpu,
             },
             open_breakers: info.breakers.keys().cloned().collect(),
+            report: None,
         }
     }
 }

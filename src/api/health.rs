@@ -12,18 +12,15 @@
 //! the disk, and nothing happens while nobody asks. None of this needs a token, so that nothing
 //! here names a run, a path or an address, but for the hosts of tools where the request has one.
 
-use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use crane_actors::probe::{ProbeResult, Probed};
-use crane_actors::tools::EndpointView;
 use crane_api_types::{Check, Condition, Health, Live, Ready, System};
-use crane_core::breaker;
+use crane_router::condition::{storage_trouble, tool_trouble};
 use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -36,11 +33,6 @@ use crate::life::Phase;
 use crate::output::counted;
 use crate::token::Caller;
 use crate::tool_view::milliseconds;
-
-/// How long calls of a tool wait before that is trouble, when none gets its turn.
-const STANDSTILL: Duration = Duration::from_secs(30);
-/// Hosts of tools that are named at most.
-const SHOWN_TROUBLE: usize = 10;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -122,12 +114,16 @@ fn probed(answer: ProbeResult) -> Check {
 async fn get_health(State(api): State<Api>, caller: Option<Extension<Caller>>) -> Response {
     let runtime = api.node.runtime();
     let Probed { shards, journal } = runtime.probe().await;
+    let tools = tool_trouble(runtime, caller.is_some());
     let mut checks = vec![
         ("application", application(api.life.phase())),
         ("shards", probed(shards)),
         ("journal", probed(journal)),
-        ("storage", storage(&api)),
-        ("tools", tools(&api, caller.is_some())),
+        (
+            "storage",
+            check(storage_trouble(runtime), Condition::Degraded),
+        ),
+        ("tools", check(tools, Condition::Degraded)),
     ];
     if let Some(cluster) = api.node.cluster() {
         let store = api.node.replicated();
@@ -201,56 +197,6 @@ fn why_apart(has_joined: bool, is_working: bool) -> Option<&'static str> {
             "it is cut off from its cluster: gossip, gateway or ownership has stopped; see the log",
         ),
     }
-}
-
-fn storage(api: &Api) -> Check {
-    let refusing = api.node.runtime().refusing();
-    let trouble = refusing.map(|error| match error {
-        crane_store::Error::DiskReserve { .. } => format!("new runs are refused: {error}"),
-        // The text may name a host.
-        _ => "new runs are refused: the store is not available; see the log".to_owned(),
-    });
-    check(trouble, Condition::Degraded)
-}
-
-/// Hosts and errors are named only to those who may read them elsewhere as well.
-fn tools(api: &Api, is_trusted: bool) -> Check {
-    let mut trouble = Vec::new();
-    for tool in api.node.runtime().tools() {
-        let name = tool.spec.name.as_str();
-        let hosts = tool.endpoints.iter().map(|(host, view)| (Some(host), view));
-        for (host, view) in hosts.chain([(None, &tool.own)]) {
-            trouble.extend(stuck(name, host.filter(|_| is_trusted), view, is_trusted));
-        }
-    }
-    trouble.dedup();
-    let more = trouble.len().saturating_sub(SHOWN_TROUBLE);
-    trouble.truncate(SHOWN_TROUBLE);
-    if more > 0 {
-        trouble.push(format!("{more} more"));
-    }
-    let trouble = Some(trouble.join("; ")).filter(|trouble| !trouble.is_empty());
-    check(trouble, Condition::Degraded)
-}
-
-/// Why calls of a tool do not get through, if they do not.
-fn stuck(
-    tool: &str,
-    host: Option<&Arc<str>>,
-    view: &EndpointView,
-    is_trusted: bool,
-) -> Option<String> {
-    let name = host.map_or_else(|| tool.to_owned(), |host| format!("{tool} for {host}"));
-    if view.breaker.state == breaker::State::Open {
-        let error = view.last_error.as_ref().filter(|_| is_trusted);
-        let error = error.map_or_else(String::new, |error| format!(" ({})", error.message));
-        return Some(format!("the breaker of {name} is open{error}"));
-    }
-    (view.standstill >= STANDSTILL).then(|| {
-        let seconds = view.standstill.as_secs();
-        let (running, waiting) = (view.running, view.waiting);
-        format!("{name} is busy: {waiting} calls wait for {seconds} s, {running} are running")
-    })
 }
 
 /// Resident memory, from `/proc/self/status`: `VmRSS:   12345 kB`.

@@ -64,6 +64,10 @@ pub(super) struct StatusFilter(String);
 #[derive(ToSchema)]
 pub(super) struct WaitFilter(String);
 
+/// A kind of wait to look for in runs; empty means any run. Its shape is in [`super::openapi`].
+#[derive(ToSchema)]
+pub(super) struct WaitingForFilter(String);
+
 /// A status of steps to look for; empty means any. Its shape is in [`super::openapi`].
 #[derive(ToSchema)]
 pub(super) struct StepStatusFilter(String);

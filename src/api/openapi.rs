@@ -63,6 +63,7 @@ pub(super) fn under_base<S>(
         models::LabelFilter,
         models::StatusFilter,
         models::StepStatusFilter,
+        models::WaitingForFilter,
         models::View,
         models::WaitFilter,
     )),

@@ -2,6 +2,7 @@
 
 mod members;
 mod replication;
+mod reports;
 
 use clap::{Args, Subcommand};
 use crane_api_types::{Cluster, ErrorType, Member};
@@ -11,6 +12,8 @@ use super::format::Shape;
 use super::place::Data;
 use super::remote::{Remote, ServerOptions, attend};
 use crate::output::{self, COLORS, Table};
+
+pub(super) use reports::waiting_calls;
 
 /// Show a cluster, add and remove its nodes
 #[derive(Debug, Subcommand)]
@@ -36,7 +39,8 @@ pub(super) enum NodeCommand {
     the command prints what to do.\n\n\
     ACTIVE counts the runs that a node is executing, and QUEUED those that wait for a free slot on it. \
     Neither counts runs that only wait, such as for an approval, a timer or a concurrency key; \
-    `crane runs list --status pending,waiting` lists those.\n\nExamples:\n  \
+    `crane runs list --status pending,waiting` lists those.\n\n\
+    Below the table are the waiting calls of all nodes, and the nodes whose tools or storage are degraded.\n\nExamples:\n  \
     crane cluster status --server http://127.0.0.1:8080\n  \
     crane cluster status -o json | jq '.shards[] | select(.owner == null)'"
 )]
@@ -78,7 +82,7 @@ async fn run_status(status: Status) -> Result<u8, Failure> {
         server,
     } = status;
     let server = find(server)?;
-    let cluster = attend(async { Ok(server.client.cluster().await?) }).await?;
+    let cluster = attend(async { Ok(server.client.cluster_with_reports().await?) }).await?;
     match shape {
         Shape::Json => output::print_json(&cluster)?,
         Shape::Text => output::print(&describe(&cluster, &server.option))?,
@@ -155,6 +159,12 @@ fn describe(cluster: &Cluster, option: &str) -> String {
     let id = cluster.id.as_deref().unwrap_or("-");
     let mut text = format!("cluster: {id}, as node {} sees it\n", cluster.node);
     text.push_str(&format!("{}\n\n{}", cluster.about, table.render()));
+    let waiting = waiting_calls(&cluster.members).map(|calls| format!("waiting calls: {calls}"));
+    let degraded = cluster.members.iter().flat_map(reports::degraded_checks);
+    let lines: Vec<String> = waiting.into_iter().chain(degraded).collect();
+    if !lines.is_empty() {
+        text.push_str(&format!("\n\n{}", lines.join("\n")));
+    }
     if cluster.mode != "single" && cluster.unowned > 0 {
         text.push_str(&format!("\n\n{} shards have no owner", cluster.unowned));
     }
@@ -191,6 +201,9 @@ fn remarks(cluster: &Cluster, member: &Member) -> String {
     if is_there && !member.store_ok {
         remarks.push("without its store");
     }
+    if reports::degraded_checks(member).next().is_some() {
+        remarks.push("degraded");
+    }
     or_dash(&remarks.join(", "))
 }
 
@@ -203,19 +216,40 @@ fn or_dash(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
+    fn member(node: &str, state: &str, connected: bool) -> Value {
+        json!({
+            "node": node, "this": false, "state": state, "phase": "up", "generation": 7,
+            "shards": 170, "connected": connected, "store_ok": true, "gateway": "h:1",
+            "gossip": "h:3", "open_breakers": [], "api": "http://h:2", "zone": "", "version": "1.0", "load": { "runs": 3, "queued": 0, "cpu": 1 },
+        })
+    }
+
+    #[test]
+    fn adds_up_waiting_calls_and_names_degraded_nodes() {
+        let mut members = ["a", "b", "c"].map(|node| member(node, "alive", true));
+        let calls = |tool: &str, kind: Option<&str>, count: u8| json!({"tool": tool, "kind": kind, "count": count});
+        members[0]["report"] = json!({"waiting": [calls("http", None, 2)], "degraded": {}});
+        members[1]["report"] = json!({
+            "waiting": [calls("echo", Some("breaker"), 1), calls("http", None, 3)],
+            "degraded": {"tools": "http is busy"},
+        });
+        let cluster = json!({
+            "id": "blue", "mode": "shared", "about": "", "node": "a", "members": members,
+            "shards": [], "unowned": 0,
+        });
+        let text = describe(&serde_json::from_value(cluster).unwrap(), "");
+        let end = "waiting calls: at least 6 (no report from c): 5 for http (all_busy or rate), \
+            1 for echo (breaker)\nnode b: check \"tools\" is degraded: http is busy";
+        assert!(text.ends_with(end), "{text}");
+        assert_eq!(text.matches("  degraded\n").count(), 1, "{text}");
+    }
+
     #[test]
     fn describes_mode_nodes_and_missing_owners_of_a_cluster() {
-        let member = |node: &str, state: &str, connected: bool| {
-            json!({
-                "node": node, "this": false, "state": state, "phase": "up", "generation": 7,
-                "shards": 170, "connected": connected, "store_ok": true, "gateway": "h:1",
-                "gossip": "h:3", "open_breakers": [], "api": "http://h:2", "zone": "", "version": "1.0", "load": { "runs": 3, "queued": 0, "cpu": 1 },
-            })
-        };
         let cluster = json!({
             "id": "blue", "mode": "shared", "about": "They share a database.", "node": "a",
             "members": [member("a", "alive", true), member("b", "alive", false),

@@ -55,7 +55,8 @@ pub(super) fn run(command: &Command, log: Option<&str>) -> Result<u8, Failure> {
 }
 
 fn check(question: &Question, log: Option<&str>) -> Result<u8, Failure> {
-    let loaded = match (question.service.load(log, Purpose::Serve), question.output) {
+    let loaded = question.service.load(log, Purpose::Serve);
+    let loaded = match (loaded.map_err(Failure::from), question.output) {
         (Ok(loaded), _) => loaded,
         (Err(failure), Shape::Text) => return Err(failure),
         (Err(failure), Shape::Json) => {

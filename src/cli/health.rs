@@ -54,7 +54,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         }
         let readiness = client.readiness().await?;
         if readiness.ready {
-            note_trouble(&client).await;
+            for line in trouble(&client, DETAILS_TIMEOUT).await {
+                output::note(&format!("warning: {line}"));
+            }
             return Ok("ready");
         }
         let failing = readiness.checks.iter().filter(|(_, fine)| !**fine);
@@ -69,10 +71,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Prints the checks that are not healthy, if the node reports them in time.
-async fn note_trouble(client: &Client) {
-    let Ok(Ok(health)) = tokio::time::timeout(DETAILS_TIMEOUT, client.health()).await else {
-        return;
+/// A line for each check that is not healthy, if the node reports them within `timeout`.
+pub(super) async fn trouble(client: &Client, timeout: Duration) -> Vec<String> {
+    let mut lines = Vec::new();
+    let Ok(Ok(health)) = tokio::time::timeout(timeout, client.health()).await else {
+        return lines;
     };
     for (name, check) in health.checks {
         let status = match check.status {
@@ -81,12 +84,10 @@ async fn note_trouble(client: &Client) {
             Condition::Unhealthy => "unhealthy",
         };
         let detail = check.detail.map(|detail| format!(": {detail}"));
-        let line = format!(
-            "warning: check {name:?} is {status}{}",
-            detail.unwrap_or_default()
-        );
-        output::note(&one_line(&line, usize::MAX));
+        let line = format!("check {name:?} is {status}{}", detail.unwrap_or_default());
+        lines.push(one_line(&line, usize::MAX));
     }
+    lines
 }
 
 /// The node that this configuration starts, as its own machine reaches it.

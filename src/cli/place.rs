@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::failure::Failure;
-use crate::config::{Config, Loaded, Origin, Purpose, Sources};
+use crate::config::{Config, Loaded, Origin, Purpose, Refused, Sources};
 use crate::output;
 
 /// How to get from the state of a data directory to that of a node.
@@ -86,7 +86,7 @@ impl Data {
         &self,
         mut flags: Vec<(&'static str, Origin, String)>,
         purpose: Purpose,
-    ) -> Result<Loaded, Failure> {
+    ) -> Result<Loaded, Refused> {
         if let Some(path) = &self.directory {
             let text = path.display().to_string();
             flags.push(("node.data", Origin::Flag("--data"), text));
@@ -133,7 +133,7 @@ pub(super) struct Service {
 impl Service {
     /// The configuration of the server; `log` is the filter that was asked for on the command
     /// line or by `CRANE_LOG`.
-    pub(super) fn load(&self, log: Option<&str>, purpose: Purpose) -> Result<Loaded, Failure> {
+    pub(super) fn load(&self, log: Option<&str>, purpose: Purpose) -> Result<Loaded, Refused> {
         let mut flags = Vec::new();
         if let Some(listen) = &self.listen {
             flags.push(("api.listen", Origin::Flag("--listen"), listen.clone()));

@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use crane_actors::submit::Request;
+use crane_core::Seq;
 use crane_core::event::Labels;
-use crane_core::{Limits, Seq};
 use serde_json::Value;
 
 use super::failure::Failure;
@@ -61,6 +61,19 @@ pub(super) struct Arguments {
     #[arg(long, requires = "prompt", conflicts_with_all = ["plan", "resume", "detach"])]
     plan_only: bool,
 
+    /// Resume the unfinished runs of the data directory, or only this one (an id, its first
+    /// characters, or `last`). With `-o json` it prints an array of runs
+    #[arg(long, value_name = "ID", num_args = 0..=1,
+        conflicts_with_all = ["plan", "inputs", "input_file", "labels"])]
+    resume: Option<Option<Reference>>,
+
+    #[command(flatten)]
+    options: StartOptions,
+}
+
+/// The options that `crane run` and `crane plans run` share.
+#[derive(Debug, Args)]
+struct StartOptions {
     /// A value of the run's input; replaces the plan's own. JSON if it parses, else a string.
     /// To pass a number as a string, quote it twice: `--input order='"4711"'`
     #[arg(long = "input", value_name = "NAME=VALUE", value_parser = request::named_value)]
@@ -74,12 +87,6 @@ pub(super) struct Arguments {
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
     labels: Vec<(String, String)>,
 
-    /// Resume the unfinished runs of the data directory, or only this one (an id, its first
-    /// characters, or `last`)
-    #[arg(long, value_name = "ID", num_args = 0..=1,
-        conflicts_with_all = ["plan", "inputs", "input_file", "labels"])]
-    resume: Option<Option<Reference>>,
-
     /// Show each step inside of loops as well, and not only how far the loops are
     #[arg(short, long)]
     verbose: bool,
@@ -88,7 +95,7 @@ pub(super) struct Arguments {
     #[arg(long)]
     detach: bool,
 
-    /// `json` prints the whole run instead of its result (with --resume: an array of runs)
+    /// `json` prints the whole run instead of its result
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
     output: Shape,
 
@@ -97,6 +104,45 @@ pub(super) struct Arguments {
 
     #[command(flatten)]
     place: Place,
+}
+
+impl StartOptions {
+    /// Where the run goes. Fails if an option does not suit that place.
+    fn find(&self) -> Result<Found, Failure> {
+        let found = self.place.clone().find()?;
+        match &found {
+            Found::Data(_) if self.detach => return Err(detach_needs_a_server()),
+            Found::Data(_) => {}
+            Found::Server(server) => self.work.refuse_for(&server.client)?,
+        }
+        Ok(found)
+    }
+
+    /// An order with the input and the labels; the caller adds what to run.
+    fn order(&self, found: &Found) -> Result<Order, Failure> {
+        let limits = match found {
+            Found::Data(data) => data.find()?.limits,
+            Found::Server(_) => request::server_limits(),
+        };
+        Ok(Order {
+            prompt: None,
+            plan: None,
+            plan_name: None,
+            input: request::input(self.input_file.as_deref(), &self.inputs, &limits)?,
+            labels: request::labels(&self.labels)?,
+        })
+    }
+
+    /// Executes the order in this process, or submits it to the server.
+    async fn start(&self, order: Order, found: &Found) -> Result<u8, Failure> {
+        let (shape, is_verbose) = (self.output, self.verbose);
+        match found {
+            Found::Data(data) => Box::pin(here(order, data, &self.work, shape, is_verbose)).await,
+            Found::Server(server) => {
+                Box::pin(remote::start(order, server, self.detach, shape, is_verbose)).await
+            }
+        }
+    }
 }
 
 /// What to run.
@@ -109,83 +155,46 @@ struct Order {
     labels: Labels,
 }
 
-impl Order {
-    fn read(
-        arguments: &Arguments,
-        read: impl FnOnce(&Path) -> Result<Document, Failure>,
-        limits: &Limits,
-    ) -> Result<Self, Failure> {
-        let (file, values) = (arguments.input_file.as_deref(), &arguments.inputs);
-        let input = request::input(file, values, limits)?;
-        let labels = request::labels(&arguments.labels)?;
-        let plan = arguments.plan.as_deref().map(read).transpose()?;
-        Ok(Self {
-            plan,
-            plan_name: None,
-            prompt: arguments.prompt.clone(),
-            input,
-            labels,
-        })
-    }
-}
-
 /// Executes the command.
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
-    let (shape, is_verbose) = (arguments.output, arguments.verbose);
+    let options = arguments.options;
     if let Some(id) = arguments.resume {
-        let data = arguments.place.only_data(
+        let data = options.place.only_data(
             "--resume works on a data directory; a server resumes its runs automatically",
         )?;
-        if arguments.detach {
+        if options.detach {
             return Err(detach_needs_a_server());
         }
-        return resume::resume(id, shape, is_verbose, &data, &arguments.work).await;
+        return resume::resume(id, options.output, options.verbose, &data, &options.work).await;
     }
     if arguments.plan.is_none() && arguments.prompt.is_none() {
         return Err(Failure::usage(
             "nothing to run; give a PLAN file, --prompt TEXT or --resume",
         ));
     }
-    let found = arguments.place.clone().find()?;
-    if arguments.detach && matches!(found, Found::Data(_)) {
-        return Err(detach_needs_a_server());
+    let found = options.find()?;
+    let mut order = options.order(&found)?;
+    order.prompt = arguments.prompt;
+    if let Some(path) = &arguments.plan {
+        order.plan = Some(read_plan(path, &found, &options.work)?);
     }
-    let has_workers = !arguments.work.commands.is_empty();
-    if let Found::Server(server) = &found {
-        arguments.work.refuse_for(&server.client)?;
+    match arguments.plan_only {
+        true => Box::pin(plan_only::print(order, &found, &options.work)).await,
+        false => options.start(order, &found).await,
     }
-    let order = match &found {
-        Found::Data(data) => {
-            let config = data.find()?;
-            let read = |path: &Path| match has_workers || !config.workers.is_empty() {
-                // The node checks it when the workers have declared their tools.
-                true => request::read_document(path, &config.limits),
-                false => request::read_plan(path, &config),
-            };
-            Order::read(&arguments, read, &config.limits)?
-        }
+}
+
+/// Reads a plan file, and checks the plan if its tools are known already.
+fn read_plan(path: &Path, found: &Found, work: &WorkOptions) -> Result<Document, Failure> {
+    let Found::Data(data) = found else {
         // The server checks the plan: its tools and limits may differ.
-        Found::Server(_) => {
-            let limits = request::server_limits();
-            let read = |path: &Path| request::read_document(path, &limits);
-            Order::read(&arguments, read, &limits)?
-        }
+        return request::read_document(path, &request::server_limits());
     };
-    match &found {
-        _ if arguments.plan_only => {
-            Box::pin(plan_only::print(order, &found, &arguments.work)).await
-        }
-        Found::Data(data) => here(order, data, &arguments.work, shape, is_verbose).await,
-        Found::Server(server) => {
-            Box::pin(remote::start(
-                order,
-                server,
-                arguments.detach,
-                shape,
-                is_verbose,
-            ))
-            .await
-        }
+    let config = data.find()?;
+    match work.commands.is_empty() && config.workers.is_empty() {
+        true => request::read_plan(path, &config),
+        // The node checks it when the workers have declared their tools.
+        false => request::read_document(path, &config.limits),
     }
 }
 

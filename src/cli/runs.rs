@@ -18,6 +18,7 @@ mod show;
 mod waiting;
 
 use clap::{Args, Subcommand};
+use crane_core::event::WaitKind;
 use crane_core::{RunId, RunStatus, Timestamp};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -37,6 +38,7 @@ pub(super) use reference::Reference;
 #[derive(Debug, Subcommand)]
 #[command(
     after_help = "Examples:\n  crane runs list --status failed --label team=red\n  \
+    crane runs list --waiting-for breaker,no_worker\n  \
     crane runs show last\n  \
     crane runs show 0199d3a0 --step draft\n  \
     crane runs events ID --follow --server http://127.0.0.1:8080\n  \
@@ -171,6 +173,11 @@ fn status(text: &str) -> Result<RunStatus, String> {
             let names: Vec<&str> = known.map(RunStatus::as_str).collect();
             format!("use one of {}", names.join(", "))
         })
+}
+
+fn wait_kind(text: &str) -> Result<WaitKind, String> {
+    let names = WaitKind::ALL.map(WaitKind::as_str).join(", ");
+    serde_json::from_value(text.into()).map_err(|_| format!("use one of {names}"))
 }
 
 /// Executes one of the commands.

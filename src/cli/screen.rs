@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   watch ──> event ──┬─> live view
-//!                     └─> open questions ──┬─> on a terminal: asked one after the other ──> Runtime::signal
+//!                     └─> open questions ──┬─> on a terminal: asked one after the other ──> the node or server
 //!                                          └─> otherwise: printed with the command that answers them
 //! ```
 //!
@@ -11,6 +11,7 @@
 
 mod answer;
 mod children;
+mod dialog;
 mod questions;
 mod terminal;
 mod unserved;
@@ -18,20 +19,19 @@ mod unserved;
 use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crane_actors::runtime::ChangeError;
 use crane_core::delta::StepDelta;
-use crane_core::run::{Signal, SignalKind, SignalTo};
-use crane_core::{Json, Record, Run, RunId};
+use crane_core::{Record, Run, RunId};
 
-use super::door::{self, Door};
+use super::door::Door;
 use super::failure::Failure;
 use super::place::Data;
+use super::remote::Remote;
 use crate::config::Config;
 use crate::life::Life;
 use crate::live::Live;
 use crate::node::Node;
-use crate::output;
-use questions::{Question, Questions};
+use dialog::{Dialog, Recipient};
+use questions::Questions;
 use terminal::Terminal;
 
 /// The live view of some runs, and the questions that they ask.
@@ -89,13 +89,11 @@ impl Screen {
     ) -> Result<T, Failure> {
         let config = data.find()?;
         let terminal = Terminal::of_this_process();
-        self.live().set_asks(terminal.is_some());
         let mut desk = Desk {
             screen: self,
             node,
             config,
-            option: data.option(),
-            terminal,
+            dialog: Dialog::new(self, Recipient::Node(node), data.option(), terminal),
             door: None,
         };
         if !node.runtime().desk().records().is_empty() {
@@ -123,36 +121,51 @@ impl Screen {
         outcome
     }
 
-    /// The same for runs of a server: only how to answer is printed.
+    /// The same for runs of a server.
     pub(super) async fn attend_server<T>(
         &self,
-        server: &super::remote::Remote,
+        server: &Remote,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        tokio::select! {
-            biased;
-            outcome = work => outcome,
-            never = self.print_all(&server.option) => match never {},
-            never = Box::pin(self.follow_children(async |id| self.follow_on_server(&server.client, id).await)) => match never {},
-        }
+        self.at_server(server, Terminal::of_this_process(), work)
+            .await
     }
 
-    async fn print_all(&self, option: &str) -> Infallible {
-        loop {
-            let question = self.questions.next().await;
-            output::note(&question.how_to_answer(option));
-        }
+    /// As [`Self::attend_server`], for a user who only watches: it prints how to answer, and never asks.
+    pub(super) async fn watch_server<T>(
+        &self,
+        server: &Remote,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        self.at_server(server, None, work).await
+    }
+
+    async fn at_server<T>(
+        &self,
+        server: &Remote,
+        terminal: Option<Terminal>,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let recipient = Recipient::Server(&server.client);
+        let dialog = Dialog::new(self, recipient, server.option.clone(), terminal);
+        let outcome = tokio::select! {
+            biased;
+            outcome = work => outcome,
+            never = Box::pin(dialog.ask_all()) => match never {},
+            never = Box::pin(self.follow_children(async |id| self.follow_on_server(&server.client, id).await)) => match never {},
+        };
+        // The last answer may have ended the work at once.
+        self.live().hold(false);
+        outcome
     }
 }
 
-/// Asks the questions of runs of this process, and records the answers.
+/// Asks the questions of runs of this process, and lets other commands reach them.
 struct Desk<'a> {
     screen: &'a Screen,
     node: &'a Node,
     config: Config,
-    /// What another command needs to use the same data.
-    option: String,
-    terminal: Option<Terminal>,
+    dialog: Dialog<'a>,
     door: Option<Door>,
 }
 
@@ -168,16 +181,7 @@ impl Desk<'_> {
                 }
             };
             self.open_door();
-            if question.is_for_people()
-                && let Some(terminal) = self.terminal.take()
-            {
-                self.terminal = self.ask(&question, terminal).await;
-                if self.terminal.is_some() {
-                    continue;
-                }
-                self.screen.live().set_asks(false);
-            }
-            output::note(&question.how_to_answer(&self.option));
+            self.dialog.ask(&question).await;
         }
     }
 
@@ -192,58 +196,6 @@ impl Desk<'_> {
             self.node
                 .runtime()
                 .set_public_url(url.unwrap_or(door.url()));
-        }
-    }
-
-    /// Asks until the question has an answer, from here or from elsewhere. Gives the terminal back, unless
-    /// nothing more can be typed there.
-    async fn ask(&self, question: &Question, mut terminal: Terminal) -> Option<Terminal> {
-        let screen = self.screen;
-        screen.live().hold(true);
-        terminal.forget();
-        output::note(&question.text(screen.live().is_of_several()));
-        let has_input = tokio::select! {
-            biased;
-            () = screen.questions.closed(question) => true,
-            () = self.read_answer(question, &mut terminal) => false,
-        };
-        // The cursor may still stand behind the prompt.
-        match has_input {
-            true if terminal.is_reading() => output::note("no answer is needed any more"),
-            true => {}
-            false => output::note(""),
-        }
-        screen.live().hold(false);
-        has_input.then_some(terminal)
-    }
-
-    /// Reads lines until one is a valid answer, and records it. Returns at the end of the input alone.
-    async fn read_answer(&self, question: &Question, terminal: &mut Terminal) {
-        while let Some(line) = terminal.line(&question.prompt()).await {
-            let data = match question.read(&line) {
-                Ok(data) => data,
-                Err(problem) => {
-                    output::note(problem);
-                    continue;
-                }
-            };
-            let signal = Signal {
-                to: SignalTo::Question(question.step.clone(), question.since),
-                data: Json::from_value(&data),
-                by: door::user(),
-                key: None,
-                kind: SignalKind::Any,
-            };
-            match self.node.runtime().signal(question.run, signal).await {
-                // Its event closes the question.
-                Ok(_) => std::future::pending().await,
-                Err(ChangeError::Invalid(findings)) => {
-                    for finding in findings {
-                        output::note(&finding.to_string());
-                    }
-                }
-                Err(error) => output::note(&format!("the answer was not recorded: {error}")),
-            }
         }
     }
 }

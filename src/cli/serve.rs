@@ -63,7 +63,11 @@ pub(super) struct Arguments {
 
 /// Serves until a signal, a drain or a failure stops the node.
 pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8, Failure> {
-    let loaded = arguments.service.load(log.as_deref(), Purpose::Serve)?;
+    let loaded = arguments.service.load(log.as_deref(), Purpose::Serve);
+    if loaded.as_ref().is_err_and(|refused| refused.is_json_log) {
+        output::log_notes();
+    }
+    let loaded = loaded?;
     let config = &loaded.config;
     telemetry::start(&config.log.filter, config.log.format)
         .map_err(|error| Failure::usage(error.to_string()))?;

@@ -162,8 +162,8 @@ async fn show(arguments: Show) -> Result<u8, Failure> {
         && breakers.any(|breaker| breaker.state != State::Closed)
     {
         output::note(&format!(
-            "hint: to list the waiting runs that use {name}, including those that wait for something else: \
-             crane runs list --status waiting --tool {name}{option}"
+            "hint: to list the runs that use {name} and wait for a breaker: \
+             crane runs list --waiting-for breaker --tool {name}{option}"
         ));
     }
     Ok(code)

@@ -38,6 +38,8 @@ use state::{Intent, TopState};
 
 /// The pause between two looks at the node.
 const REFRESH: Duration = Duration::from_secs(2);
+/// One of so many looks counts the paused runs, however many runs wait.
+const THOROUGH_EVERY: u64 = 15;
 
 /// Watch runs, nodes and breakers on one screen
 #[derive(Debug, Args)]
@@ -56,7 +58,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     attend(Box::pin(async {
         // Explains a wrong address or token as all commands do.
         client.me().await?;
-        let mut state = TopState::new(Overview::fetch(&client).await.map_err(Failure::failed)?);
+        let mut state = TopState::new(
+            Overview::fetch(&client, true)
+                .await
+                .map_err(Failure::failed)?,
+        );
         if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
             output::print(&draw::text(&state))?;
             return Ok(0);
@@ -93,9 +99,9 @@ async fn show(
     let screen = io::stdout().into_raw_mode()?.into_alternate_screen()?;
     let mut terminal = Terminal::new(TermionBackend::new(screen))?;
     let mut resized = signal(SignalKind::window_change())?;
-    let mut overviews = pin!(stream::repeat(()).then(|()| async {
+    let mut overviews = pin!(stream::iter(1_u64..).then(|turn| async move {
         tokio::time::sleep(REFRESH).await;
-        Overview::fetch(client).await
+        Overview::fetch(client, turn.is_multiple_of(THOROUGH_EVERY)).await
     }));
     let mut changes = FuturesUnordered::new();
     loop {

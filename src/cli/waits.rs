@@ -3,6 +3,7 @@
 mod blocked;
 
 use clap::Args;
+use crane_api_types::Waiting;
 use crane_client::{OpenWait, WaitPage, WaitQuery};
 use crane_core::event::WaitKind;
 use crane_router::{WaitPosition, WaitQuery as LocalQuery};
@@ -117,28 +118,9 @@ async fn local(
     data: &Data,
     is_table: bool,
 ) -> Result<(WaitPage, Vec<String>), Failure> {
-    let before = query.before.map(|text| {
-        WaitPosition::parse(&text).ok_or_else(|| {
-            let problem = format!("invalid --before {text}; copy it from the end of a list");
-            Failure::usage(problem)
-        })
-    });
-    let query = LocalQuery {
-        kinds: query.kinds,
-        labels: query.labels,
-        limit: query.limit,
-        before: before.transpose()?,
-    };
+    let query = local_query(query)?;
     session::with_existing(data, async |node: &Node| {
-        let page = node.router().waits(query).await;
-        let page = page.map_err(|error| Failure::failed(error.to_string()))?;
-        let waits = page.waits.iter();
-        let waits: Result<Vec<OpenWait>, serde_json::Error> =
-            waits.map(|wait| serde_json::from_str(wait.get())).collect();
-        let page = WaitPage {
-            waits: waits.map_err(|error| Failure::failed(error.to_string()))?,
-            next: page.next.map(|next| next.to_string()),
-        };
+        let page = local_page(node, query).await?;
         let waits: &[OpenWait] = if is_table { &page.waits } else { &[] };
         let notes = blocked::notes(waits, Source::Data(node), &data.option()).await;
         Ok((page, notes))
@@ -146,10 +128,49 @@ async fn local(
     .await
 }
 
+/// The query for a node of this process.
+pub(super) fn local_query(query: WaitQuery) -> Result<LocalQuery, Failure> {
+    let before = query.before.map(|text| {
+        WaitPosition::parse(&text).ok_or_else(|| {
+            let problem = format!("invalid --before {text}; copy it from the end of a list");
+            Failure::usage(problem)
+        })
+    });
+    Ok(LocalQuery {
+        kinds: query.kinds,
+        labels: query.labels,
+        limit: query.limit,
+        before: before.transpose()?,
+    })
+}
+
+/// A page of the waits of a node of this process, in the form that a server returns.
+pub(super) async fn local_page(node: &Node, query: LocalQuery) -> Result<WaitPage, Failure> {
+    let page = node.router().waits(query).await;
+    let page = page.map_err(|error| Failure::failed(error.to_string()))?;
+    let waits = page.waits.iter();
+    let waits: Result<Vec<OpenWait>, serde_json::Error> =
+        waits.map(|wait| serde_json::from_str(wait.get())).collect();
+    Ok(WaitPage {
+        waits: waits.map_err(|error| Failure::failed(error.to_string()))?,
+        next: page.next.map(|next| next.to_string()),
+    })
+}
+
+/// What a run waits for: the kind, with the question, key or tool if it has one.
+pub(super) fn reason(wait: &Waiting) -> String {
+    match wait.text.as_ref().or(wait.tool.as_ref()) {
+        Some(subject) => format!("{}: {subject}", wait.kind),
+        None => wait.kind.clone(),
+    }
+}
+
 /// The waits, a line each, and below them the whole of each question that its line has cut.
 fn table(waits: &[OpenWait]) -> String {
     let columns = ["RUN", "STEP", "KIND", "SINCE", "EXPIRES", "TEXT"];
-    let mut table = Table::new(columns).optional(&["EXPIRES", "SINCE"]);
+    let mut table = Table::new(columns)
+        .optional(&["EXPIRES", "SINCE"])
+        .cut_at(TEXT_CHARS);
     for wait in waits {
         table.row([
             wait.run_id.to_string(),
@@ -157,15 +178,14 @@ fn table(waits: &[OpenWait]) -> String {
             wait.kind.as_str().to_owned(),
             seconds(wait.since),
             wait.expires_at.map_or_else(String::new, seconds),
-            one_line(wait.text.as_deref().unwrap_or_default(), TEXT_CHARS),
+            wait.text.as_deref().unwrap_or_default().to_owned(),
         ]);
     }
-    let table = table.render();
-    let rows = waits.iter().zip(table.lines().skip(1));
-    let whole = rows.filter_map(|(wait, row)| {
+    let whole = table.cut_rows().into_iter().filter_map(|row| {
+        let wait = &waits[row];
         let text = one_line(wait.text.as_deref()?, usize::MAX);
-        (!row.ends_with(&text)).then(|| format!("{} {} asks: {text}", wait.run_id, wait.step))
+        Some(format!("{} {} asks: {text}", wait.run_id, wait.step))
     });
-    let parts: Vec<String> = std::iter::once(table.clone()).chain(whole).collect();
+    let parts: Vec<String> = std::iter::once(table.render()).chain(whole).collect();
     parts.join("\n\n")
 }

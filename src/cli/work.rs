@@ -43,6 +43,10 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "TIME")]
     timeout: Option<String>,
 
+    /// How long this worker may be silent, as after a crash, before its tasks are lost; at least 3s [default: 15s]
+    #[arg(long, value_name = "TIME")]
+    lease: Option<String>,
+
     /// A repeat would have its effect again: steps are `at_most_once` unless they set a delivery
     #[arg(long)]
     not_idempotent: bool,
@@ -82,6 +86,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     worker.parallel = arguments.parallel.into();
     worker.declaration.description = arguments.description;
     worker.declaration.timeout = arguments.timeout;
+    worker.declaration.lease = arguments.lease;
     worker.declaration.idempotent = arguments.not_idempotent.then_some(false);
     if let Some(path) = &arguments.schema {
         let schema = request::read_document(path, &request::server_limits())?;

@@ -64,11 +64,26 @@ impl fmt::Display for Finding {
 
 /// The configuration was refused, with all its errors.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub struct Refused(pub Vec<Finding>);
+pub struct Refused {
+    /// The errors.
+    pub findings: Vec<Finding>,
+    /// Whether `log.format` could be read, and is `json`.
+    pub is_json_log: bool,
+}
+
+impl From<Vec<Finding>> for Refused {
+    /// For a file that cannot be read at all.
+    fn from(findings: Vec<Finding>) -> Self {
+        Self {
+            findings,
+            is_json_log: false,
+        }
+    }
+}
 
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (number, finding) in self.0.iter().enumerate() {
+        for (number, finding) in self.findings.iter().enumerate() {
             if number > 0 {
                 f.write_str("\n")?;
             }

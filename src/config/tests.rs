@@ -19,10 +19,7 @@ fn read(
     variables: &[(&str, &str)],
     flags: &[(&'static str, Origin, &str)],
 ) -> Result<Loaded, Refused> {
-    let file = match File::parse("crane.toml".into(), text) {
-        Ok(file) => file,
-        Err(findings) => return Err(Refused(findings)),
-    };
+    let file = File::parse("crane.toml".into(), text)?;
     let variables = variables
         .iter()
         .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));

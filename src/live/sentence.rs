@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crane_core::event::{Event, WaitKind};
+use crane_core::plan::WaitFor;
 use crane_core::run::view::without_credentials;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Json, Record, Run, StepIndex, StepStatus};
@@ -41,10 +42,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::StepCompleted { duration_us, .. } => {
             completed(run, step, attempt, *duration_us, paint)
         }
-        Event::StepFailed { error, .. } => {
-            let status = paint.step(StepStatus::Failed);
-            format!("{status}{}: {}", again(attempt), message(error))
-        }
+        Event::StepFailed { error, .. } => failed(run, step, attempt, error, paint),
         // The steps that come into the run have lines of their own.
         Event::StepsAdded { .. } => return None,
         Event::StepWaiting { kind, text, until } => waiting(
@@ -57,7 +55,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             let status = paint.step(StepStatus::Waiting);
             format!("not done yet, {status} {}", duration(at.since(record.at)))
         }
-        Event::SignalReceived { name, .. } => received(run, record, name),
+        Event::SignalReceived { name, data, .. } => received(run, record, name, data),
         Event::BudgetSet { budget, .. } => format!("the budget is {}", spending::limits(budget)),
         Event::ChildRequested { child_run, .. } => format!("waits for the child run {child_run}"),
         Event::StepSkipped => paint.step(StepStatus::Skipped),
@@ -95,7 +93,7 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::RunFailed { error, .. } => {
             format!("{}: {}", ended(run, paint), one_line(error, ERROR_CHARS))
         }
-        Event::SignalReceived { name, .. } => received(run, record, name),
+        Event::SignalReceived { name, data, .. } => received(run, record, name, data),
         Event::BudgetSet { budget, .. } => format!("the budget is {}", spending::limits(budget)),
         _ => return None,
     })
@@ -130,6 +128,15 @@ fn completed(
         again(attempt),
         aside(spending::of_step(run, step), paint)
     )
+}
+
+fn failed(run: &Run, step: StepIndex, attempt: Attempt, error: &ToolError, paint: Paint) -> String {
+    let (status, message) = (paint.failed_step(run, step), message(error));
+    match message.strip_prefix("rejected") {
+        // The message begins with the status.
+        Some(rest) if run.is_rejected(step) => format!("{status}{rest}"),
+        _ => format!("{status}{}: {message}", again(attempt)),
+    }
 }
 
 fn aside(text: Option<String>, paint: Paint) -> String {
@@ -191,22 +198,32 @@ fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: P
     format!("{status}{what}{}", limit.unwrap_or_default())
 }
 
-fn received(run: &Run, record: &Record, name: &str) -> String {
+fn received(run: &Run, record: &Record, name: &str, data: &Json) -> String {
     let by = record.by.as_deref().map(|by| format!(" from {by}"));
     let step = record.step.and_then(|(step, _)| run.definition(step));
     let is_held = record
         .step
         .is_some_and(|(step, _)| run.hold(step).is_some());
     let is_answer = is_held || step.is_some_and(|step| step.id.as_str() == name);
-    let what = if is_answer { "an answer" } else { name };
-    format!("got {what}{}", by.unwrap_or_default())
+    let is_approval = record
+        .step
+        .and_then(|(step, _)| run.wait(step))
+        .is_some_and(|wait| matches!(wait.on, WaitFor::Approval(_)));
+    let verdict = is_approval.then(|| data.to_value()["approved"].as_bool());
+    let what = match verdict.flatten() {
+        Some(true) => "a yes".to_owned(),
+        Some(false) => "a no".to_owned(),
+        None if is_answer => "the answer to its question".to_owned(),
+        None => format!("the signal {name}"),
+    };
+    format!("received {what}{}", by.unwrap_or_default())
 }
 
 fn taken(worker: Option<&str>, limit: Duration) -> String {
     let limit = duration(limit);
     match worker.map(|worker| one_line(worker, ERROR_CHARS)) {
         Some(worker) => format!("taken by {worker}, for at most {limit}"),
-        None => format!("continues outside the node, for at most {limit}"),
+        None => format!("taken by its tool, for at most {limit}"),
     }
 }
 

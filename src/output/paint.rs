@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use crane_core::{RunStatus, StepStatus, Timestamp};
+use crane_core::{Run, RunStatus, StepIndex, StepStatus, Timestamp};
 use owo_colors::{OwoColorize, Style};
 
 /// Colors, or their absence.
@@ -63,6 +63,17 @@ impl Paint {
             StepStatus::Waiting | StepStatus::Cancelled => self.warn(text),
             StepStatus::Running => self.bold(text),
             StepStatus::Pending | StepStatus::Skipped => self.dim(text),
+        }
+    }
+
+    /// The status of a failed step: `unknown` if it may have had its effect, `rejected` if its approval was refused.
+    pub fn failed_step(self, run: &Run, step: StepIndex) -> String {
+        if run.is_outcome_unknown(step) {
+            self.bad("unknown")
+        } else if run.is_rejected(step) {
+            self.warn("rejected")
+        } else {
+            self.step(StepStatus::Failed)
         }
     }
 

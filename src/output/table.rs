@@ -5,6 +5,8 @@
 
 use console::{Term, measure_text_width, pad_str, truncate_str};
 
+use super::one_line;
+
 /// Spaces between two columns.
 const GAP: usize = 2;
 /// The last column gets this many characters before an optional column gets any.
@@ -16,7 +18,16 @@ pub struct Table {
     columns: Vec<&'static str>,
     /// Columns that a narrow terminal does not show; the first one is left out first.
     optional: &'static [&'static str],
-    rows: Vec<Vec<String>>,
+    /// Longest cell of the last column, in characters.
+    last_chars: Option<usize>,
+    rows: Vec<Row>,
+}
+
+#[derive(Debug)]
+struct Row {
+    cells: Vec<String>,
+    /// Whether its last cell was longer than the table allows.
+    is_cut: bool,
 }
 
 impl Table {
@@ -25,6 +36,7 @@ impl Table {
         Self {
             columns: Vec::from(columns),
             optional: &[],
+            last_chars: None,
             rows: Vec::new(),
         }
     }
@@ -35,9 +47,46 @@ impl Table {
         self
     }
 
+    /// Puts each cell of the last column on one line of at most `chars` characters. These cells must have no colors.
+    pub fn cut_at(mut self, chars: usize) -> Self {
+        self.last_chars = Some(chars);
+        self
+    }
+
     /// Adds a row.
     pub fn row<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(Vec::from(cells));
+        let (mut cells, mut is_cut) = (Vec::from(cells), false);
+        if let (Some(chars), Some(last)) = (self.last_chars, cells.last_mut()) {
+            is_cut = last.trim().chars().count() > chars;
+            *last = one_line(last, chars);
+        }
+        self.rows.push(Row { cells, is_cut });
+    }
+
+    /// The positions of the rows whose end [`Self::render`] does not show, because of [`Self::cut_at`] or the terminal.
+    pub fn cut_rows(&self) -> Vec<usize> {
+        self.cut_rows_at(terminal_width())
+    }
+
+    fn cut_rows_at(&self, width: Option<usize>) -> Vec<usize> {
+        let lines = self.lines(width);
+        let is_cut = |row: &usize| {
+            let needed = measure_text_width(&lines[row + 1]);
+            self.rows[*row].is_cut || width.is_some_and(|width| needed > width)
+        };
+        (0..self.rows.len()).filter(is_cut).collect()
+    }
+
+    /// Removes the column with this name if all its cells are empty. Call it after the last row.
+    pub fn remove_if_empty(&mut self, name: &str) {
+        if let Some(column) = self.columns.iter().position(|known| *known == name)
+            && self.rows.iter().all(|row| row.cells[column].is_empty())
+        {
+            self.columns.remove(column);
+            for row in &mut self.rows {
+                row.cells.remove(column);
+            }
+        }
     }
 
     /// The table as text, for the terminal of standard output or for a pipe.
@@ -46,12 +95,20 @@ impl Table {
     }
 
     fn render_to(&self, width: Option<usize>) -> String {
+        let lines = self.lines(width);
+        let lines: Vec<String> = lines.iter().map(|line| cut(line, width)).collect();
+        lines.join("\n")
+    }
+
+    /// The header and the rows, with the columns that fit into `width`. The last one may still be too long.
+    fn lines(&self, width: Option<usize>) -> Vec<String> {
         let widths: Vec<usize> = (0..self.columns.len())
             .map(|column| self.width_of(column))
             .collect();
         let shown = self.columns_within(width, &widths);
         let headers: Vec<String> = self.columns.iter().map(|name| (*name).to_owned()).collect();
-        let lines = std::iter::once(&headers).chain(&self.rows).map(|cells| {
+        let rows = self.rows.iter().map(|row| &row.cells);
+        let lines = std::iter::once(&headers).chain(rows).map(|cells| {
             let padded = shown.iter().map(|column| {
                 pad_str(
                     &cells[*column],
@@ -61,13 +118,14 @@ impl Table {
                 )
             });
             let line = padded.collect::<Vec<_>>().join(&" ".repeat(GAP));
-            cut(line.trim_end(), width)
+            line.trim_end().to_owned()
         });
-        lines.collect::<Vec<_>>().join("\n")
+        lines.collect()
     }
 
     fn width_of(&self, column: usize) -> usize {
-        let cells = self.rows.iter().map(|row| measure_text_width(&row[column]));
+        let cells = self.rows.iter().map(|row| row.cells[column].as_str());
+        let cells = cells.map(measure_text_width);
         cells.max().unwrap_or(0).max(self.columns[column].len())
     }
 
@@ -137,6 +195,18 @@ mod tests {
             assert!(lines[1].starts_with(ID), "{width}: {text}");
             assert!(lines[0].starts_with("RUN  "), "{text}");
         }
+    }
+
+    #[test]
+    fn reports_the_rows_that_it_cuts() {
+        let mut table = Table::new(["STEP", "TEXT"]).cut_at(10);
+        for text in ["a", "0123456789", "0123456789a"] {
+            table.row(["ask".to_owned(), text.to_owned()]);
+        }
+        assert_eq!(table.cut_rows_at(None), [2]);
+        assert_eq!(table.cut_rows_at(Some(16)), [2]);
+        assert_eq!(table.cut_rows_at(Some(15)), [1, 2]);
+        assert!(table.render_to(None).ends_with("012345678…"));
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! The examples in docs/plans.md: every plan is valid, and prints what its comment states. Its lists have
-//! every filter and every type of event.
+//! every field, filter and test, every kind of error and every type of event.
 
 use std::collections::BTreeSet;
 
 use crane_core::event::Event;
+use crane_core::tool::ErrorKind;
 use serde_json::{Map, Value, json};
 
 use crate::program::{Home, repository};
@@ -76,13 +77,31 @@ fn every_filter_is_documented_with_a_true_example() {
         assert_eq!(&results[expression], result, "{expression}");
     }
 
-    let source = std::fs::read_to_string(repository("core/src/expr/names.rs")).unwrap();
-    let (_, list) = source.split_once("const FILTERS: &[&str] = &[").unwrap();
+    let documented = filters.into_iter().flat_map(|(names, _, _)| names);
+    let documented: BTreeSet<String> = documented.collect();
+    assert_eq!(documented, listed("expr/names.rs", "FILTERS"));
+}
+
+/// The strings of a constant in a file of `core/src`.
+fn listed(file: &str, constant: &str) -> BTreeSet<String> {
+    let source = std::fs::read_to_string(repository(&format!("core/src/{file}"))).unwrap();
+    let start = format!("const {constant}: &[&str] = &[");
+    let (_, list) = source.split_once(start.as_str()).unwrap();
     let list = list.split("];").next().unwrap();
-    let known: BTreeSet<&str> = list.split('"').skip(1).step_by(2).collect();
-    let documented = filters.iter().flat_map(|(names, _, _)| names);
-    let documented: BTreeSet<&str> = documented.map(String::as_str).collect();
-    assert_eq!(documented, known);
+    let names = list.split('"').skip(1).step_by(2);
+    names.map(str::to_owned).collect()
+}
+
+#[test]
+fn every_field_test_and_kind_of_error_is_documented() {
+    let document = document();
+    let mut names = listed("expr/names.rs", "TESTS");
+    for file in ["plan/check.rs", "plan/step.rs", "plan/retry.rs"] {
+        names.extend(listed(file, "FIELDS"));
+    }
+    names.extend(ErrorKind::ALL.map(|kind| kind.as_str().to_owned()));
+    names.retain(|name| !document.contains(&format!("`{name}`")));
+    assert!(names.is_empty(), "{names:?}");
 }
 
 #[test]

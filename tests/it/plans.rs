@@ -114,7 +114,7 @@ async fn a_refund_is_paid_only_when_approved() {
         [r#"/pay.example/refunds {"order":"A-17","amount":80}"#]
     );
     let (error, requests) = run("refund", json!({}), json!({ "approved": false })).await;
-    assert_eq!(error, "approval.answer: rejected by somebody");
+    assert_eq!(error, "approval.answer: rejected");
     assert_eq!(requests.len(), 1);
 }
 

@@ -139,3 +139,32 @@ fn ended_step(record: &Record) -> Option<StepIndex> {
         .contains(&record.event.name())
         .then_some(step)
 }
+
+#[cfg(test)]
+mod tests {
+    use crane_core::event::WaitKind;
+    use crane_core::{Attempt, Json, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn follows_an_attempt_when_it_has_waited() {
+        let (step, input) = (StepIndex(0), Json::null());
+        let waiting = Event::StepWaiting {
+            kind: WaitKind::Rate,
+            text: Some("llm".into()),
+            until: None,
+        };
+        let mut reader = TextReader::new(RunId::from_bytes([0; 16]));
+        for (seq, event) in [(1, Event::StepStarted { input }), (2, waiting)] {
+            reader.note(&Record {
+                seq: Seq(seq),
+                at: Timestamp(0),
+                step: Some((step, Attempt(1))),
+                by: None,
+                event,
+            });
+        }
+        assert_eq!(reader.running.get(&step), Some(&Seq(1)));
+    }
+}

@@ -17,6 +17,7 @@ use crate::term::ShardTerm;
 use crate::tool::Origin;
 use crate::tools::call::{admit, verdict_of};
 use crate::tools::entry::{Refused, WaitLimit};
+use crate::waiting::WaitRecorder;
 
 /// On whose behalf a model is called, and how long that may take.
 #[derive(Debug)]
@@ -29,6 +30,8 @@ pub(crate) struct Calling<'a> {
     /// Longest time of the request, up to [`limits::MODEL_REQUEST_TIME`].
     pub(crate) timeout: Option<Duration>,
     pub(crate) wait_limit: WaitLimit,
+    /// Records a long wait in the run; `None` outside of a step.
+    pub(crate) recorder: Option<WaitRecorder<'a>>,
 }
 
 /// How a call of a model ended.
@@ -89,25 +92,12 @@ async fn admit_and_send(
         .ledger
         .reserve(call, price, how.labels, how.origin)
         .await?;
-    let admitted = {
-        let _shown = how
-            .origin
-            .map(|of| services.waiting.enter(of, &entry.gate, &None));
-        let wait_limit = how.wait_limit.with_fallback(call.has_fallback);
-        admit(
-            services,
-            term,
-            &entry.gate,
-            &None,
-            call.estimate.total(),
-            wait_limit,
-        )
-        .await
-    };
-    let permit = match admitted {
+    let (gate, tokens) = ((&entry.gate, &None), call.estimate.total());
+    let wait_limit = how.wait_limit.with_fallback(call.has_fallback);
+    let permit = match admit(services, term, gate, tokens, wait_limit, how.recorder).await {
         Ok(permit) => permit,
         Err(refused) => {
-            let (gate, now) = ((&entry.gate, &None), services.clock.now());
+            let now = services.clock.now();
             services.sleeping.add(how.origin, gate, &refused, now);
             reservation.settle(&TokenUsage::default()).await;
             return Err(refused);

@@ -202,6 +202,7 @@ impl Dialog<'_> {
             trace: self.trace(start),
             timeout: None,
             wait_limit: WaitLimit::TRY,
+            recorder: None,
         };
         let called = models::call(self.services, self.term, call, how, &mut |_| ()).await;
         let end = match &called.result {

@@ -340,7 +340,8 @@ impl RunState {
         let now = self.services.clock.now();
         let sleeps = match self.run.rest() {
             _ if self.run.is_full_elsewhere(&self.services.limits) => true,
-            Rest::Busy => !self.has_slot,
+            _ if !self.has_slot && self.could_continue() => true,
+            Rest::Busy => false,
             // Its children may need the slot.
             Rest::Until(_)
                 if self.run.has_open_children() && self.services.slots.available_permits() == 0 =>
@@ -356,13 +357,22 @@ impl RunState {
         }
     }
 
+    /// Whether something could start now, such as an attempt that is due.
+    fn could_continue(&self) -> bool {
+        match self.run.rest() {
+            Rest::Busy => true,
+            Rest::Until(at) => at <= self.services.clock.now(),
+            Rest::UntilTold => false,
+        }
+    }
+
     /// The shard asks to stop; it buffers what arrives from now on.
     pub(super) fn passivate(&mut self) {
         if self.stopping {
             return;
         }
         if self.is_idle() {
-            if (!self.has_slot || self.put_off) && self.run.rest() == Rest::Busy {
+            if (!self.has_slot || self.put_off) && self.could_continue() {
                 self.ending = Ending::NeedsSlot;
             }
             self.stop();

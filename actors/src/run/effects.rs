@@ -6,7 +6,7 @@ use crane_core::run::{Effect, Input, Outcome, PlannerCall, Rejected, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Record, StepIndex};
 use futures_util::future::BoxFuture;
-use ractor::ActorProcessingErr;
+use ractor::{ActorId, ActorProcessingErr};
 use tokio::sync::oneshot;
 
 use super::{RunMsg, RunState, Running};
@@ -93,6 +93,7 @@ impl RunState {
             tool,
             run: self.run.id,
             start,
+            needs_durable_permit: self.run.needs_durable_permit(step),
             accepted: self.run.accepted.clone(),
             followers: Followers::behind(&self.audience, self.run.seq),
             scheduled: since,
@@ -121,6 +122,14 @@ impl RunState {
             self.interrupt();
         }
         Ok(())
+    }
+
+    /// Takes an input of a step actor. The termination of the actor may overtake it, and by then a refused attempt may
+    /// have started again with the same number: the input must not count for that one.
+    pub(super) fn step_input(&mut self, actor: ActorId, queued: Queued) {
+        if self.steps.contains_key(&actor) {
+            self.queue.push_back(queued);
+        }
     }
 
     /// Kills the actors of all attempts; their terminations report the interruption.
@@ -202,6 +211,12 @@ impl RunState {
             Event::StepFailed { error, .. } => {
                 if self.run.graph().undone_by(step).is_some() {
                     self.services.metrics.failed_undos.increment(1);
+                    // The default filter hides this module, and an alert refers to this line.
+                    tracing::warn!(
+                        target: "crane_actors::undo",
+                        run_id = %self.run.id, step = %self.step_name(step), %attempt,
+                        trace_id = self.trace_id(), %error, "undo failed"
+                    );
                 }
                 self.count_end(step, |steps| &steps.failed);
                 tracing::info!(

@@ -121,6 +121,7 @@ impl Runtime {
             trace: None,
             timeout: None,
             wait_limit: WaitLimit::of_step(Some(Duration::ZERO)),
+            recorder: None,
         };
         let ModelCalled { result, took, .. } =
             models::call(&self.services, None, &call, how, &mut |_| {}).await;

@@ -1,7 +1,7 @@
 //! Looking at a node from outside: health, figures, the supervision tree, metrics. Nothing here
 //! changes anything, and but for the probe nothing is asked of an actor.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crane_core::{Record, Run, RunId, RunStatus, Timestamp, limits};
@@ -58,16 +58,12 @@ impl Runtime {
         Ok(Some((self.with_waiting_calls(run), records)))
     }
 
-    /// The runs that only wait for their tools, which the store does not know; of very many the newest.
+    /// The runs that only wait for workers, which the store does not know yet; of very many the newest.
     pub async fn held_up(&self) -> Vec<RunId> {
-        let mut candidates = self.services.waiting.runs();
-        candidates.extend(
-            self.services
-                .board
-                .lock()
-                .newly_waiting()
-                .map(|task| task.run),
-        );
+        let mut candidates: BTreeSet<RunId> = {
+            let board = self.services.board.lock();
+            board.newly_waiting().map(|task| task.run).collect()
+        };
         let (began, mut found) = (tokio::time::Instant::now(), Vec::new());
         while began.elapsed() < limits::HELD_UP_TIME
             && let Some(id) = candidates.pop_last()

@@ -178,6 +178,7 @@ impl Runtime {
                 followers: Followers::default(),
                 timeout: None,
                 wait_limit: WaitLimit::TRY,
+                recorder: None,
             };
             let _ = sender.send(call::call(&services, None, &tool, call).await);
         });

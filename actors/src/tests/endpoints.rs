@@ -42,16 +42,65 @@ async fn a_slow_endpoint_takes_no_place_of_another() {
     assert_eq!((web.running, web.waiting), (4, 16));
     let (name, view) = &web.endpoints[1];
     assert_eq!((name.as_ref(), view.running), ("slow", 4));
-    let mut waiting = 0;
-    for id in &slow {
-        let run = node.runtime.load(*id).await.unwrap().unwrap();
-        waiting += usize::from(run.status() == RunStatus::Waiting);
-        assert_eq!(run.status().as_str(), run.steps[0].status.as_str());
-    }
-    assert_eq!(waiting, 16);
     for id in slow {
         node.runtime.cancel(id).await.unwrap();
     }
+}
+
+/// Submits a call that is at most once, and returns when it is recorded as waiting behind a breaker.
+async fn queued(node: &Node) -> RunId {
+    node.runtime.force_breaker("web", Mode::ForcedOpen);
+    let mut plan = call("fine");
+    plan["steps"][0]["delivery"] = json!("at_most_once");
+    // No longer than the sleep behind such a breaker, so that the call stays in the queue.
+    plan["steps"][0]["start_within"] = json!("30s");
+    let id = node.submit(plan).await;
+    node.wait_for(id, |event| event.name() == "step_waiting")
+        .await;
+    id
+}
+
+#[tokio::test]
+async fn records_the_wait_and_its_end_when_a_call_is_queued() {
+    let node = Node::start().await;
+    let id = queued(&node).await;
+    let stored = node.runtime.summary(id).await.unwrap().unwrap();
+    assert_eq!(stored.status, RunStatus::Waiting);
+    let run = node.runtime.load(id).await.unwrap().unwrap();
+    assert!(!node.runtime.has_tasks(&run));
+    node.runtime.force_breaker("web", Mode::Auto);
+    assert_eq!(node.ended(id).await.status(), RunStatus::Completed);
+    let names = node.names(id).await;
+    let end = ["step_taken", "step_completed", "run_completed"];
+    assert!(names.ends_with(&end), "{names:?}");
+}
+
+#[tokio::test]
+async fn interrupts_a_pure_call_when_cancelled_after_a_wait() {
+    let node = Node::start().await;
+    node.runtime.force_breaker("web", Mode::ForcedOpen);
+    let mut plan = call("slow");
+    plan["steps"][0]["pure"] = json!(true);
+    plan["steps"][0]["start_within"] = json!("30s");
+    let id = node.submit(plan).await;
+    node.wait_for(id, |event| event.name() == "step_waiting")
+        .await;
+    node.runtime.force_breaker("web", Mode::Auto);
+    node.wait_for(id, |event| event.name() == "step_taken")
+        .await;
+    node.runtime.cancel(id).await.unwrap();
+    assert_eq!(node.ended(id).await.status(), RunStatus::Cancelled);
+}
+
+#[tokio::test]
+async fn makes_a_queued_call_when_its_node_has_crashed() {
+    let node = Node::start().await;
+    let id = queued(&node).await;
+    let node = node.crash().await;
+    node.runtime.force_breaker("web", Mode::Auto);
+    let run = node.ended(id).await;
+    assert_eq!(run.status(), RunStatus::Completed, "{:?}", run.error);
+    assert_eq!(run.steps[0].attempt.0, 1);
 }
 
 #[tokio::test]

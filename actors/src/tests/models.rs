@@ -158,6 +158,7 @@ impl Rig {
             trace: None,
             timeout: None,
             wait_limit: WaitLimit::of_step(None),
+            recorder: None,
         };
         let mut streamed = String::new();
         let called = models::call(self.runtime.services(), None, &call, how, &mut |piece| {

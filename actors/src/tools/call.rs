@@ -19,9 +19,10 @@ use crate::secrets::GivenSecret;
 use crate::services::Services;
 use crate::term::ShardTerm;
 use crate::tool::{CallContext, Followers, Origin, Outcome};
+use crate::waiting::WaitRecorder;
 
 /// What a call is made with.
-pub(crate) struct Call {
+pub(crate) struct Call<'a> {
     pub(crate) input: Value,
     /// The secrets in the input.
     pub(crate) secrets: Vec<GivenSecret>,
@@ -35,6 +36,8 @@ pub(crate) struct Call {
     /// Longest time inside the tool; `None` means what the tool declares.
     pub(crate) timeout: Option<Duration>,
     pub(crate) wait_limit: WaitLimit,
+    /// Records a long wait in the run; `None` for a dry run.
+    pub(crate) recorder: Option<WaitRecorder<'a>>,
 }
 
 /// How a call ended.
@@ -83,11 +86,11 @@ pub(crate) async fn call(
     services: &Services,
     term: Option<&ShardTerm>,
     entry: &Arc<ToolEntry>,
-    mut call: Call,
+    mut call: Call<'_>,
 ) -> Called {
     if !entry.schema().accepts(&call.input) {
         entry.metrics.refused(Refusal::InvalidInput);
-        let error = ToolError::invalid_input(describe(entry, &call.input));
+        let error = ToolError::invalid_input(entry.schema().explain(&call.input));
         return Called::refused(services.secrets.mask_error(error));
     }
     let endpoint = entry.endpoint(&call.input, &services.clock);
@@ -100,14 +103,13 @@ pub(crate) async fn call(
             Some(permit) => Ok(permit),
             // Boxed, since few calls wait, and a future is moved as a whole.
             None => {
-                let origin = call.origin.as_ref();
-                let _shown = origin.map(|of| services.waiting.enter(of, gated, &endpoint));
+                let (gate, recorder) = ((gated, &endpoint), call.recorder);
                 let wait_limit = call.wait_limit.after(begun.elapsed());
                 Box::pin(async {
                     tokio::select! {
                         biased;
                         refused = closing(term) => Err(refused),
-                        admitted = admit(services, term, gated, &endpoint, 0, wait_limit) => admitted,
+                        admitted = admit(services, term, gate, 0, wait_limit, recorder) => admitted,
                     }
                 })
                 .await
@@ -165,7 +167,7 @@ async fn once(
     entry: &ToolEntry,
     permit: CallPermit,
     input: Value,
-    call: &Call,
+    call: &Call<'_>,
 ) -> Called {
     let context = CallContext {
         origin: call.origin.clone(),
@@ -228,15 +230,21 @@ fn hide_links(
 pub(crate) async fn admit(
     services: &Services,
     term: Option<&ShardTerm>,
-    entry: &Arc<ToolEntry>,
-    endpoint: &Endpoint,
+    (entry, endpoint): (&Arc<ToolEntry>, &Endpoint),
     tokens: u64,
     wait_limit: WaitLimit,
+    recorder: Option<WaitRecorder<'_>>,
 ) -> Result<CallPermit, Refused> {
+    let clock = &services.clock;
     loop {
-        let permit = entry
-            .acquire(endpoint, tokens, wait_limit, &services.clock)
-            .await?;
+        let acquire = entry.acquire(endpoint, tokens, wait_limit, clock);
+        let permit = match recorder {
+            Some(recorder) => {
+                let gate = (entry.as_ref(), endpoint);
+                recorder.record(acquire, gate, clock).await?
+            }
+            None => acquire.await?,
+        };
         match term {
             // Looked at last: waiting for a permit may have taken longer than the lease lasts.
             Some(term) if !term.may_call() => {
@@ -299,10 +307,4 @@ pub(crate) fn verdict_of(error: &ToolError) -> Verdict {
 fn pause(error: &ToolError) -> Duration {
     let asked = error.retry_after.unwrap_or_default();
     asked.max(limits::SHORTEST_PAUSE)
-}
-
-pub(crate) fn describe(entry: &ToolEntry, input: &Value) -> String {
-    let findings = entry.schema().findings(input).into_iter();
-    let sentences: Vec<String> = findings.map(|(_, sentence)| sentence).collect();
-    sentences.join("; ")
 }

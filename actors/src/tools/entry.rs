@@ -79,7 +79,7 @@ pub(crate) struct Refused {
 
 impl Refused {
     /// The step is to come back after this time.
-    pub(super) fn for_now(error: ToolError, sleep: Duration) -> Self {
+    pub(crate) fn for_now(error: ToolError, sleep: Duration) -> Self {
         Self {
             error: ToolError {
                 retry_after: Some(sleep),
@@ -394,6 +394,11 @@ pub(crate) struct CallPermit {
 }
 
 impl CallPermit {
+    /// Lets the time of the call begin now.
+    pub(crate) fn restart(&mut self) {
+        self.started = Instant::now();
+    }
+
     /// Reports the tokens that the call has used.
     pub(crate) fn used(&self, tokens: u64) {
         if let Some(admitted) = &self.admitted {

@@ -17,6 +17,9 @@ use effort::Effort;
 
 /// Longest value that a sentence quotes, in characters.
 const QUOTED_CHARS: usize = 80;
+/// The only finding about a value that takes too long to check.
+const TOO_DEEP: &str =
+    "the value does not fit its schema, or nests too deeply to be checked against it";
 
 /// A compiled JSON Schema.
 pub(crate) struct Schema {
@@ -49,20 +52,34 @@ impl Schema {
 
     /// Everything that is wrong with the input: a JSON pointer and a whole sentence.
     pub(crate) fn findings(&self, input: &Value) -> Vec<(String, String)> {
-        if self.accepts(input) {
-            return Vec::new();
-        }
-        if !self.effort.allows(input, limits::FINDINGS, |copy| {
-            copy.iter_errors(input).for_each(drop)
-        }) {
-            let problem =
-                "the value does not fit its schema, or nests too deeply to be checked against it";
-            return vec![(String::new(), problem.to_owned())];
-        }
-        self.validator
-            .iter_errors(input)
-            .map(|error| (error.instance_path().to_string(), self.sentence(&error)))
+        let Some(errors) = self.errors(input) else {
+            return vec![(String::new(), TOO_DEEP.to_owned())];
+        };
+        errors
+            .iter()
+            .map(|error| (error.instance_path().to_string(), self.sentence(error)))
             .collect()
+    }
+
+    /// The error message for a call with this input: all findings, and how to pass a number as a string.
+    pub(crate) fn explain(&self, input: &Value) -> String {
+        let Some(errors) = self.errors(input) else {
+            return TOO_DEEP.to_owned();
+        };
+        let sentences = errors.iter().map(|error| self.sentence(error));
+        let hint = errors.iter().find_map(string_hint);
+        sentences.chain(hint).collect::<Vec<_>>().join("; ")
+    }
+
+    /// What the validator finds; `None` if that would take too long.
+    fn errors<'a>(&'a self, input: &'a Value) -> Option<Vec<ValidationError<'a>>> {
+        if self.accepts(input) {
+            return Some(Vec::new());
+        }
+        let is_allowed = self.effort.allows(input, limits::FINDINGS, |copy| {
+            copy.iter_errors(input).for_each(drop)
+        });
+        is_allowed.then(|| self.validator.iter_errors(input).collect())
     }
 
     fn sentence(&self, error: &ValidationError<'_>) -> String {
@@ -130,6 +147,28 @@ impl Schema {
 impl fmt::Debug for Schema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Schema")
+    }
+}
+
+/// What to do about a number or boolean in place of a string. `--input id=123` is the usual cause.
+fn string_hint(error: &ValidationError<'_>) -> Option<String> {
+    let value = &**error.instance();
+    ((value.is_number() || value.is_boolean()) && needs_string(error)).then(|| {
+        format!(
+            "if it comes from the run's input, quote it: --input NAME='\"{value}\"', or convert it \
+             in the plan: ${{input.NAME | string}}"
+        )
+    })
+}
+
+/// Whether the value has the wrong type, and a string is allowed.
+fn needs_string(error: &ValidationError<'_>) -> bool {
+    match error.kind() {
+        Kind::Type { kind } => kinds(kind).contains("string"),
+        Kind::AnyOf { context } | Kind::OneOfNotValid { context } => {
+            context.iter().flatten().any(needs_string)
+        }
+        _ => false,
     }
 }
 
@@ -324,6 +363,22 @@ mod tests {
             &json!([]),
             "input must be an object, not an array",
         );
+    }
+
+    #[test]
+    fn explains_how_to_pass_a_number_as_a_string() {
+        let explain = |field: Value, value: Value| {
+            let schema = Schema::compile(&json!({"properties": {"id": field}})).unwrap();
+            schema.explain(&json!({ "id": value }))
+        };
+        let string = || json!({"type": "string"});
+        for field in [string(), json!({"anyOf": [string(), {"type": "null"}]})] {
+            let text = explain(field, json!(123));
+            assert!(text.contains(r#"--input NAME='"123"'"#), "{text}");
+            assert!(text.ends_with("${input.NAME | string}"), "{text}");
+        }
+        assert!(!explain(string(), json!([])).contains("--input"));
+        assert!(!explain(json!({"minimum": 2}), json!(1)).contains("--input"));
     }
 
     #[test]

@@ -20,7 +20,6 @@ use crate::secrets::GivenSecret;
 use crate::services::Services;
 use crate::term::ShardTerm;
 use crate::tool::Origin;
-use crate::tools::call;
 
 impl Sweeper {
     /// Offers an attempt whose start is durable to the workers of its tool.
@@ -77,7 +76,7 @@ impl Sweeper {
         let services = &self.services;
         let calls = run
             .running_calls()
-            .filter(|_| run.phase != Phase::Cancelling);
+            .filter(|(step, _)| run.phase != Phase::Cancelling && !run.is_in_tool_queue(*step));
         let kept: Vec<_> = calls
             .filter_map(|(step, _)| surviving(services, run, term, step))
             .collect();
@@ -286,7 +285,7 @@ fn check(
     };
     let Some((hash, _)) = fitting else {
         tool.entry.metrics.refused(Refusal::InvalidInput);
-        let error = ToolError::invalid_input(call::describe(&tool.entry, input));
+        let error = ToolError::invalid_input(tool.entry.schema().explain(input));
         return Err(services.secrets.mask_error(error));
     };
     content.fits.push((hash.clone(), true));

@@ -15,7 +15,6 @@ use super::board::{Board, unavailable};
 use super::declaration::DeclaredTool;
 use super::token::TaskId;
 use crate::services::Services;
-use crate::tools::call;
 
 /// Lets a worker call the tool once. `new_id` returns ids that no run has.
 pub(crate) async fn try_out(
@@ -31,10 +30,8 @@ pub(crate) async fn try_out(
         ))
     };
     if !tool.entry.schema().accepts(&input) {
-        return refused(ToolError::invalid_input(call::describe(
-            &tool.entry,
-            &input,
-        )));
+        let problem = tool.entry.schema().explain(&input);
+        return refused(ToolError::invalid_input(problem));
     }
     let (name, now) = (&tool.record.name, services.clock.now());
     let reason = services.board.lock().reason(name, now);

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use chitchat::transport::Transport;
 use chitchat::{ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, spawn_chitchat};
-
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Fuse, FusedFuture};
 use tokio::sync::{Notify, watch};
@@ -137,7 +136,6 @@ impl Driver {
             .await
             .map_err(|error| Error(format!("{error:#}")))?;
         let ended = Box::pin(chitchat.termination_watcher());
-
         self.running = Some(Running {
             chitchat,
             ended,
@@ -258,11 +256,9 @@ impl Driver {
         let states = others.map(|member| member.liveness);
         self.metrics.members(states.chain([Liveness::Alive]));
         log_changes(&self.shared.members.borrow().members, &members);
-        if self.shared.members.borrow().members != members {
+        if crate::send_change(&self.shared.members, Arc::new(Members { members })) {
             self.pace.hurry(now);
         }
-        let look = Arc::new(Members { members });
-        crate::send_change(&self.shared.members, look);
     }
 
     async fn meet_seeds(&mut self, found: BTreeSet<SocketAddr>) {

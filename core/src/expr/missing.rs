@@ -38,7 +38,11 @@ impl Missing {
 fn hint(path: &str, parent: &str, missing: &Segment) -> String {
     match parent.as_bytes().first() {
         Some(b'{') => {}
-        Some(b'[') => return format!("; {path} has {} items", items(parent).count()),
+        Some(b'[') => {
+            let count = items(parent).count();
+            let plural = if count == 1 { "" } else { "s" };
+            return format!("; {path} has {count} item{plural}");
+        }
         _ => return format!("; {path} is {}", kind_of(parent)),
     }
     let names: Vec<(&str, &str)> = members(parent)

@@ -178,6 +178,9 @@ pub(super) fn is_scalar(filter: &str) -> bool {
 /// The problem with a name that is not in the list of its kind.
 pub(super) fn unknown(kind: &str, name: &str, known: &[&str]) -> String {
     let hint = nearest(name, known.iter().copied());
+    if hint.is_empty() {
+        return format!("unknown {kind} \"{name}\" (known are {})", known.join(", "));
+    }
     format!("unknown {kind} \"{name}\"{hint}")
 }
 

@@ -57,6 +57,9 @@ impl Run {
             (_, input @ (Input::StepTaken { .. } | Input::StepQueued { .. })) => {
                 self.moved(input, decision)?
             }
+            (_, input @ (Input::CallQueued { .. } | Input::CallAdmitted { .. })) => {
+                self.call_moved(&input, decision)?
+            }
 
             // These look at each phase.
             (_, Input::Planning(call)) => self.planner_call(call, limits, decision)?,

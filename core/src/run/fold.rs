@@ -128,6 +128,12 @@ impl Run {
             }
             Event::ChildAccepted => self.accept_child(step),
             Event::ChildEnded(end) => self.close_child(step, end, at),
+            Event::StepWaiting { kind, text, .. } if text.is_some() && self.is_calling(step) => {
+                self.enter_tool_queue(step, *kind)
+            }
+            Event::StepTaken { lease: None, .. } if self.is_in_tool_queue(step) => {
+                self.leave_tool_queue(step)
+            }
             event => {
                 let (was_active, took_time) = (
                     self.step(step).is_some_and(StepState::is_active),
@@ -136,9 +142,10 @@ impl Run {
                 if self.memory.is_some() {
                     self.note_fresh(step, event);
                 }
+                let has_not_begun = self.has_not_begun(step);
                 self.forfeit(step, at);
                 self.leave(step);
-                self.move_step(step, attempt, event, at);
+                self.move_step((step, attempt), event, has_not_begun, at);
                 self.keep_time(step, took_time, at);
                 self.account(step, was_active, at);
             }
@@ -146,7 +153,13 @@ impl Run {
     }
 
     /// Changes a step by an event after which it stands elsewhere.
-    fn move_step(&mut self, step: StepIndex, attempt: Attempt, event: &Event, at: Timestamp) {
+    fn move_step(
+        &mut self,
+        (step, attempt): (StepIndex, Attempt),
+        event: &Event,
+        has_not_begun: bool,
+        at: Timestamp,
+    ) {
         match event {
             Event::StepStarted { input } => self.begin_step(step, attempt, input, at),
             Event::StepAttemptFailed {
@@ -188,7 +201,8 @@ impl Run {
             Event::StepKept { input, source } => self.keep(step, input, *source, at),
             Event::StepSkipped => self.finish(step, at, |state| state.skip(at)),
             Event::StepCancelled { late } => {
-                self.finish(step, at, |state| state.cancel(at));
+                let may_have_run = !has_not_begun || late.is_some();
+                self.finish(step, at, |state| state.cancel(may_have_run, at));
                 self.keep_late_output(step, late.as_ref());
             }
             Event::StepsAdded { numbers, calls } => self.add_parts(step, *numbers, calls, at),
@@ -322,7 +336,7 @@ impl Run {
     }
 
     /// Takes the step out of the list that its status put it in.
-    fn leave(&mut self, step: StepIndex) {
+    pub(super) fn leave(&mut self, step: StepIndex) {
         let Some(state) = self.steps.get_mut(step.position()) else {
             return;
         };
@@ -336,6 +350,7 @@ impl Run {
                 self.running -= 1;
                 self.outside -= usize::from(until.is_some());
                 self.queued -= usize::from(state.queued.take().is_some());
+                state.is_in_tool_queue = false;
             }
             StepStatus::Waiting => {
                 self.asking.remove(&step);

@@ -111,6 +111,13 @@ impl Run {
         self.agents.approved.contains_key(&step)
     }
 
+    /// Whether the step has failed because its approval was refused.
+    pub fn is_rejected(&self, step: StepIndex) -> bool {
+        let error = self.step(step).and_then(|state| state.error.as_ref());
+        // Groups and calls that have asked nobody can fail with this kind, too.
+        error.is_some_and(|error| error.kind == ErrorKind::Rejected) && self.wait(step).is_some()
+    }
+
     /// Whether a person has answered the question of a held call.
     pub(super) fn is_hold_answered(&self, step: StepIndex) -> bool {
         self.asking.contains_key(&step) && self.signals.sent_to(step).is_some()

@@ -75,6 +75,25 @@ pub enum Input {
         /// Why.
         kind: WaitKind,
     },
+    /// A call has been waiting in the queue of a tool of this node for a while.
+    CallQueued {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// Why.
+        kind: WaitKind,
+    },
+    /// Such a call has got its permit. If it [needs that](super::Run::needs_durable_permit), it begins only once this
+    /// is accepted and durable.
+    CallAdmitted {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// When its timeout ends.
+        until: Timestamp,
+    },
     /// Somebody has sent something to the run, or to a step that asked for it.
     Signal(Box<Signal>),
     /// The payloads that [`Effect::Load`] has asked for, each under the hash of its reference.

@@ -72,11 +72,12 @@ impl Run {
     }
 
     /// Every attempt that was running ended with the run's actor or process, but for those that
-    /// continue elsewhere.
+    /// continue elsewhere. Calls that had not begun are not lost.
     fn lose_running(&self, alone: bool, now: Timestamp, limits: &Limits, decision: &mut Decision) {
         let lost: Vec<(StepIndex, &Step, &StepState)> = self
             .running_calls()
-            .filter(|(_, state)| state.until.is_none() && state.queued.is_none())
+            .filter(|(_, state)| state.queued.is_none() || state.is_in_tool_queue)
+            .filter(|(step, state)| state.until.is_none() && !self.has_not_begun(*step))
             .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
             .collect();
         let once = |step: StepIndex| self.delivery(step) == Delivery::AtMostOnce;
@@ -84,15 +85,6 @@ impl Run {
             let age = now.since(state.attempted_at);
             alone || (state.was_lost && age <= SUSPICIOUS_AGE)
         };
-        for (step, _, state) in &lost {
-            let suspected = is_suspected(state);
-            decision.note(Event::StepAttemptLost { suspected }.of(*step, state.attempt));
-        }
-        for (step, _, state) in &lost {
-            if once(*step) {
-                decision.note(unknown(*step, state.attempt, CRASHED));
-            }
-        }
         // Inside of a loop or group such a failure may be one that the plan allows for.
         let fails_run = |(step, definition, _): &(StepIndex, &Step, &StepState)| {
             let is_own = self.graph.part_of(*step) == PartIndex(0);
@@ -103,7 +95,21 @@ impl Run {
             let may_repeat = !once(*step) && !self.part_of(*step).is_stopped;
             may_repeat && is_suspected(state) && is_poison(state, limits)
         };
-        let Some((poison, _, state)) = lost.iter().find(is_poisonous).filter(|_| !failing) else {
+        let poison = lost.iter().find(is_poisonous).filter(|_| !failing);
+        if poison.is_none() {
+            // Before a loss can stop their part.
+            self.requeue(now, limits, decision);
+        }
+        for (step, _, state) in &lost {
+            let suspected = is_suspected(state);
+            decision.note(Event::StepAttemptLost { suspected }.of(*step, state.attempt));
+        }
+        for (step, _, state) in &lost {
+            if once(*step) {
+                decision.note(unknown(*step, state.attempt, CRASHED));
+            }
+        }
+        let Some((poison, _, state)) = poison else {
             return;
         };
         let error = self.poison(*poison, state, decision);

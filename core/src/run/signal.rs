@@ -391,8 +391,6 @@ pub(super) fn rejection(by: Option<&str>, comment: Option<&str>) -> ToolError {
     let comment = comment
         .map(|comment| format!(": {comment}"))
         .unwrap_or_default();
-    ToolError::new(
-        ErrorKind::Rejected,
-        format!("rejected by {}{comment}", by.unwrap_or("somebody")),
-    )
+    let by = by.map(|by| format!(" by {by}")).unwrap_or_default();
+    ToolError::new(ErrorKind::Rejected, format!("rejected{by}{comment}"))
 }

@@ -95,8 +95,10 @@ pub struct StepState {
     pub refused_since: Option<Timestamp>,
     /// Why its tool has not taken the call yet; only readers get to know that.
     pub held_up: Option<WaitKind>,
-    /// Why no worker had taken its running attempt, once that is recorded.
+    /// Why its running attempt waits for a worker or its tool, once that is recorded.
     pub queued: Option<WaitKind>,
+    /// Whether that attempt waits in the queue of a tool of the node, and not for a worker.
+    pub is_in_tool_queue: bool,
     /// On which terms a worker has taken its last attempt, once that is recorded.
     pub lease: Option<Arc<TaskLease>>,
     /// When the step ends or continues without a call: an attempt outside the node or a group has taken
@@ -232,8 +234,9 @@ impl StepState {
         self.end(StepStatus::Skipped, at);
     }
 
-    pub(super) fn cancel(&mut self, at: Timestamp) {
-        self.is_unanswered |= self.status == StepStatus::Running;
+    /// `may_have_run` is false for a call that has not left the queue of its tool: what was unknown before still is.
+    pub(super) fn cancel(&mut self, may_have_run: bool, at: Timestamp) {
+        self.is_unanswered |= may_have_run && self.status == StepStatus::Running;
         self.end(StepStatus::Cancelled, at);
     }
 

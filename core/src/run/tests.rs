@@ -29,6 +29,7 @@ mod sizes;
 mod spans;
 mod steps;
 mod submission;
+mod tool_queue;
 mod transitions;
 mod try_now;
 mod undos;
@@ -250,8 +251,8 @@ impl Bench {
                 // Steps that have steps of their own call nothing.
                 Event::StepStarted { .. } if !self.is_call(attempt.0) => {}
                 Event::StepStarted { .. } => _ = self.out.insert(attempt),
-                // It continues outside the node.
-                Event::StepTaken { .. } => {}
+                // The attempt continues, in a queue or outside the node.
+                Event::StepTaken { .. } | Event::StepWaiting { .. } => {}
                 Event::ModelCalled(_) | Event::DeliverySet { .. } | Event::BudgetSet { .. } => {}
                 _ => _ = self.out.remove(&attempt),
             }

@@ -161,6 +161,8 @@ impl Run {
             | Input::StepReported { .. }
             | Input::StepTaken { .. }
             | Input::StepQueued { .. }
+            | Input::CallQueued { .. }
+            | Input::CallAdmitted { .. }
             | Input::Signal(_)
             | Input::Planning(_)
             | Input::Loaded(_)

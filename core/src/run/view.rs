@@ -64,6 +64,8 @@ pub struct RunView<'a> {
     waiting_for: Option<Waiting<'a>>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     unused_signals: BTreeMap<&'a str, usize>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unknown_outcomes: Vec<Address>,
     result: Option<&'a Json>,
     error: Option<&'a str>,
     reason: Option<FailureReason>,
@@ -97,6 +99,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         execution_log: ExecutionLog(run),
         waiting_for: step::run_waits_for(run, status),
         unused_signals: run.unused_signals(),
+        unknown_outcomes: Vec::from_iter(run.unknown_calls().filter_map(|step| run.address(step))),
         result: run.result.as_ref(),
         error: run.error.as_deref(),
         parent: run.parent().map(|order| order.parent),

@@ -21,7 +21,8 @@ use crate::payload::Payload;
 use crate::time::Timestamp;
 
 impl Run {
-    /// An attempt waits for a worker, or continues outside the node. What is known already has no event.
+    /// An attempt waits for a worker, or continues outside the node. What is known already has no event, and neither has
+    /// a new reason for a wait: that would wake every run that waits. Readers get the current one from the board.
     pub(super) fn moved(&self, input: Input, decision: &mut Decision) -> Result<(), Rejected> {
         let (step, attempt, is_known, event) = match input {
             Input::StepTaken {
@@ -65,7 +66,14 @@ impl Run {
             // It was to be aborted, and its report would come to nothing.
             Phase::Cancelling => decision.note(cancelled(step, attempt)),
             _ if is_known => {}
-            _ => decision.note(event.of(step, attempt)),
+            _ => {
+                let is_later = matches!(event, Event::StepTaken { lease: None, .. });
+                if is_later && self.is_in_tool_queue(step) {
+                    // The end of its actor has overtaken `CallAdmitted`. The first such event only ends the wait.
+                    decision.note(event.clone().of(step, attempt));
+                }
+                decision.note(event.of(step, attempt));
+            }
         }
         Ok(())
     }
@@ -133,7 +141,7 @@ impl Run {
             && self.unsettled.is_empty()
     }
 
-    /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers,
+    /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers or tools,
     /// since their queues are in memory; if it has children to ask; and if calls ran during its pause.
     pub fn restore_at(&self) -> Option<Timestamp> {
         let was_busy = self.is_paused() && (self.rest() == Rest::Busy || self.is_queued());
@@ -152,7 +160,7 @@ impl Run {
         }
     }
 
-    /// Shows the attempts that wait for workers as waiting, with the recorded reason. Only for readers.
+    /// Shows the attempts that wait for workers or tools as waiting, with the recorded reason. Only for readers.
     pub fn show_queued(&mut self) {
         if self.queued == 0 {
             return;

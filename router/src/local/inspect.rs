@@ -5,7 +5,7 @@ use crane_core::run::view::{ValueBudget, draw, event_view, outline_view, step_de
 use crane_core::{NodeName, RunId};
 use serde_json::{json, to_vec};
 
-use super::{Local, response};
+use super::Local;
 use crate::error::{ErrorKind, RouteError};
 use crate::inspection::Inspection;
 use crate::protocol::Response;
@@ -63,7 +63,7 @@ impl Local {
                 ))
             }
         };
-        Ok(response(&run, false, text))
+        Ok(self.response(&run, false, text))
     }
 }
 

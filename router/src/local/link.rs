@@ -25,7 +25,7 @@ impl Local {
                 text: text.into(),
                 status: view.status,
                 created: false,
-                has_calls: false,
+                has_tasks: false,
             }),
             Err(error) => Response::Refused(RouteError::internal(error)),
         })

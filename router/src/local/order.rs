@@ -41,7 +41,7 @@ fn for_program(value: &impl Serialize) -> Response {
             text: text.into(),
             status: RunStatus::Running,
             created: false,
-            has_calls: false,
+            has_tasks: false,
         }),
         Err(error) => Response::Refused(RouteError::internal(error)),
     }

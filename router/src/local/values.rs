@@ -6,7 +6,7 @@ use crane_core::run::view::{ValueBudget, without_credentials};
 use crane_core::{Json, NodeName, Run};
 use serde_json::json;
 
-use super::{Local, response};
+use super::Local;
 use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{PayloadQuery, Response, RunValue, StepQuery};
 use crate::render;
@@ -28,7 +28,7 @@ impl Local {
             )
             .await?;
         }
-        Ok(response(&run, created, render::run(&run, node.as_str())))
+        Ok(self.response(&run, created, render::run(&run, node.as_str())))
     }
 
     /// A page of its steps.
@@ -43,7 +43,7 @@ impl Local {
         };
         let (values, mut budget) = (run.shown_values_of(&steps), ValueBudget::default());
         self.runtime.payloads().show(values, &mut budget).await?;
-        Ok(response(&run, false, render::steps(&run, &steps)))
+        Ok(self.response(&run, false, render::steps(&run, &steps)))
     }
 
     /// The conversation of one of its steps.
@@ -56,7 +56,7 @@ impl Local {
         while let Some(step) = run.find(address) {
             match run.conversation(step, is_whole) {
                 Ok(Some(found)) => {
-                    return Ok(response(&run, false, Ok(json!(found).to_string().into())));
+                    return Ok(self.response(&run, false, Ok(json!(found).to_string().into())));
                 }
                 Ok(None) => break,
                 Err(missing) => run.lend(self.runtime.payloads().load(&missing).await?),
@@ -96,7 +96,7 @@ impl Local {
                 payloads.range(value, start..end).await?
             }
         };
-        Ok(response(&run, false, Ok(piece)))
+        Ok(self.response(&run, false, Ok(piece)))
     }
 }
 

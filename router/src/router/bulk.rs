@@ -1,5 +1,7 @@
 //! Bulk actions: selects the runs once, submits the run that changes them, and applies the action to each.
 
+use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 
 use crane_actors::submit::{self, Derived};
@@ -13,7 +15,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::observe::narrowed;
+use super::observe::{narrowed, wait_kind};
 use super::{Accepted, Router, run_of};
 use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{After, By, Form, Order, Request, Response, Wait};
@@ -86,6 +88,38 @@ impl Router {
             let found: Vec<_> = found.buffered(limits::PARALLEL_READS).try_collect().await?;
             selected.extend(found.into_iter().flatten());
         }
+    }
+
+    /// Counts the runs that `order` has selected by the kind of their wait. Its work is bounded like that of a search,
+    /// so it also returns how many runs it has not read.
+    pub async fn count_waits(
+        &self,
+        order: &BulkOrder,
+        runs: &[(RunId, Seq)],
+    ) -> (BTreeMap<String, usize>, usize) {
+        let statuses = &order.filter.statuses;
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        if !statuses.is_empty() && statuses.iter().all(|status| status.is_ended()) {
+            return (counts, 0);
+        }
+        let until = tokio::time::Instant::now() + limits::SEARCH_TIME;
+        let ids: Vec<RunId> = runs.iter().map(|(id, _)| *id).collect();
+        let reads = stream::iter(ids).map(|id| self.summary(id));
+        let reads = reads.take(limits::COUNTED_RUNS);
+        let mut reads = pin!(reads.buffered(limits::PARALLEL_READS));
+        let mut unread = runs.len();
+        while tokio::time::Instant::now() < until
+            && let Some(read) = reads.next().await
+        {
+            // Runs in memory are read without a pause.
+            tokio::task::yield_now().await;
+            let Ok(summary) = read else { continue };
+            unread -= 1;
+            if let Some(kind) = summary.as_deref().and_then(wait_kind) {
+                *counts.entry(kind.as_str().to_owned()).or_default() += 1;
+            }
+        }
+        (counts, unread)
     }
 
     /// Submits the run that applies the action, if `expect` runs match. `wait` as in [`Router::route_submit`].

@@ -1,6 +1,6 @@
 //! Lists by the status that readers see.
 //!
-//! A run whose calls all wait for a breaker, a permit or a worker is `waiting`, but only its node knows that: in the
+//! A run whose calls all wait for workers is `waiting`, but for the first seconds only its node knows that: in the
 //! store it is `running`. A list of just one of these two statuses moves such runs to where they belong.
 
 use std::cmp::Reverse;

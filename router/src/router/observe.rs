@@ -6,10 +6,12 @@
 use std::pin::pin;
 
 use bytes::Bytes;
+use crane_core::event::WaitKind;
 use crane_core::run::view::Search;
 use crane_core::{RunId, RunStatus, limits};
 use crane_store::{Filter, Page};
 use futures_util::{StreamExt as _, stream};
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::Router;
@@ -39,13 +41,29 @@ impl Router {
     pub async fn matching(&self, id: RunId, search: &Search) -> Result<Option<Bytes>, RouteError> {
         // Runs in memory are read without a pause, and callers read thousands.
         tokio::task::yield_now().await;
-        match self.inspect(id, Inspection::Match(search.clone())).await {
-            Ok(summary) => Ok(Some(summary).filter(|summary| !summary.is_empty())),
+        match self.read_matching(id, search).await {
             Err(error) if matches!(error.kind, ErrorKind::NotFound | ErrorKind::Damaged) => {
                 Ok(None)
             }
-            Err(error) => Err(error),
+            read => read,
         }
+    }
+
+    async fn read_matching(&self, id: RunId, search: &Search) -> Result<Option<Bytes>, RouteError> {
+        // The owner renders the summary of a run with tasks. A match comes from the store, whose reason may be old.
+        let mut of_owner = None;
+        if !search.waiting_for.is_empty() {
+            of_owner = self.summary(id).await?;
+            let kind = of_owner.as_deref().and_then(wait_kind);
+            if kind.is_none_or(|kind| !search.waiting_for.contains(&kind)) {
+                return Ok(None);
+            }
+        }
+        let summary = self.inspect(id, Inspection::Match(search.clone())).await?;
+        if summary.is_empty() {
+            return Ok(None);
+        }
+        Ok(of_owner.or(Some(summary)))
     }
 
     /// A page of the runs that match. If not all runs were read, also the run behind which to continue; the total is a
@@ -115,12 +133,20 @@ impl Router {
     }
 }
 
+/// What a run waits for, according to the JSON of its summary.
+pub(super) fn wait_kind(summary: &[u8]) -> Option<WaitKind> {
+    let mut summary: Value = serde_json::from_slice(summary).ok()?;
+    serde_json::from_value(summary.pointer_mut("/waiting_for/kind")?.take()).ok()
+}
+
 /// Limits a filter to the statuses that the search can find, since these have an index.
 pub(super) fn narrowed(mut filter: Filter, search: &Search) -> Filter {
     if filter.statuses.is_empty() {
         if search.paused == Some(true) {
             filter.statuses = vec![RunStatus::Waiting];
-        } else if search.retrying == Some(true) {
+        } else if search.waiting_for.contains(&WaitKind::Concurrency) {
+            filter.statuses = vec![RunStatus::Pending, RunStatus::Running, RunStatus::Waiting];
+        } else if search.retrying == Some(true) || !search.waiting_for.is_empty() {
             filter.statuses = vec![RunStatus::Running, RunStatus::Waiting];
         }
     }

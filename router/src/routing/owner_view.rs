@@ -1,5 +1,5 @@
-//! Reads of a run with calls in progress. Only its owner knows which of them wait for their tools, so other nodes ask
-//! it. They ask once and briefly: the stored run is a valid response, too.
+//! Reads of a run with tasks of workers. The journal has only the first reason for which a task waits, and only the owner
+//! knows the current one, so other nodes ask it. They ask once and briefly: the stored run is a valid response, too.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -42,7 +42,7 @@ pub(super) fn may_differ(request: &Request, stored: &Response) -> bool {
         Request::Load(_) | Request::Summarize | Request::Steps(_) => true,
         _ => false,
     };
-    shows_steps && matches!(stored, Response::Run(rendered) if rendered.has_calls)
+    shows_steps && matches!(stored, Response::Run(rendered) if rendered.has_tasks)
 }
 
 impl Routing {

@@ -147,9 +147,9 @@ async fn gives_up_when_two_nodes_name_each_other_as_owner() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shows_the_owners_view_when_a_run_has_calls() {
+async fn shows_the_owners_view_when_a_run_has_tasks() {
     let (world, nodes) = world();
-    world.stores().runs.get_mut(&run()).unwrap().has_calls = true;
+    world.stores().runs.get_mut(&run()).unwrap().has_tasks = true;
     let steps = Request::Steps(Box::default());
     for node in &nodes {
         for request in [&Request::load(), &Request::Summarize, &steps] {
@@ -162,7 +162,7 @@ async fn shows_the_owners_view_when_a_run_has_calls() {
 #[tokio::test(start_paused = true)]
 async fn shows_the_stored_run_when_its_owner_does_not_respond() {
     let (world, [a, _, _]) = world();
-    world.stores().runs.get_mut(&run()).unwrap().has_calls = true;
+    world.stores().runs.get_mut(&run()).unwrap().has_tasks = true;
     let (load, start) = (Request::load(), Instant::now());
     world.fault("b", Fault::Busy);
     world.fault("b", Fault::Silence);

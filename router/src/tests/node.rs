@@ -44,14 +44,14 @@ impl FakeNode {
                 text: Bytes::from(format!(
                     "{id} {} {} at {node}",
                     run.events,
-                    match run.has_calls && self.owns(id) {
+                    match run.has_tasks && self.owns(id) {
                         true => "waiting",
                         false => run.status.as_str(),
                     }
                 )),
                 status: run.status,
                 created,
-                has_calls: run.has_calls,
+                has_tasks: run.has_tasks,
             }),
         }
     }
@@ -71,7 +71,7 @@ impl FakeNode {
                     events: 1,
                     status: RunStatus::Running,
                     body: body.clone(),
-                    has_calls: false,
+                    has_tasks: false,
                 }
             });
             assert_eq!(run.body, body, "the same id came with another run");

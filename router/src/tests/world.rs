@@ -17,8 +17,8 @@ pub(crate) struct FakeRun {
     pub(crate) events: u64,
     pub(crate) status: RunStatus,
     pub(crate) body: String,
-    /// Whether it has calls in progress. Its owner shows them as waiting.
-    pub(crate) has_calls: bool,
+    /// Whether it has tasks of workers. Its owner shows them as waiting.
+    pub(crate) has_tasks: bool,
 }
 
 /// What the store contains.
@@ -78,7 +78,7 @@ impl World {
             events: 1,
             status: RunStatus::Running,
             body: String::new(),
-            has_calls: false,
+            has_tasks: false,
         };
         self.stores().runs.insert(run, fake);
         self.notify();

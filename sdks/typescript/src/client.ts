@@ -72,6 +72,8 @@ export interface BulkFilter {
   tool?: string
   retrying?: boolean
   paused?: boolean
+  /** Kinds of waits, such as `breaker`. */
+  waiting_for?: string | string[]
   parent?: string
 }
 

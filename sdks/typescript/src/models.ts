@@ -38,6 +38,12 @@ export interface components {
             count: number;
             /** @description The newest of them. */
             examples: string[];
+            /** @description How many of them were not read for `waiting_for`, since they are too many or a read failed; left out if all were. */
+            unread?: number | null;
+            /** @description How many of them wait, by the kind of their wait; left out if none does. */
+            waiting_for?: {
+                [key: string]: number;
+            };
         };
         /** @description A durable fact about a run. */
         Event: {
@@ -562,6 +568,8 @@ export interface components {
             /** @description Its status. */
             status: components["schemas"]["RunStatus"];
             undo?: components["schemas"]["UndoCounts"] | null;
+            /** @description The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some. */
+            unknown_outcomes?: string[];
             /** @description The number of signals that no wait has taken, by name, if there are any. */
             unused_signals?: {
                 [key: string]: number;
@@ -655,6 +663,8 @@ export interface components {
             /** @description Steps by status. */
             steps: components["schemas"]["StepCounts"];
             undo?: components["schemas"]["UndoCounts"] | null;
+            /** @description The number of calls whose outcome is unknown, if there are any. A completed run can have some. */
+            unknown_outcome_count?: number | null;
             waiting_for?: components["schemas"]["Waiting"] | null;
         };
         /** @description The schedule of a stored plan. Its times are RFC 3339 in its zone. */
@@ -797,6 +807,11 @@ export interface components {
         WaitKind: string;
         /** @description What a step or a run waits for. */
         Waiting: {
+            /**
+             * Format: date-time
+             * @description When a step that waits for its tool fails if the tool still refuses it.
+             */
+            gives_up_at?: string;
             /** @description The kind, such as `approval`. Later versions may add kinds. */
             kind: components["schemas"]["WaitKind"];
             /**

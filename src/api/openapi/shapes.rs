@@ -10,6 +10,7 @@ pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize)
     add_new_run(schemas, prompt_chars);
     schemas["StatusFilter"] = one_of_or_empty(RunStatus::ALL.map(RunStatus::as_str));
     schemas["WaitFilter"] = one_of_or_empty(WaitKind::ANSWERABLE.map(WaitKind::as_str));
+    schemas["WaitingForFilter"] = one_of_or_empty(WaitKind::ALL.map(WaitKind::as_str));
     schemas["StepStatusFilter"] = one_of_or_empty(StepStatus::ALL.map(StepStatus::as_str));
     schemas["BulkRequest"]["properties"]["action"]["enum"] =
         json!(crane_core::bulk::BulkAction::ALL);

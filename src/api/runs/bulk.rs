@@ -7,7 +7,7 @@ use axum::response::Response;
 use crane_api_types::{BulkPreview, BulkRequest, Run};
 use crane_core::plan::Finding;
 use crane_core::{RunId, Seq, limits};
-use crane_router::BulkOrder;
+use crane_router::{BulkOrder, Router};
 use serde_json::Value;
 use utoipa::ToSchema;
 
@@ -20,7 +20,16 @@ use crate::token::Caller;
 
 /// The parameters of `GET /runs` that select runs. Any other name is refused: a slip must not select more runs.
 const FILTERS: &[&str] = &[
-    "status", "label", "since", "until", "text", "tool", "retrying", "paused", "parent",
+    "status",
+    "label",
+    "since",
+    "until",
+    "text",
+    "tool",
+    "retrying",
+    "paused",
+    "waiting_for",
+    "parent",
 ];
 
 /// A run; with `preview` the runs that match.
@@ -83,21 +92,29 @@ pub(super) async fn post_bulk(
             Box::pin(router.bulk(order, expect, wait.map(|wait| api.wait(wait)))).await?;
         return Ok(respond(accepted, StatusCode::ACCEPTED));
     }
-    let preview = bulk_preview(&router.select(&order).await?);
+    let selected = router.select(&order).await?;
     match is_preview {
-        true => answer::json(StatusCode::OK, &preview),
+        true => answer::json(
+            StatusCode::OK,
+            &bulk_preview(router, &order, &selected).await,
+        ),
         false => Err(invalid(
             "expect",
             format!(
                 "is missing; give the number of runs that must match, which is {} now",
-                preview.count
+                selected.len()
             ),
         )),
     }
 }
 
 /// The preview of these selected runs.
-pub(crate) fn bulk_preview(runs: &[(RunId, Seq)]) -> BulkPreview {
+pub(crate) async fn bulk_preview(
+    router: &Router,
+    order: &BulkOrder,
+    runs: &[(RunId, Seq)],
+) -> BulkPreview {
+    let (waiting_for, unread) = Box::pin(router.count_waits(order, runs)).await;
     BulkPreview {
         count: runs.len(),
         examples: runs
@@ -105,6 +122,8 @@ pub(crate) fn bulk_preview(runs: &[(RunId, Seq)]) -> BulkPreview {
             .take(limits::BULK_EXAMPLES)
             .map(|(id, _)| *id)
             .collect(),
+        waiting_for,
+        unread: (unread > 0).then_some(unread),
     }
 }
 

@@ -6,6 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::HeaderValue;
 use axum::response::Response;
 use bytes::Bytes;
+use crane_core::event::WaitKind;
 use crane_core::run::view::{Lineage, Search, ValueBudget};
 use crane_core::{RunId, RunStatus, Timestamp};
 use crane_router::render;
@@ -18,8 +19,8 @@ use crate::api::{answer, models, query};
 
 /// Lists runs, newest first.
 ///
-/// With `text`, `tool`, `retrying` or `paused` a request reads a bounded number of runs. If it has not read all, the response has
-/// `x-next`, the page may be short or empty, and the total is a lower bound.
+/// With `text`, `tool`, `retrying`, `paused` or `waiting_for` a request reads a bounded number of runs. If it has not read all,
+/// the response has `x-next`, the page may be short or empty, and the total is a lower bound.
 #[utoipa::path(
     get, path = "/runs", tag = "runs", operation_id = "list_runs",
     params(
@@ -47,6 +48,8 @@ use crate::api::{answer, models, query};
         ("retrying" = Option<bool>, Query,
             description = "Only runs with (or without) a step that has had a failed attempt and has not ended"),
         ("paused" = Option<bool>, Query, description = "Only runs that are (or are not) paused"),
+        ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query,
+            description = "Only runs whose `waiting_for` has this kind; if repeated, any of them. An empty value means any run"),
     ),
     responses(
         (status = NOT_FOUND, body = crane_api_types::ApiError, description = "The run that `before` names was removed"),
@@ -148,7 +151,7 @@ struct Asked {
 fn read(query: &str) -> Result<Asked, ApiError> {
     let (mut limit, mut offset, mut before) = (None, None, None);
     let (mut since, mut until, mut view) = (None, None, None);
-    let mut filter = Filter::default();
+    let (mut filter, mut waiting_for) = (Filter::default(), Vec::new());
     for (name, value) in query::pairs(query)? {
         match name.as_str() {
             "limit" => query::once(&mut limit, "limit", value)?,
@@ -160,6 +163,11 @@ fn read(query: &str) -> Result<Asked, ApiError> {
             "status" => {
                 for status in value.split(',').filter(|status| !status.is_empty()) {
                     filter.statuses.push(known_status(status)?);
+                }
+            }
+            "waiting_for" => {
+                for kind in value.split(',').filter(|kind| !kind.is_empty()) {
+                    waiting_for.push(known_wait(kind)?);
                 }
             }
             "label" => query::label(&mut filter.labels, &value)?,
@@ -191,6 +199,7 @@ fn read(query: &str) -> Result<Asked, ApiError> {
             tool: tool.filter(|tool| !tool.is_empty()),
             retrying: query::flag("retrying", retrying)?,
             paused: query::flag("paused", paused)?,
+            waiting_for,
             ..Search::default()
         },
         filter,
@@ -245,6 +254,13 @@ fn known_status(text: &str) -> Result<RunStatus, ApiError> {
     })
 }
 
+fn known_wait(text: &str) -> Result<WaitKind, ApiError> {
+    serde_json::from_value(text.into()).map_err(|_| {
+        let names = WaitKind::ALL.map(WaitKind::as_str).join(", ");
+        ApiError::parameter("waiting_for", format!("must be one of {names}"))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -282,6 +298,7 @@ mod tests {
             ("offset=9223372036854775808", "offset"),
             ("status=done", "status"),
             ("status=failed,done", "status"),
+            ("waiting_for=breaker,lunch", "waiting_for"),
             ("label=team", "label"),
             ("label==red", "label"),
             ("label=", "label"),

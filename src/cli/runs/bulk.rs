@@ -5,6 +5,7 @@ mod examples;
 use clap::Args;
 use crane_api_types::{BulkPreview, BulkRequest};
 use crane_core::bulk::BulkAction;
+use crane_core::event::WaitKind;
 use crane_core::{RunId, RunStatus, Seq, Timestamp};
 use crane_router::{BulkOrder, ErrorKind, RouteError};
 use serde_json::{Value, json};
@@ -85,6 +86,11 @@ struct Conditions {
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     paused: bool,
+
+    /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = super::wait_kind)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    waiting_for: Vec<WaitKind>,
 }
 
 fn action(text: &str) -> Result<BulkAction, String> {
@@ -94,6 +100,17 @@ fn action(text: &str) -> Result<BulkAction, String> {
             BulkAction::ALL.map(BulkAction::as_str).join(", ")
         )
     })
+}
+
+/// How many of the selected runs wait for what, if any waits or was not read.
+fn wait_counts(preview: &BulkPreview) -> Option<String> {
+    let counts = preview.waiting_for.iter();
+    let counts = counts.map(|(kind, count)| format!("{count} for {kind}"));
+    let unread = preview
+        .unread
+        .map(|count| format!("unknown for {}", counted(count, "run")));
+    let parts: Vec<String> = counts.chain(unread).collect();
+    (!parts.is_empty()).then(|| format!("waiting: {}", parts.join(", ")))
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
@@ -141,7 +158,7 @@ impl Arguments {
         };
         let selected = node.router().select(&order).await.map_err(refused)?;
         let Some(expect) = self.expect else {
-            let preview = bulk_preview(&selected);
+            let preview = bulk_preview(node.router(), &order, &selected).await;
             let rows = examples::here(self.shown(&preview), node).await;
             return self.print_count(&preview, rows);
         };
@@ -206,7 +223,12 @@ impl Arguments {
             }
             Shape::Json => output::print_json(preview)?,
             Shape::Text => {
-                super::print_lines([matches].into_iter().chain(examples::table(rows, count)))?
+                let lines = [
+                    Some(matches),
+                    wait_counts(preview),
+                    examples::table(rows, count),
+                ];
+                super::print_lines(lines.into_iter().flatten())?;
             }
         }
         Ok(0)

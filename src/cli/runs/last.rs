@@ -6,16 +6,17 @@
 //! | one | that run; refused while a newer run could be meant that has not asked yet |
 //! | several | refused |
 
-use crane_client::{Client, OpenWait, RunQuery, WaitQuery};
+use crane_client::{Client, OpenWait, RunQuery, WaitPage, WaitQuery};
+use crane_core::event::WaitKind;
 use crane_core::limits::PAGE_RUNS;
 use crane_core::run::view::Lineage;
 use crane_core::{RunId, RunStatus};
-use crane_router::WaitQuery as LocalQuery;
 use crane_store::{Filter, Page};
 
 use super::send::Sending;
 use super::{local, remote};
 use crate::cli::failure::Failure;
+use crate::cli::waits::{local_page, local_query};
 use crate::node::Node;
 use crate::output::one_line;
 
@@ -32,26 +33,8 @@ pub(super) async fn in_data(node: &Node, sending: &Sending) -> Result<RunId, Fai
     let Some(kind) = sending.kind_for_last() else {
         return local::find(node, &sending.run).await;
     };
-    let (mut waits, mut before) = (Vec::new(), None);
-    loop {
-        let query = LocalQuery {
-            kinds: vec![kind],
-            labels: Vec::new(),
-            limit: PAGE_RUNS,
-            before,
-        };
-        let page = node.router().waits(query).await;
-        let page = page.map_err(|error| Failure::failed(error.to_string()))?;
-        for wait in &page.waits {
-            let wait = serde_json::from_str(wait.get());
-            let wait = wait.map_err(|error| Failure::failed(error.to_string()))?;
-            add(&mut waits, wait, sending);
-        }
-        before = page.next;
-        if before.is_none() || waits.len() > NAMED {
-            break;
-        }
-    }
+    let page = async |query: WaitQuery| local_page(node, local_query(query)?).await;
+    let waits = fitting_waits(kind, sending, page).await?;
     let filter = Filter {
         statuses: MAY_ASK.to_vec(),
         lineage: Lineage::TopLevel,
@@ -74,22 +57,8 @@ pub(super) async fn at_server(client: &Client, sending: &Sending) -> Result<RunI
     let Some(kind) = sending.kind_for_last() else {
         return remote::find(client, &sending.run).await;
     };
-    let mut query = WaitQuery {
-        kinds: vec![kind],
-        limit: PAGE_RUNS,
-        ..WaitQuery::default()
-    };
-    let mut waits = Vec::new();
-    loop {
-        let page = client.waits(&query).await?;
-        for wait in page.waits {
-            add(&mut waits, wait, sending);
-        }
-        query.before = page.next;
-        if query.before.is_none() || waits.len() > NAMED {
-            break;
-        }
-    }
+    let page = async |query: WaitQuery| client.waits(&query).await.map_err(Failure::from);
+    let waits = fitting_waits(kind, sending, page).await?;
     let query = RunQuery {
         statuses: MAY_ASK.to_vec(),
         limit: 1,
@@ -107,11 +76,27 @@ pub(super) async fn at_server(client: &Client, sending: &Sending) -> Result<RunI
     }
 }
 
-/// Keeps the first wait of each run that the message fits. The waits of a run are listed together.
-fn add(waits: &mut Vec<OpenWait>, wait: OpenWait, sending: &Sending) {
-    let is_new = waits.last().is_none_or(|last| last.run_id != wait.run_id);
-    if is_new && sending.fits(&wait) {
-        waits.push(wait);
+/// The first wait of each run that the message fits, until there are more than [`NAMED`]. `page` reads the list.
+async fn fitting_waits(
+    kind: WaitKind,
+    sending: &Sending,
+    page: impl AsyncFn(WaitQuery) -> Result<WaitPage, Failure>,
+) -> Result<Vec<OpenWait>, Failure> {
+    let mut query = WaitQuery {
+        kinds: vec![kind],
+        limit: PAGE_RUNS,
+        ..WaitQuery::default()
+    };
+    let mut waits: Vec<OpenWait> = Vec::new();
+    loop {
+        let read = page(query.clone()).await?;
+        waits.extend(read.waits.into_iter().filter(|wait| sending.fits(wait)));
+        // The waits of a run are listed together.
+        waits.dedup_by_key(|wait| wait.run_id);
+        query.before = read.next;
+        if query.before.is_none() || waits.len() > NAMED {
+            return Ok(waits);
+        }
     }
 }
 

@@ -1,11 +1,12 @@
 //! `crane runs list`: its arguments, and how a page of runs is printed.
 
 use clap::Args;
+use crane_core::event::WaitKind;
 use crane_core::{RunId, RunStatus, Timestamp};
 use serde_json::value::RawValue;
 
 use super::show::{self, Row};
-use super::{Reference, local, print_lines, remote, status, time};
+use super::{Reference, local, print_lines, remote, status, time, wait_kind};
 use crate::cli::failure::Failure;
 use crate::cli::format::Format;
 use crate::cli::remote::{Found, Place};
@@ -33,6 +34,10 @@ pub(crate) struct List {
     /// Only runs that are paused
     #[arg(long)]
     pub(super) paused: bool,
+
+    /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = wait_kind)]
+    pub(super) waiting_for: Vec<WaitKind>,
 
     /// Only the child runs of this run, which are left out otherwise
     #[arg(long, value_name = "ID")]

@@ -103,6 +103,7 @@ async fn search(
         tool: arguments.tool.clone().filter(|tool| !tool.is_empty()),
         text: arguments.text.clone().filter(|text| !text.is_empty()),
         paused: arguments.paused.then_some(true),
+        waiting_for: arguments.waiting_for.clone(),
         ..Search::default()
     };
     if search == Search::default() {

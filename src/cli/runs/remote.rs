@@ -29,6 +29,7 @@ pub(super) async fn list(arguments: &List, client: &Client) -> Result<Listing, F
         tool: arguments.tool.clone(),
         text: arguments.text.clone(),
         paused: arguments.paused,
+        waiting_for: arguments.waiting_for.clone(),
         limit: usize::from(arguments.limit),
         offset: arguments.offset,
         before: arguments.before,
@@ -300,7 +301,7 @@ pub(super) async fn watch(run: &Reference, shape: Shape, remote: &Remote) -> Res
         screen.joins(&run);
         if !run.status().is_ended() {
             let following = watch::remote_to_the_end(client, id, run.seq, Some(&screen));
-            run = screen.attend_server(remote, Box::pin(following)).await?;
+            run = screen.watch_server(remote, Box::pin(following)).await?;
         }
         drop(screen);
         watch::report(&run, &node, shape, &remote.option)

@@ -12,7 +12,7 @@ use crane_core::{Json, Run, RunId, RunStatus, StepIndex, StepStatus, Timestamp};
 use serde_json::Value;
 
 use super::waiting;
-use crate::cli::watch;
+use crate::cli::{waits, watch};
 use crate::output::{COLORS, Table, duration, fitted, one_line, seconds, spending};
 
 pub(super) use events::{EventPrinter, events, seq};
@@ -20,6 +20,9 @@ pub(super) use step::print_step;
 
 /// Longest goal or payload, and longest error in a table, in characters.
 const CELL_CHARS: usize = 100;
+
+/// Longest description of a wait in a list, in characters.
+const WAIT_CHARS: usize = 28;
 
 /// Steps inside of one group or loop that a table shows.
 const INNER_STEPS: usize = 20;
@@ -31,8 +34,11 @@ pub(super) struct Row {
     status: RunStatus,
     /// Steps that are completed or skipped, and steps in all.
     steps: (usize, usize),
+    /// Calls whose outcome is unknown.
+    unknown: usize,
     created_at: Timestamp,
     completed_at: Option<Timestamp>,
+    waiting_for: Option<api::Waiting>,
     goal: String,
 }
 
@@ -46,12 +52,15 @@ impl Row {
             .iter()
             .take(own)
             .filter(|step| is_done(step.status));
+        let summary = serde_json::to_value(view::summary_view(run, status, "")).unwrap_or_default();
         Self {
             id: run.id,
             status,
             steps: (done.count(), own),
+            unknown: run.unknown_calls().count(),
             created_at: run.created_at,
             completed_at: run.completed_at,
+            waiting_for: serde_json::from_value(summary["waiting_for"].clone()).ok(),
             goal: goal(run),
         }
     }
@@ -68,8 +77,10 @@ impl From<api::RunSummary> for Row {
             id: run.run_id,
             status: run.status,
             steps: (done, all),
+            unknown: run.unknown_outcome_count.unwrap_or_default(),
             created_at: run.created_at,
             completed_at: run.completed_at,
+            waiting_for: run.waiting_for,
             goal: goal_or_error(&run.goal, run.error.as_deref()),
         }
     }
@@ -85,20 +96,39 @@ fn goal_or_error(goal: &str, error: Option<&str>) -> String {
 
 /// Several runs, a line each.
 pub(super) fn list(rows: &[Row]) -> String {
-    let columns = ["RUN", "STATUS", "STEPS", "CREATED", "TOOK", "GOAL"];
+    let columns = [
+        "RUN",
+        "STATUS",
+        "STEPS",
+        "CREATED",
+        "TOOK",
+        "WAITS FOR",
+        "GOAL",
+    ];
     let mut table = Table::new(columns).optional(&["TOOK", "CREATED"]);
     for row in rows {
         let (done, all) = row.steps;
+        let wait = row.waiting_for.as_ref().map(waits::reason);
         table.row([
             row.id.to_string(),
-            COLORS.run(row.status),
+            COLORS.run(row.status) + &unknown_outcomes(row.unknown),
             format!("{done}/{all}"),
             seconds(row.created_at),
             took(row.created_at, row.completed_at),
+            one_line(&wait.unwrap_or_default(), WAIT_CHARS),
             one_line(&row.goal, CELL_CHARS),
         ]);
     }
+    table.remove_if_empty("WAITS FOR");
     table.render()
+}
+
+/// What a list adds to the status of a run with so many calls whose outcome is unknown.
+fn unknown_outcomes(count: usize) -> String {
+    match count {
+        0 => String::new(),
+        count => format!(", {} unknown", crate::output::counted(count, "outcome")),
+    }
 }
 
 fn took(created_at: Timestamp, completed_at: Option<Timestamp>) -> String {
@@ -183,12 +213,15 @@ pub(super) fn run(run: &Run) -> String {
 
 /// The table of the steps, what it has cut short, and the tables of models.
 fn steps(run: &Run) -> Vec<String> {
-    let table = step_table(run);
+    let (table, listed) = step_table(run);
+    let cut = table.cut_rows().into_iter().map(|row| listed[row]);
+    let questions = waiting::questions(run, cut);
+    let table = table.render();
     let errors = waiting::cut_errors(run, &table);
-    let questions = waiting::cut_questions(run, &table);
     let mut lines = vec![String::new(), table];
     lines.extend(questions);
     lines.extend(errors);
+    lines.extend(waiting::deadline(run));
     lines.extend(models::tables(run).map(|table| format!("\n{table}")));
     lines
 }
@@ -272,7 +305,8 @@ fn listed_steps(run: &Run, own: usize) -> Vec<StepIndex> {
     listed
 }
 
-fn step_table(run: &Run) -> String {
+/// The table of the steps, and the step of each row.
+fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
     let columns = [
         "STEP",
         "TOOL",
@@ -281,11 +315,12 @@ fn step_table(run: &Run) -> String {
         "TOOK",
         "OUTPUT OR ERROR",
     ];
-    let mut table = Table::new(columns).optional(&["ATTEMPTS", "TOOL", "TOOK"]);
-    let Some(plan) = run.plan.as_deref() else {
-        return table.render();
-    };
-    for index in listed_steps(run, plan.root.steps.len()) {
+    let mut table = Table::new(columns)
+        .optional(&["ATTEMPTS", "TOOL", "TOOK"])
+        .cut_at(CELL_CHARS);
+    let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
+    let mut listed = Vec::new();
+    for index in listed_steps(run, own) {
         let (Some(step), Some(state), Some(address)) =
             (run.definition(index), run.step(index), run.address(index))
         else {
@@ -293,6 +328,11 @@ fn step_table(run: &Run) -> String {
         };
         // From the start of the first attempt, with all pauses.
         let took = match (state.started_at, state.completed_at) {
+            (Some(started), Some(completed))
+                if run.is_call_approved(index) && !run.is_kept(index) =>
+            {
+                format!("{} incl. approval", duration(completed.since(started)))
+            }
             (Some(started), Some(completed)) => duration(completed.since(started)),
             _ => String::new(),
         };
@@ -303,14 +343,16 @@ fn step_table(run: &Run) -> String {
             match state.status {
                 _ if run.is_undone(index) => COLORS.warn("undone"),
                 StepStatus::Completed if run.is_kept(index) => COLORS.dim("kept"),
+                StepStatus::Failed => COLORS.failed_step(run, index),
                 status => COLORS.step(status),
             },
             state.attempt.to_string(),
             took,
             outcome(run, index, step, state),
         ]);
+        listed.push(index);
     }
-    table.render()
+    (table, listed)
 }
 
 /// The output or error of a step, or else what it waits for or how far it is.
@@ -318,17 +360,11 @@ fn outcome(run: &Run, index: StepIndex, step: &Step, state: &StepState) -> Strin
     match (run.output(index), &state.error) {
         (Some(output), _) => payload(output),
         (None, _) if state.held_up.is_some() => waiting::reason(state).unwrap_or_default(),
-        (None, Some(error)) => one_line(&error.message, CELL_CHARS),
+        (None, Some(error)) => error.message.to_string(),
         (None, None) if state.status == StepStatus::Waiting => {
             let child = run.child(index).map(|child| format!("child run {child}"));
-            one_line(
-                state
-                    .question
-                    .as_deref()
-                    .or(child.as_deref())
-                    .unwrap_or_default(),
-                CELL_CHARS,
-            )
+            let question = state.question.as_deref().map(str::to_owned);
+            question.or(child).unwrap_or_default()
         }
         (None, None) => match LoopProgress::of(run, index).filter(|_| step.repeat.is_some()) {
             Some(LoopProgress {

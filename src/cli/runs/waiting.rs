@@ -9,7 +9,7 @@ use crane_core::event::WaitKind;
 use crane_core::limits::PAGE_RUNS;
 use crane_core::plan::nearest;
 use crane_core::run::StepState;
-use crane_core::{Run, RunId, RunStatus, StepStatus};
+use crane_core::{Run, RunId, RunStatus, StepIndex, StepStatus};
 
 use crate::cli::remote::Remote;
 use crate::cli::watch;
@@ -63,14 +63,20 @@ pub(super) fn reason(state: &StepState) -> Option<String> {
     Some(format!("{}{meaning}", kind.as_str()))
 }
 
-/// The questions that `table` has cut, each whole, since a person decides by them.
-pub(super) fn cut_questions(run: &Run, table: &str) -> Vec<String> {
-    let questions = table.lines().filter_map(|row| {
-        let address = row.split_whitespace().next()?;
-        let state = run.step(run.find(address)?)?;
+/// The first time at which a step gives up waiting for its tool.
+pub(super) fn deadline(run: &Run) -> Option<String> {
+    let deadlines = watch::steps(run).filter_map(|step| Some((run.gives_up_at(step)?, step)));
+    let (at, step) = deadlines.min()?;
+    let address = run.address(step)?;
+    Some(format!("\n{address} waits for its tool until {at} at most"))
+}
+
+/// The open questions of these steps, each whole, since a person decides by them.
+pub(super) fn questions(run: &Run, steps: impl Iterator<Item = StepIndex>) -> Vec<String> {
+    let questions = steps.filter_map(|step| {
+        let (address, state) = (run.address(step)?, run.step(step)?);
         let question = one_line(state.question.as_deref()?, usize::MAX);
-        let is_cut = state.status == StepStatus::Waiting && !row.ends_with(&question);
-        (is_cut && row.ends_with('…')).then(|| format!("\n{address} asks: {question}"))
+        (state.status == StepStatus::Waiting).then(|| format!("\n{address} asks: {question}"))
     });
     questions.collect()
 }

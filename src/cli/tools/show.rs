@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use crane_api_types::{Breaker, LastError, Tool};
 use crane_core::breaker::Mode;
+use serde_json::Value;
 
 use crate::output::{self, Table};
+
+/// Longest line about a field of an input, in characters.
+const FIELD_CHARS: usize = 100;
 
 /// Several tools, a line each.
 pub(super) fn list(tools: &[Tool]) -> String {
@@ -41,7 +45,7 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
         lines.push(format!("             {at} {from} -> {to}: {reason}"));
     }
     let scope = node.map_or_else(String::new, |node| {
-        format!(" on {node}; each node has its own calls and breakers")
+        format!(" on {node}; each node has its own calls and breakers, and `crane cluster status` has the total")
     });
     lines.push(format!(
         "calls        {}{scope}",
@@ -61,10 +65,38 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
             lines.push(format!("             {at} {message}"));
         }
     }
-    lines.push("input".to_owned());
-    let schema = serde_json::to_string_pretty(&tool.input_schema).unwrap_or_default();
-    lines.extend(schema.lines().map(|line| format!("  {line}")));
+    for (position, line) in fields(&tool.input_schema).into_iter().enumerate() {
+        let title = if position == 0 { "input" } else { "" };
+        lines.push(output::fitted(&format!("{title:13}{line}")));
+    }
     lines.join("\n")
+}
+
+/// A line for each field of an input, the required ones first, and a last line on where the rest is.
+fn fields(schema: &Value) -> Vec<String> {
+    let required = schema["required"].as_array().map_or(&[][..], Vec::as_slice);
+    let is_required = |name: &str| required.iter().any(|one| one.as_str() == Some(name));
+    let mut fields = Vec::from_iter(schema["properties"].as_object().into_iter().flatten());
+    fields.sort_by_key(|(name, _)| !is_required(name));
+    let describe = |(name, field): (&String, &Value)| {
+        let types = match &field["type"] {
+            Value::Array(types) => types.as_slice(),
+            one => std::slice::from_ref(one),
+        };
+        let types: Vec<&str> = types.iter().filter_map(Value::as_str).collect();
+        let mut notes = Vec::from_iter((!types.is_empty()).then(|| types.join(" or ")));
+        notes.extend(is_required(name).then(|| "required".to_owned()));
+        let mut line = name.clone();
+        if !notes.is_empty() {
+            line.push_str(&format!(" ({})", notes.join(", ")));
+        }
+        if let Some(description) = field["description"].as_str() {
+            line.push_str(&format!(": {description}"));
+        }
+        output::one_line(&line, FIELD_CHARS)
+    };
+    let last = "`-o json` prints the whole schema".to_owned();
+    fields.into_iter().map(describe).chain([last]).collect()
 }
 
 fn calls(running: usize, waiting: usize) -> String {
@@ -95,4 +127,28 @@ pub(super) fn breaker(breaker: &Breaker) -> String {
         " (forced)"
     };
     format!("{}{forced}", breaker.state.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn lists_the_fields_of_an_input_with_the_required_first() {
+        let properties = json!({
+            "body": {},
+            "limit": {"type": ["integer", "null"]},
+            "url": {"type": "string", "description": "The address"},
+        });
+        let schema = json!({"properties": properties, "required": ["url"]});
+        let lines = [
+            "url (string, required): The address",
+            "body",
+            "limit (integer or null)",
+        ];
+        assert_eq!(fields(&schema)[..3], lines);
+        assert_eq!(fields(&json!(true)), ["`-o json` prints the whole schema"]);
+    }
 }

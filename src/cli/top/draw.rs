@@ -10,8 +10,9 @@ use ratatui::style::Style;
 use ratatui::text::{Line, Text};
 use ratatui::widgets::{Row, StatefulWidget, Table, TableState, Widget};
 
-use super::overview::Overview;
+use super::overview::{Overview, RunCount};
 use super::state::TopState;
+use crate::cli::{cluster, waits};
 use crate::output::{self, one_line};
 
 /// The size of the screen without a terminal.
@@ -105,7 +106,7 @@ fn figures(overview: &Overview) -> Vec<Line<'static>> {
     let counts = overview
         .counts
         .iter()
-        .map(|(status, count)| format!("{count} {}", status.as_str()));
+        .map(|(status, count)| run_count(*status, *count, overview.paused));
     let node = &overview.supervision.node;
     let restarted = overview
         .supervision
@@ -120,6 +121,8 @@ fn figures(overview: &Overview) -> Vec<Line<'static>> {
         line("Cut off", breakers(overview), true),
         line("Restarts", restarts.collect(), true),
     ];
+    let waiting = cluster::waiting_calls(&overview.cluster.members);
+    lines.extend(waiting.map(|calls| line("Calls", vec![format!("waiting: {calls}")], false)));
     if let unowned @ 1.. = overview.cluster.unowned {
         lines.push(line(
             "Shards",
@@ -127,7 +130,20 @@ fn figures(overview: &Overview) -> Vec<Line<'static>> {
             true,
         ));
     }
-    lines
+    // Near the top, since a small screen cuts the last lines.
+    let checks = overview.trouble.iter();
+    let health = checks.map(|check| line("Health", vec![format!("{node}: {check}")], true));
+    let rest = lines.split_off(1);
+    lines.into_iter().chain(health).chain(rest).collect()
+}
+
+fn run_count(status: RunStatus, count: usize, paused: Option<RunCount>) -> String {
+    let text = format!("{count} {}", status.as_str());
+    match paused.filter(|_| status == RunStatus::Waiting) {
+        Some(paused) if paused.is_partial => format!("{text} (at least {} paused)", paused.runs),
+        Some(paused) if paused.runs > 0 => format!("{text} ({} paused)", paused.runs),
+        Some(_) | None => text,
+    }
 }
 
 fn rates(points: &[StatsPoint]) -> Vec<String> {
@@ -179,14 +195,7 @@ fn breakers(overview: &Overview) -> Vec<String> {
     }
     found.sort();
     found.dedup();
-    let blocking = overview.tools.iter();
-    let blocking = blocking.filter(|tool| tool.breaker.state != State::Closed && tool.waiting > 0);
-    // Members do not report their waiting calls.
-    let node = &overview.cluster.node;
-    let waiting =
-        blocking.map(|tool| format!("{} waiting for {} on {node}", tool.waiting, tool.name));
-    // First, since a count without its node would mislead when the line is cut.
-    waiting.chain(found).collect()
+    found
 }
 
 fn node_row(member: &Member) -> Row<'static> {
@@ -220,10 +229,7 @@ fn node_row(member: &Member) -> Row<'static> {
 fn run_row(run: &RunSummary, now: Timestamp, detail_width: usize) -> Row<'static> {
     let detail = match (&run.error, &run.waiting_for) {
         (Some(error), _) => without_middle(error, detail_width),
-        (None, Some(wait)) => match wait.text.as_ref().or(wait.tool.as_ref()) {
-            Some(subject) => format!("{}: {subject}", wait.kind),
-            None => wait.kind.clone(),
-        },
+        (None, Some(wait)) => waits::reason(wait),
         (None, None) => format!(
             "steps: {} completed, {} running",
             run.steps.completed, run.steps.running

@@ -10,17 +10,34 @@ use crane_core::{RunId, RunStatus, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::cli::health;
 use crate::cli::watch::with_flags;
 
 /// Most active runs on the screen, and most failed ones.
 const RUNS: usize = 10;
 /// After this time the screen reports that the node does not respond.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// Longest wait for the health checks of the node.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(8);
+/// With more waiting runs than this, the paused ones are not counted at each refresh: the node reads each of them.
+const FEW_WAITING: usize = 200;
+
+/// A number of runs.
+#[derive(Clone, Copy)]
+pub(super) struct RunCount {
+    pub(super) runs: usize,
+    /// Whether the node has not read all runs, so that there may be more.
+    pub(super) is_partial: bool,
+}
 
 /// A node and its cluster at one time.
 pub(super) struct Overview {
     pub(super) at: Timestamp,
     pub(super) counts: Vec<(RunStatus, usize)>,
+    /// The paused runs among the waiting ones; `None` if they were not counted.
+    pub(super) paused: Option<RunCount>,
+    /// The health checks of the node that are not healthy.
+    pub(super) trouble: Vec<String>,
     /// The oldest active runs, then the newest failed ones.
     pub(super) runs: Vec<RunSummary>,
     /// The last minute.
@@ -31,10 +48,33 @@ pub(super) struct Overview {
 }
 
 impl Overview {
-    pub(super) async fn fetch(client: &Client) -> Result<Self, String> {
-        let mut counts = Vec::new();
+    /// Asks the node. With `is_thorough` it counts the paused runs however many runs wait. An error includes the
+    /// health checks that fail, since they explain a 503.
+    pub(super) async fn fetch(client: &Client, is_thorough: bool) -> Result<Self, String> {
+        let (read, trouble) = tokio::join!(
+            Box::pin(Self::read(client, is_thorough)),
+            Box::pin(health::trouble(client, HEALTH_TIMEOUT)),
+        );
+        match read {
+            Ok(overview) => Ok(Self {
+                trouble,
+                ..overview
+            }),
+            Err(error) if trouble.is_empty() => Err(error),
+            Err(error) => Err(format!("{}; {error}", trouble.join("; "))),
+        }
+    }
+
+    async fn read(client: &Client, is_thorough: bool) -> Result<Self, String> {
+        let (mut counts, mut paused) = (Vec::new(), None);
         for status in RunStatus::ALL {
-            counts.push((status, count(client, status).await?));
+            let filter = format!("status={}", status.as_str());
+            let runs = count(client, &filter).await?.runs;
+            counts.push((status, runs));
+            if status == RunStatus::Waiting && (is_thorough || runs <= FEW_WAITING) {
+                // The search can fail for one run, and the screen is useful without it.
+                paused = count(client, "paused=true").await.ok();
+            }
         }
         let active = counts.iter().filter(|(status, _)| !status.is_ended());
         // Lists begin with the newest run.
@@ -53,9 +93,15 @@ impl Overview {
         Ok(Self {
             at: Clock::system().now(),
             counts,
+            paused,
+            trouble: Vec::new(),
             runs: runs.into_iter().rev().chain(failed).collect(),
             stats: get(client, "/stats?window=1m&step=1s").await?,
-            cluster: get(client, "/cluster").await?,
+            cluster: match get(client, "/cluster?reports=true").await {
+                Ok(cluster) => cluster,
+                // During an upgrade, the node may not know the parameter.
+                Err(_) => get(client, "/cluster").await?,
+            },
             tools: get(client, "/tools").await?,
             supervision: get(client, "/supervision").await?,
         })
@@ -90,13 +136,16 @@ impl RunChange {
     }
 }
 
-async fn count(client: &Client, status: RunStatus) -> Result<usize, String> {
-    let path = format!("/runs?view=summary&limit=1&status={}", status.as_str());
+async fn count(client: &Client, filter: &str) -> Result<RunCount, String> {
+    let path = format!("/runs?view=summary&limit=1&{filter}");
     let (headers, _) = request(client, Method::GET, &path).await?;
     let total = headers
         .get("x-total-count")
         .and_then(|total| total.to_str().ok()?.parse().ok());
-    total.ok_or_else(|| format!("invalid response to {path}: missing x-total-count"))
+    Ok(RunCount {
+        runs: total.ok_or_else(|| format!("invalid response to {path}: missing x-total-count"))?,
+        is_partial: headers.contains_key(crane_api_types::NEXT),
+    })
 }
 
 async fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, String> {

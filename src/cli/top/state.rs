@@ -47,7 +47,10 @@ impl TopState {
     pub(super) fn update(&mut self, overview: Result<Overview, String>) {
         let id = self.selected_run();
         match overview {
-            Ok(overview) => (self.overview, self.outage) = (overview, None),
+            Ok(mut overview) => {
+                overview.paused = overview.paused.or(self.overview.paused);
+                (self.overview, self.outage) = (overview, None);
+            }
             Err(error) => self.outage = Some(error),
         }
         let moved = self

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crane_client::{Client, OpenWait, RunQuery};
+use crane_core::concurrency::Claim;
 use crane_core::limits::PAGE_RUNS;
 use crane_core::{Run, RunId, RunStatus};
 use crane_store::{Filter, Page};
@@ -13,6 +14,14 @@ use crate::node::Node;
 
 /// How long runs are read for the notes; the list of waits does not depend on them.
 const READING: Duration = Duration::from_secs(2);
+
+/// A key, and whether it is the name of a schedule. All plans share concurrency keys, but a schedule with the same
+/// name has a line of its own.
+type Key = (String, bool);
+
+fn key_of(claim: &Claim) -> Key {
+    (claim.key.to_string(), claim.of_schedule)
+}
 
 /// Where runs are read.
 #[derive(Clone, Copy)]
@@ -29,8 +38,12 @@ impl Source<'_> {
         }
     }
 
+    async fn queued_for(self, id: RunId) -> Option<Key> {
+        self.run(id).await?.queued_for().map(key_of)
+    }
+
     /// The key of each queued run among the newest pending ones, and whether there are more pending runs.
-    async fn queued(self) -> Option<(Vec<String>, bool)> {
+    async fn queued(self) -> Option<(Vec<Key>, bool)> {
         let statuses = vec![RunStatus::Pending];
         match self {
             Self::Server(client) => {
@@ -40,9 +53,18 @@ impl Source<'_> {
                     ..RunQuery::default()
                 };
                 let page = client.summaries(&query).await.ok()?;
-                let waits = page.runs.into_iter().filter_map(|run| run.waiting_for);
-                let waits = waits.filter(|wait| wait.kind == "concurrency");
-                let keys = waits.filter_map(|wait| wait.text).collect();
+                let mut keys = Vec::new();
+                for run in page.runs {
+                    let wait = run.waiting_for.filter(|wait| wait.kind == "concurrency");
+                    let Some(key) = wait.and_then(|wait| wait.text) else {
+                        continue;
+                    };
+                    // A summary does not show which of its two lines a scheduled run is in.
+                    keys.extend(match run.scheduled_at {
+                        Some(_) => self.queued_for(run.run_id).await,
+                        None => Some((key, false)),
+                    });
+                }
                 Some((keys, page.total > PAGE_RUNS))
             }
             Self::Data(node) => {
@@ -54,9 +76,7 @@ impl Source<'_> {
                 let page = page.await.ok()?;
                 let mut keys = Vec::new();
                 for (id, _) in &page.runs {
-                    let run = self.run(*id).await;
-                    let claim = run.as_ref().and_then(Run::queued_for);
-                    keys.extend(claim.map(|claim| claim.key.to_string()));
+                    keys.extend(self.queued_for(*id).await);
                 }
                 Some((keys, page.total > PAGE_RUNS))
             }
@@ -79,7 +99,7 @@ pub(super) async fn notes(waits: &[OpenWait], source: Source<'_>, option: &str) 
             while let Some(id) = next.filter(|id| seen.insert(*id))
                 && let Some(run) = source.run(id).await
             {
-                lines.extend(queued_behind(&run, &keys, has_more));
+                lines.extend(queued_behind(id, run.claims(run.round), &keys, has_more));
                 next = run.parent().map(|order| order.parent);
                 lines.extend(next.map(|parent| format!("run {id} blocks its parent {parent}")));
             }
@@ -96,15 +116,44 @@ pub(super) async fn notes(waits: &[OpenWait], source: Source<'_>, option: &str) 
     lines
 }
 
-/// A line for each key of `run` that is among the `keys` of queued runs.
-fn queued_behind(run: &Run, keys: &[String], has_more: bool) -> Vec<String> {
+/// A line for each of the `claims` of a run that is among the `keys` of queued runs.
+fn queued_behind<'a>(
+    id: RunId,
+    claims: impl Iterator<Item = &'a Claim>,
+    keys: &[Key],
+    has_more: bool,
+) -> Vec<String> {
     let at_least = if has_more { "at least " } else { "" };
-    let lines = run.claims(run.round).filter_map(|claim| {
-        let (id, key) = (run.id, &*claim.key);
-        let count = keys.iter().filter(|queued| *queued == key).count();
+    let lines = claims.filter_map(|claim| {
+        let (held, key) = (key_of(claim), &*claim.key);
+        let count = keys.iter().filter(|queued| **queued == held).count();
         let runs = if count == 1 { "run" } else { "runs" };
         (count > 0)
             .then(|| format!("run {id} blocks {at_least}{count} {runs} queued for the key {key:?}"))
     });
     lines.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ignores_a_schedule_when_it_has_the_name_of_the_key() {
+        let claim = Claim {
+            key: "report".into(),
+            of_schedule: false,
+            limit: 1,
+            max_queued: 9,
+            cancels: false,
+        };
+        let keys = [false, true, true].map(|of_schedule| ("report".to_owned(), of_schedule));
+        let lines = queued_behind(
+            RunId::from_bytes([0; 16]),
+            std::iter::once(&claim),
+            &keys,
+            false,
+        );
+        assert!(lines[0].contains("blocks 1 run queued"), "{lines:?}");
+    }
 }

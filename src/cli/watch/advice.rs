@@ -3,7 +3,7 @@
 
 use crane_core::budget::{BudgetKind, DAILY_BUDGET};
 use crane_core::event::FailureReason;
-use crane_core::plan::{Delivery, OnError, WaitFor};
+use crane_core::plan::{OnError, WaitFor};
 use crane_core::tool::ErrorKind;
 use crane_core::{Address, Run, StepStatus};
 
@@ -41,21 +41,11 @@ pub(super) fn print(run: &Run, option: &str) {
     output::note(&next_command(run, option));
 }
 
-/// Warns of each call that must not be repeated and may have had its effect. A run can complete with such calls.
+/// Warns of each call whose outcome is unknown. A run can complete with such calls.
 /// With `can_retry`, it leaves out those that the advice for a retry names.
 pub(super) fn print_unknown_calls(run: &Run, can_retry: bool) {
     let named: Vec<Address> = run.unanswered().filter(|_| can_retry).collect();
-    let warnings = repeats::steps(run).filter_map(|step| {
-        let state = run.step(step)?;
-        let kind = state.error.as_ref().map(|error| error.kind);
-        let is_unknown = matches!(state.status, StepStatus::Failed | StepStatus::Cancelled)
-            && state.is_unanswered
-            && run.definition(step)?.is_call()
-            && (kind == Some(ErrorKind::OutcomeUnknown)
-                || run.delivery(step) == Delivery::AtMostOnce);
-        if !is_unknown {
-            return None;
-        }
+    let warnings = run.unknown_calls().filter_map(|step| {
         let address = run.address(step).filter(|step| !named.contains(step))?;
         let tool = output::one_line(run.tool(step)?.as_str(), usize::MAX);
         Some(format!(
@@ -151,24 +141,18 @@ fn same_budget(run: &Run) -> String {
     }
 }
 
-/// How to continue after steps that must not be repeated and may have had their effect, if the run has any.
+/// How to continue after calls whose outcome is unknown, if a retry would repeat any.
 pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String> {
-    // Events do not show that a worker has declared its tool as not idempotent, but the kind of the error does.
-    let is_unknown = |(_, kind): &(_, ErrorKind)| {
-        *kind == ErrorKind::OutcomeUnknown && run.failure != Some(FailureReason::Poisoned)
-    };
-    let failed = repeats::failed_calls(run).filter(is_unknown);
-    let failed = Vec::from_iter(failed.filter_map(|(step, _)| run.address(step)));
-    let planned = Vec::from_iter(run.unknown_outcomes());
+    let is_unknown = |step| run.is_outcome_unknown(step);
     let steps: Vec<String> = run
         .unanswered()
-        .filter(|step| planned.contains(step) || failed.contains(step))
+        .filter(|step| run.find(step.as_str()).is_some_and(is_unknown))
         .map(|step| step.to_string())
         .collect();
     let (id, step) = (run.id, steps.first()?);
     if steps.len() > 1 {
         return Some(format!(
-            "the steps {} may have had their effect, and they are at_most_once. Find out, then name all of \
+            "the steps {} may have had their effect. Find out, then name all of \
              them:\n  crane runs retry {id}{option} --repeat {}\nFor a step that had its effect, write --assume \
              STEP=OUTPUT instead.",
             steps.join(", "),
@@ -176,7 +160,7 @@ pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String
         ));
     }
     Some(format!(
-        "step {step} may have had its effect, and it is at_most_once. Find out, then continue with\n  \
+        "step {step} may have had its effect. Find out, then continue with\n  \
          crane runs retry {id}{option} --assume {step}=OUTPUT   if it had; OUTPUT becomes its output\n  \
          crane runs retry {id}{option} --repeat {step}          if it had not"
     ))

@@ -458,7 +458,7 @@ fn a_bad_setting_of_the_file_is_refused_with_its_line() {
             Ok(loaded) => panic!("{text}: accepted as {:?}", loaded.config),
             Err(refused) => refused,
         };
-        let first = refused.0[0].to_string();
+        let first = refused.findings[0].to_string();
         assert!(first.starts_with(place), "{text}: {refused}");
         assert!(first.contains(problem), "{text}: {refused}");
         assert!(!first.contains("s3cret"), "{text}: {refused}");

@@ -132,7 +132,7 @@ fn a_bad_table_of_tokens_is_refused_with_its_line() {
     for (text, place, problem) in REFUSED {
         let refused = read(&text.replace("HASH", &hash("t")), &[], &[]).unwrap_err();
         let text = refused.to_string();
-        assert_eq!(refused.0.len(), 1, "{text}");
+        assert_eq!(refused.findings.len(), 1, "{text}");
         assert!(text.starts_with(place), "{place}: {text}");
         assert!(text.contains(problem), "{problem}: {text}");
         assert!(!text.contains("s3cret"), "{text}");

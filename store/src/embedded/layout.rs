@@ -20,9 +20,9 @@
 //! After a file is created, renamed or removed, its directory is synced: without that a power loss may
 //! undo the change while later ones survive.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
@@ -37,6 +37,8 @@ const FORMAT: &str = "crane store 2\n";
 const REPLICATED_FORMAT: &str = "crane store 2, replicated\n";
 /// The directories with the contents of a store.
 pub(crate) const PARTS: [&str; 5] = ["journal", "snapshots", "export", "history", "payloads"];
+/// The mode of directories with inputs and outputs of runs: only their owner has access.
+pub(crate) const PRIVATE: u32 = 0o700;
 /// The file that holds the version.
 const FORMAT_FILE: &str = "FORMAT";
 /// The file that is locked while the store is open.
@@ -145,9 +147,8 @@ pub(crate) fn remove_all(path: &Path) -> Result<(), Error> {
 
 /// Creates a directory, and those above it, that only this user can read.
 pub(crate) fn create_private(dir: &Path) -> Result<(), Error> {
-    // Inputs and outputs of runs are nobody else's business.
     let mut private = fs::DirBuilder::new();
-    private.recursive(true).mode(0o700);
+    private.recursive(true).mode(PRIVATE);
     private.create(dir).at("cannot create", dir)
 }
 
@@ -157,6 +158,19 @@ pub(crate) fn create_parts(dir: &Path) -> Result<(), Error> {
         create_private(&dir.join(part))?;
     }
     Ok(())
+}
+
+/// Takes from other users their access to the directories of [`PARTS`]. `dir` itself keeps its mode, since it may
+/// have other uses.
+fn restrict_parts(dir: &Path) {
+    for part in PARTS {
+        let path = dir.join(part);
+        let is_open = fs::metadata(&path).is_ok_and(|found| found.mode() & 0o077 != 0);
+        if is_open && let Err(error) = fs::set_permissions(&path, Permissions::from_mode(PRIVATE)) {
+            let path = path.display();
+            tracing::warn!(%path, %error, "other users may read runs; restrict this directory");
+        }
+    }
 }
 
 /// The id of the process that has the store in `dir` open; `None` if none has. The store stays as it is.
@@ -190,12 +204,8 @@ impl Layout {
         create_private(root)?;
         let lock = lock(root)?;
         check_format(root, faults)?;
-        for part in PARTS {
-            let path = root.join(part);
-            if !path.is_dir() {
-                fs::create_dir(&path).at("cannot create", &path)?;
-            }
-        }
+        create_parts(root)?;
+        restrict_parts(root);
         sync_dir(root)?;
         if let Some(parent) = root.parent().filter(|p| !p.as_os_str().is_empty()) {
             sync_dir(parent)?;

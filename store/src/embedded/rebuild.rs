@@ -10,7 +10,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::export::{self, Export};
-use super::layout::{At, Layout, sync_dir};
+use super::layout::{At, Layout, create_private, sync_dir};
 use super::scan::free_name;
 use super::snapshots::{Contents, Cursor, Snapshots};
 use super::{Options, segments};
@@ -114,7 +114,7 @@ fn move_aside(layout: &Layout, options: &Options) -> Result<PathBuf, Error> {
         .at("cannot rename", &dir)?;
     let aside = free_name(&dir, "broken");
     fs::rename(&dir, &aside).at("cannot rename", &dir)?;
-    fs::create_dir(&dir).at("cannot create", &dir)?;
+    create_private(&dir)?;
     sync_dir(layout.root())?;
     Ok(aside)
 }

@@ -49,6 +49,13 @@ fn warns_of_an_unknown_outcome_when_the_run_completes() {
     let shown = home.crane(&format!("runs show last --server http://{}", node.address));
     assert!(shown.stdout.contains("status     completed"), "{shown:?}");
     assert_notes(&shown, 0, "the outcome of step a is unknown");
+    assert!(shown.stdout.contains("  unknown  "), "{shown:?}");
+    let run = node.get(&format!("/runs/{id}")).json();
+    assert_eq!(run["unknown_outcomes"], json!(["a"]));
+    let list = format!("runs list --server http://{}", node.address);
+    eventually("the mark in the list", || {
+        home.crane(&list).stdout.contains("1 outcome unknown")
+    });
 }
 
 #[test]

@@ -120,4 +120,6 @@ fn a_terminal_asks_for_a_call_and_for_more_budget() {
         home.json("runs show last --step a.1.1"),
         json!({ "cents": 5 })
     );
+    let shown = home.crane("runs show last").stdout;
+    assert!(shown.contains("s incl. approval"), "{shown}");
 }

@@ -101,11 +101,18 @@ fn counts_a_step_and_shows_why_when_it_sleeps_for_a_breaker() {
     eventually("the end of the error", || {
         let shown = crane(&format!("runs show {id}")).stdout;
         shown.contains("gives it back to its own rules")
+            && shown.contains("a waits for its tool until")
     });
     let waiting = || node.get("/tools/echo").json()["waiting"].clone();
     assert_eq!(waiting(), 1);
     let top = crane("top").stdout;
-    assert!(top.contains("1 waiting for echo on local"), "{top}");
+    let total = "1 in total: 1 for echo (breaker)";
+    assert!(top.contains(total), "{top}");
+    assert!(top.contains("local: check \"tools\" is degraded"), "{top}");
+    let status = crane("cluster status").stdout;
+    for part in [total, "node local: check \"tools\" is degraded"] {
+        assert!(status.contains(part), "{part}: {status}");
+    }
     assert_eq!(crane(&format!("runs cancel {id}")).code, Some(0));
     eventually("no waiting call", || waiting() == 0);
 }
@@ -131,7 +138,7 @@ fn reports_an_open_breaker_in_health_tools_and_top() {
     assert_notes(
         &crane("tools show http"),
         0,
-        "something else: crane runs list --status waiting --tool http",
+        "crane runs list --waiting-for breaker --tool http",
     );
 
     let message = format!("{} the cause", "context ".repeat(30));
@@ -159,8 +166,34 @@ fn lists_only_paused_runs() {
     );
     let list = |place: &str| home.crane(&format!("runs list --paused -o ids {place}"));
     assert_eq!(list(&server).stdout.trim(), paused);
+    let top = home.crane(&format!("top {server}")).stdout;
+    assert!(top.contains("2 waiting (1 paused)"), "{top}");
     node.kill();
     assert_eq!(list("--data d").stdout.trim(), paused);
+}
+
+#[test]
+fn lists_and_selects_runs_by_what_they_wait_for() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    let server = format!("--server http://{}", node.address);
+    declare(&node, "print_label", &json!({}));
+    let waiting = |step: Value| submit(&node, &json!({"steps": [step]}), "waiting");
+    let unserved = waiting(json!({"id": "a", "tool": "print_label"}));
+    let asking = waiting(json!({"id": "a", "wait": {"approval": "Pay?"}}));
+    waiting(json!({"id": "a", "wait": {"signal": "go"}}));
+    let check = |place: &str, kind: &str, id: &str, cell: &str| {
+        let filter = format!("--waiting-for {kind},rate {place}");
+        let listed = home.crane(&format!("runs list {filter}")).stdout;
+        assert_eq!(listed.lines().count(), 2, "{listed}");
+        assert!(listed.contains(id) && listed.contains(cell), "{listed}");
+        let preview = home.crane(&format!("runs bulk cancel --preview {filter}"));
+        let counts = format!("matches 1 run\nwaiting: 1 for {kind}\n");
+        assert!(preview.stdout.contains(&counts), "{preview:?}");
+    };
+    check(&server, "no_worker", &unserved, "no_worker: print_label");
+    node.kill();
+    check("--data d", "approval", &asking, "approval: Pay?");
 }
 
 #[test]

@@ -75,6 +75,11 @@ fn runs_continue_on_other_nodes_when_an_operator_drains_theirs() {
     );
     let alive = "crane_cluster_members{state=\"alive\"}";
     assert_eq!(metric(&nodes[0], alive), 1.0);
+    let cluster = nodes[0].cluster();
+    let members = cluster["members"].as_array().unwrap().iter();
+    for member in members.filter(|member| member["state"] == "down") {
+        assert_eq!(member["load"]["runs"], 0, "{member}");
+    }
 }
 
 fn status_and_metrics_say_who_is_there(nodes: &[Node]) {

@@ -83,6 +83,7 @@ const REASONS: &[&str] = &[
     "disk_reserve",
     "lost",
     "unplaced",
+    "occupied",
     // retries
     "transient",
     "timeout",

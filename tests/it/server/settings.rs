@@ -171,6 +171,17 @@ fn one_limit_holds_for_every_command() {
 }
 
 #[test]
+fn a_json_log_has_an_invalid_setting_as_json() {
+    let home = Home::new();
+    home.file("c.toml", "[log]\nformat = \"json\"\nfiltr = \"info\"\n");
+    let ended = home.crane("serve --config c.toml");
+    assert_eq!(ended.code, Some(2), "{ended:?}");
+    let line: Value = serde_json::from_str(&ended.stderr).unwrap();
+    assert_eq!(line["level"], "ERROR");
+    assert!(ended.stderr.contains("log.filtr"), "{ended:?}");
+}
+
+#[test]
 fn log_lines_look_as_they_are_told_to() {
     let home = Home::new();
     for (format, is_json) in [("json", true), ("pretty", false)] {

@@ -174,3 +174,12 @@ fn does_not_repeat_a_command_that_is_not_idempotent() {
     assert!(events.contains("outcome_unknown"), "{events}");
     assert!(!events.contains("step_attempt_failed"), "{events}");
 }
+
+#[test]
+fn declares_the_tool_with_its_lease() {
+    let home = home_with("");
+    let node = Serving::start(&home);
+    let _worker = worker(&home, &node, "--lease 6s");
+    let tool = node.get("/tools/own").json();
+    assert_eq!(tool["lease_ms"].as_f64(), Some(6_000.0));
+}

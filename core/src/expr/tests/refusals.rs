@@ -39,6 +39,7 @@ fn filters_and_tests_must_exist() {
         "${input.list is defind}",
         "unknown test \"defind\"; did you mean \"defined\"?",
     );
+    refused("${input.list | zzzzzz}", "(known are abs, attr, ");
     refused("${input.list is not evn}", "unknown test \"evn\"");
     refused(
         "${input.list | select('evn')}",

@@ -22,6 +22,8 @@ enum Act {
     Report(u8, u8),
     /// An attempt continues outside the node.
     Take(u8),
+    /// A call waits in the queue of its tool, or leaves it.
+    Queue(u8),
     Stale(u8, u8),
     Wait(u8),
     Cancel,
@@ -46,6 +48,7 @@ fn acts() -> impl Strategy<Value = Vec<Vec<Act>>> {
     let act = prop_oneof![
         10 => (any::<u8>(), any::<u8>()).prop_map(|(a, b)| Act::Report(a, b)),
         2 => any::<u8>().prop_map(Act::Take),
+        3 => any::<u8>().prop_map(Act::Queue),
         1 => (any::<u8>(), any::<u8>()).prop_map(|(a, b)| Act::Stale(a, b)),
         4 => any::<u8>().prop_map(Act::Wait),
         1 => Just(Act::Cancel),
@@ -226,6 +229,7 @@ impl World {
                     let now = self.bench.now;
                     self.bench.alarm = self.bench.alarm.filter(|alarm| *alarm > now);
                 }
+                Act::Queue(which) => inputs.extend(self.queue(which)),
                 Act::Cancel => inputs.push(Input::Cancel),
                 Act::Retry(assumed) => inputs.push(self.retry(assumed)),
                 Act::Crash(lost) => crash = Some(usize::from(lost)),
@@ -301,6 +305,14 @@ impl World {
             until,
             worker: None,
             lease: None,
+        })
+    }
+
+    fn queue(&self, which: u8) -> Option<Input> {
+        let (step, _) = self.attempt(which)?;
+        Some(match self.bench.run.is_in_tool_queue(step) {
+            true => self.bench.admitted(step),
+            false => self.bench.queued(step),
         })
     }
 

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::super::{Run, RunStatus};
 use super::NO_LABELS;
 use super::summary::{goal, retrying};
+use crate::event::WaitKind;
 use crate::ids::{RunId, StepIndex};
 
 /// A shorter string would be the beginning of nearly all run ids.
@@ -29,6 +30,10 @@ pub struct Search {
     /// Whether it is paused.
     #[serde(default)]
     pub paused: Option<bool>,
+    /// Kinds of waits, of which its summary shows one. [`Search::matches`] ignores them: only the owner of a run
+    /// knows why its tasks wait now, so the router checks the owner's summary.
+    #[serde(skip)]
+    pub waiting_for: Vec<WaitKind>,
 }
 
 /// Which runs are meant, by their parent.

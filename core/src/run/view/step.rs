@@ -55,6 +55,8 @@ pub struct Waiting<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     until: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    gives_up_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     text: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tool: Option<&'a ToolName>,
@@ -228,6 +230,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         kind,
         since: state.attempted_at,
         until: state.until.or(state.retry_at),
+        gives_up_at: run.gives_up_at(step),
         text: state.question.as_deref().map(Cow::from),
         tool: run.tool(step),
     })
@@ -240,6 +243,7 @@ pub(super) fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>>
             kind: WaitKind::Concurrency,
             since: run.reopened_at.unwrap_or(run.created_at),
             until: None,
+            gives_up_at: None,
             text: Some(Cow::from(&*claim.key)),
             tool: None,
         });
@@ -251,6 +255,7 @@ pub(super) fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>>
         kind,
         since,
         until: None,
+        gives_up_at: None,
         text: None,
         tool: None,
     };

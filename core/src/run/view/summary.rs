@@ -32,6 +32,8 @@ pub struct SummaryView<'a> {
     pub(super) steps: Option<StepCounts>,
     retrying: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
+    unknown_outcome_count: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     waiting_for: Option<Waiting<'a>>,
     error: Option<&'a str>,
     reason: Option<FailureReason>,
@@ -90,6 +92,7 @@ pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> Summa
             run.steps.iter().take(own).map(|step| step.status),
         )),
         retrying: retrying(run),
+        unknown_outcome_count: Some(run.unknown_calls().count()).filter(|count| *count > 0),
         waiting_for: run_waits_for(run, status).map(Waiting::brief),
         error: run.error.as_deref(),
         parent: run.parent().map(|order| order.parent),

@@ -24,6 +24,9 @@ class BudgetLimits(BaseModel):
     usd: Annotated[float | None, Field(description="Dollars for models.", ge=0.0)] = None
 
 
+WaitingForAdditionalProperty = TypeAliasType("WaitingForAdditionalProperty", Annotated[int, Field(ge=0)])
+
+
 class BulkPreview(BaseModel):
     """
     The runs that a bulk action would change.
@@ -35,6 +38,17 @@ class BulkPreview(BaseModel):
     )
     count: Annotated[int, Field(description="How many match: the value for `expect`.", ge=0)]
     examples: Annotated[list[str], Field(description="The newest of them.")]
+    unread: Annotated[
+        int | None,
+        Field(
+            description="How many of them were not read for `waiting_for`, since they are too many or a read failed; left out if all were.",
+            ge=0,
+        ),
+    ] = None
+    waiting_for: Annotated[
+        dict[str, WaitingForAdditionalProperty] | None,
+        Field(description="How many of them wait, by the kind of their wait; left out if none does."),
+    ] = None
 
 
 class ForkPreview(BaseModel):
@@ -194,6 +208,10 @@ class Waiting(BaseModel):
         extra="allow",
         protected_namespaces=(),
     )
+    gives_up_at: Annotated[
+        AwareDatetime | None,
+        Field(description="When a step that waits for its tool fails if the tool still refuses it."),
+    ] = None
     kind: Annotated[str, Field(description="The kind, such as `approval`. Later versions may add kinds.")]
     since: Annotated[AwareDatetime, Field(description="Since when.")]
     text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
@@ -386,6 +404,13 @@ class RunSummary(BaseModel):
     ]
     steps: Annotated[StepCounts, Field(description="Steps by status.")]
     undo: UndoCounts | None = None
+    unknown_outcome_count: Annotated[
+        int | None,
+        Field(
+            description="The number of calls whose outcome is unknown, if there are any. A completed run can have some.",
+            ge=0,
+        ),
+    ] = None
     waiting_for: Waiting | None = None
 
 
@@ -455,6 +480,12 @@ class Run(BaseModel):
         Literal["pending", "running", "waiting", "completed", "failed", "cancelled"], Field(description="Its status.")
     ]
     undo: UndoCounts | None = None
+    unknown_outcomes: Annotated[
+        list[str] | None,
+        Field(
+            description="The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some."
+        ),
+    ] = None
     unused_signals: Annotated[
         dict[str, UnusedSignalsAdditionalProperty] | None,
         Field(description="The number of signals that no wait has taken, by name, if there are any."),

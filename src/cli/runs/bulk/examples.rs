@@ -1,9 +1,10 @@
 //! The runs that `crane runs bulk --preview` shows. A run that cannot be read is shown by its id alone.
 
-use crane_api_types::{Run, RunSummary, Waiting};
+use crane_api_types::RunSummary;
 use crane_client::Client;
-use crane_core::{RunId, RunStatus};
+use crane_core::RunId;
 
+use crate::cli::waits;
 use crate::node::Node;
 use crate::output::{COLORS, Table, one_line};
 
@@ -21,10 +22,7 @@ pub(super) async fn here(ids: &[RunId], node: &Node) -> Vec<Row> {
     for &id in ids {
         let json = node.router().summary(id).await.ok().flatten();
         let run = json.and_then(|json| serde_json::from_slice::<RunSummary>(&json).ok());
-        rows.push(match run {
-            Some(run) => row(id, run.status, run.waiting_for.as_ref(), &run.goal),
-            None => unread(id),
-        });
+        rows.push(row(id, run));
     }
     rows
 }
@@ -33,10 +31,7 @@ pub(super) async fn here(ids: &[RunId], node: &Node) -> Vec<Row> {
 pub(super) async fn on_server(ids: &[RunId], client: &Client) -> Vec<Row> {
     let mut rows = Vec::new();
     for &id in ids {
-        rows.push(match client.run(id).await {
-            Ok(run) => row(id, run.status, run.waiting_for.as_ref(), &goal(&run)),
-            Err(_) => unread(id),
-        });
+        rows.push(row(id, client.summary(id).await.ok()));
     }
     rows
 }
@@ -57,33 +52,15 @@ pub(super) fn table(rows: Vec<Row>, count: usize) -> Option<String> {
     })
 }
 
-/// What a run is for. The API has this field only in lists.
-fn goal(run: &Run) -> String {
-    let of_plan = || {
-        let plan = run.plan.as_ref()?;
-        let ids: Vec<&str> = plan.steps.iter().map(|step| step.id.as_str()).collect();
-        let named = plan.final_goal.as_ref().or(plan.name.as_ref());
-        Some(named.cloned().unwrap_or_else(|| ids.join(", ")))
+fn row(id: RunId, run: Option<RunSummary>) -> Row {
+    let Some(run) = run else {
+        return [id.to_string(), "-".into(), "-".into(), "-".into()];
     };
-    run.prompt.clone().or_else(of_plan).unwrap_or_default()
-}
-
-fn row(id: RunId, status: RunStatus, wait: Option<&Waiting>, goal: &str) -> Row {
-    let wait = match wait {
-        Some(wait) => match wait.text.as_ref().or(wait.tool.as_ref()) {
-            Some(subject) => format!("{}: {subject}", wait.kind),
-            None => wait.kind.clone(),
-        },
-        None => "-".to_owned(),
-    };
+    let wait = run.waiting_for.as_ref().map(waits::reason);
     [
         id.to_string(),
-        COLORS.run(status),
-        one_line(&wait, WAIT_CHARS),
-        one_line(goal, GOAL_CHARS),
+        COLORS.run(run.status),
+        one_line(wait.as_deref().unwrap_or("-"), WAIT_CHARS),
+        one_line(&run.goal, GOAL_CHARS),
     ]
-}
-
-fn unread(id: RunId) -> Row {
-    [id.to_string(), "-".into(), "-".into(), "-".into()]
 }

@@ -22,12 +22,27 @@ fn a_directory_of_another_format_is_left_alone() {
 
 #[test]
 fn only_the_owner_can_read_a_new_directory() {
-    use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("data");
     Layout::open(&root, &Faults::default()).unwrap();
     let mode = fs::metadata(root).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o700);
+}
+
+#[test]
+fn hides_the_runs_in_a_directory_that_others_can_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let (root, journal) = (dir.path(), dir.path().join("journal"));
+    fs::create_dir(&journal).unwrap();
+    for path in [root, journal.as_path()] {
+        fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+    }
+    Layout::open(root, &Faults::default()).unwrap();
+    let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
+    assert_eq!(mode(root), 0o755);
+    for part in PARTS {
+        assert_eq!(mode(&root.join(part)), 0o700, "{part}");
+    }
 }
 
 #[test]

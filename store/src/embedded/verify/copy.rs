@@ -1,11 +1,12 @@
 //! A temporary copy of a directory, for what cannot be read without being changed.
 
 use std::fs;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::Error;
-use crate::embedded::layout::At;
+use crate::embedded::layout::{At, PRIVATE, remove_all};
 
 /// A place for a copy that no other check uses, in this process or another.
 pub(super) fn copy_place() -> PathBuf {
@@ -15,9 +16,12 @@ pub(super) fn copy_place() -> PathBuf {
     std::env::temp_dir().join(format!("crane-check-{pid}-{number}"))
 }
 
-/// Copies a directory with everything in it.
+/// Copies a directory with everything in it to a new one that only this user can read.
 pub(super) fn copy_dir(from: &Path, to: &Path) -> Result<(), Error> {
-    fs::create_dir_all(to).at("cannot create", to)?;
+    // A directory that exists may belong to another user.
+    remove_all(to)?;
+    let created = fs::DirBuilder::new().mode(PRIVATE).create(to);
+    created.at("cannot create", to)?;
     for entry in fs::read_dir(from).at("cannot list", from)? {
         let path = entry.at("cannot list", from)?.path();
         let Some(name) = path.file_name() else {
@@ -31,4 +35,19 @@ pub(super) fn copy_dir(from: &Path, to: &Path) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    #[test]
+    fn only_the_owner_can_read_a_copy() {
+        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        copy_dir(from.path(), to.path()).unwrap();
+        assert_eq!(fs::metadata(to.path()).unwrap().mode() & 0o777, 0o700);
+    }
 }

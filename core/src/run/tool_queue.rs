@@ -1,0 +1,142 @@
+//! Calls of this node's own tools and models that wait in their queue, as far as the journal knows of them.
+//!
+//! ```text
+//!   step_started ──┬──────────────────────────────────────────┬──> the call     a short wait has no event
+//!                  └──> step_waiting ──> step_taken ── sync ──┘
+//! ```
+//!
+//! These are the events of [`super::workers`]; the name of the tool in `text` marks the difference. Such a call lives in
+//! its step actor and ends with it. It begins only when `step_taken` is durable, so a call without that event has had no
+//! effect when a crash or a cancellation ends it. Pure calls and those of models do not wait for the sync: the first have
+//! no effect anyway, and the second always count as begun.
+
+use super::messages::{Decision, Input, Outcome, Rejected};
+use super::{Phase, Run, StepState, StepStatus};
+use crate::event::{Event, WaitKind};
+use crate::ids::StepIndex;
+use crate::limits::{BREAKER_WAIT, Limits};
+use crate::plan::{Delivery, Step};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// A call waits in the queue of its tool, or has got its permit. What is known already has no event.
+    pub(super) fn call_moved(
+        &self,
+        input: &Input,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        let (step, attempt, event) = match *input {
+            Input::CallQueued {
+                step,
+                attempt,
+                kind,
+            } => {
+                let is_new = self.step(step).and_then(|state| state.queued) != Some(kind);
+                let tool = self.tool(step).filter(|_| is_new);
+                let event = tool.map(|tool| Event::StepWaiting {
+                    kind,
+                    text: Some(tool.as_str().into()),
+                    until: None,
+                });
+                (step, attempt, event)
+            }
+            Input::CallAdmitted {
+                step,
+                attempt,
+                until,
+            } => {
+                let event = Event::StepTaken {
+                    until,
+                    worker: None,
+                    lease: None,
+                };
+                (step, attempt, self.is_in_tool_queue(step).then_some(event))
+            }
+            _ => return Ok(()),
+        };
+        self.check_current(step, attempt)?;
+        if self.phase == Phase::Cancelling {
+            // Its actor is being killed, and that cancels the step.
+            return Err(Rejected::Stale { step, attempt });
+        }
+        if let Some(event) = event {
+            decision.note(event.of(step, attempt));
+        }
+        Ok(())
+    }
+
+    /// Whether the running attempt of a step is recorded as waiting in the queue of its tool.
+    pub fn is_in_tool_queue(&self, step: StepIndex) -> bool {
+        self.step(step).is_some_and(|state| state.is_in_tool_queue)
+    }
+
+    /// Whether a call of this step runs.
+    pub(super) fn is_calling(&self, step: StepIndex) -> bool {
+        self.definition(step).is_some_and(Step::is_call)
+            && self.step(step).map(|state| state.status) == Some(StepStatus::Running)
+    }
+
+    /// The fold of a call that waits in the queue. Its attempt continues, and keeps its reservation.
+    pub(super) fn enter_tool_queue(&mut self, step: StepIndex, kind: WaitKind) {
+        self.leave(step);
+        self.enqueue(step, kind);
+        self.change(step, |state| state.is_in_tool_queue = true);
+    }
+
+    /// The fold of a call that has got its permit.
+    pub(super) fn leave_tool_queue(&mut self, step: StepIndex) {
+        self.leave(step);
+        self.running += 1;
+    }
+
+    /// Whether a call that has waited may begin only when its `step_taken` is durable. After a crash that was counted, this
+    /// includes pure calls, so that the next one is counted against the right step.
+    pub fn needs_durable_permit(&self, step: StepIndex) -> bool {
+        self.definition(step).is_some_and(|definition| {
+            let is_harmless = definition.is_pure()
+                && !self.is_suspect
+                && self.delivery(step) == Delivery::AtLeastOnce;
+            !is_harmless && !definition.is_model_call()
+        })
+    }
+
+    /// Whether a call counts as not made if it ends now. That of a model never does: it has reserved from the budgets of
+    /// its labels, and a refusal would pass it on to the next model. A pure one does, although it may just have begun:
+    /// the fold cannot depend on what tools declare.
+    pub(super) fn has_not_begun(&self, step: StepIndex) -> bool {
+        self.is_in_tool_queue(step) && !self.definition(step).is_some_and(Step::is_model_call)
+    }
+
+    /// After a crash, lets the calls that had not begun start again as the same attempt.
+    pub(super) fn requeue(&self, now: Timestamp, limits: &Limits, decision: &mut Decision) {
+        let calls = self.running_calls();
+        for (step, _) in calls.filter(|(step, _)| self.has_not_begun(*step)) {
+            let error = ToolError::new(
+                ErrorKind::Unavailable,
+                "the tool was not called before the crash",
+            );
+            self.reported(step, Outcome::Refused(error), 0, now, limits, decision);
+        }
+    }
+
+    /// When a step that readers see as waiting for its tool fails if the tool still refuses it; `None` without a limit.
+    pub fn gives_up_at(&self, step: StepIndex) -> Option<Timestamp> {
+        let is_waiting = |state: &&StepState| state.status == StepStatus::Waiting;
+        let state = self.step(step).filter(is_waiting)?;
+        let kind = state.waits_for();
+        if kind == WaitKind::Retry || self.hold(step).is_some() || self.is_paused() {
+            return None;
+        }
+        // A step sleeps only for a breaker, or for a pause that its endpoint has asked for.
+        let is_cut_off = kind == WaitKind::Breaker || state.held_up.is_none();
+        let own = self.definition(step)?.start_within;
+        let limit = own.or(is_cut_off.then_some(BREAKER_WAIT))?;
+        Some(
+            state
+                .refused_since
+                .unwrap_or(state.attempted_at)
+                .after(limit),
+        )
+    }
+}

@@ -1,0 +1,168 @@
+//! Asks a person the questions of runs on the terminal, and sends the answers to the runs.
+
+use std::convert::Infallible;
+
+use crane_actors::runtime::ChangeError;
+use crane_api_types::ErrorType;
+use crane_client::{Asker, Client, Error};
+use crane_core::Json;
+use crane_core::plan::Finding;
+use crane_core::run::{Signal, SignalKind, SignalTo};
+use serde_json::Value;
+
+use super::Screen;
+use super::questions::Question;
+use super::terminal::Terminal;
+use crate::cli::door;
+use crate::node::Node;
+use crate::output;
+
+/// Where answers are sent.
+#[derive(Clone, Copy)]
+pub(super) enum Recipient<'a> {
+    Node(&'a Node),
+    Server(&'a Client),
+}
+
+/// Why an answer was not recorded, for the person who typed it.
+enum NotRecorded {
+    /// Another try may succeed.
+    Again(String),
+    /// The token may not answer.
+    Forbidden(String),
+}
+
+impl Recipient<'_> {
+    /// Records an answer.
+    async fn send(self, question: &Question, data: &Value) -> Result<(), NotRecorded> {
+        let lines = |findings: &[Finding]| {
+            let lines: Vec<String> = findings.iter().map(Finding::to_string).collect();
+            NotRecorded::Again(lines.join("\n"))
+        };
+        match self {
+            Self::Node(node) => {
+                let signal = Signal {
+                    to: SignalTo::Question(question.step.clone(), question.since),
+                    data: Json::from_value(data),
+                    by: door::user(),
+                    key: None,
+                    kind: SignalKind::Any,
+                };
+                match node.runtime().signal(question.run, signal).await {
+                    Ok(_) => Ok(()),
+                    Err(ChangeError::Invalid(findings)) => Err(lines(&findings)),
+                    Err(error) => Err(NotRecorded::Again(format!(
+                        "the answer was not recorded: {error}"
+                    ))),
+                }
+            }
+            Self::Server(client) => {
+                let asker = Asker {
+                    step: question.step.as_str(),
+                    since: Some(question.since),
+                };
+                match client.answer(question.run, asker, data).await {
+                    Ok(_) => Ok(()),
+                    Err(Error::Refused(refusal)) if !refusal.findings.is_empty() => {
+                        Err(lines(&refusal.findings))
+                    }
+                    Err(Error::Refused(refusal)) if refusal.error_type == ErrorType::Forbidden => {
+                        Err(NotRecorded::Forbidden(refusal.detail))
+                    }
+                    // The response may have been lost after the server recorded it.
+                    Err(error) => Err(NotRecorded::Again(format!(
+                        "the answer was not confirmed: {error}"
+                    ))),
+                }
+            }
+        }
+    }
+}
+
+/// The questions of a screen and the person who answers them.
+pub(super) struct Dialog<'a> {
+    screen: &'a Screen,
+    recipient: Recipient<'a>,
+    /// What another command needs to reach the same runs.
+    option: String,
+    terminal: Option<Terminal>,
+}
+
+impl<'a> Dialog<'a> {
+    /// Without a terminal, it prints the commands that answer.
+    pub(super) fn new(
+        screen: &'a Screen,
+        recipient: Recipient<'a>,
+        option: String,
+        terminal: Option<Terminal>,
+    ) -> Self {
+        screen.live().set_asks(terminal.is_some());
+        Self {
+            screen,
+            recipient,
+            option,
+            terminal,
+        }
+    }
+
+    /// Asks each question of the screen in turn.
+    pub(super) async fn ask_all(mut self) -> Infallible {
+        loop {
+            let question = self.screen.questions.next().await;
+            self.ask(&question).await;
+        }
+    }
+
+    /// Asks on the terminal if it can, and otherwise prints the command that answers.
+    pub(super) async fn ask(&mut self, question: &Question) {
+        if question.is_for_people()
+            && let Some(terminal) = self.terminal.take()
+        {
+            self.terminal = self.prompt(question, terminal).await;
+            if self.terminal.is_some() {
+                return;
+            }
+            self.screen.live().set_asks(false);
+        }
+        output::note(&question.how_to_answer(&self.option));
+    }
+
+    /// Asks until the question has an answer, from here or from elsewhere. Gives the terminal back, unless
+    /// nothing more can be typed there.
+    async fn prompt(&self, question: &Question, mut terminal: Terminal) -> Option<Terminal> {
+        let screen = self.screen;
+        screen.live().hold(true);
+        terminal.forget();
+        output::note(&question.text(screen.live().is_of_several()));
+        let has_input = tokio::select! {
+            biased;
+            () = screen.questions.closed(question) => true,
+            () = self.read_answer(question, &mut terminal) => false,
+        };
+        // The cursor may still stand behind the prompt.
+        match has_input {
+            true if terminal.is_reading() => output::note("no answer is needed any more"),
+            true => {}
+            false => output::note(""),
+        }
+        screen.live().hold(false);
+        has_input.then_some(terminal)
+    }
+
+    /// Reads lines until one is a valid answer, and records it. Returns only at the end of the input, or if
+    /// the token may not answer.
+    async fn read_answer(&self, question: &Question, terminal: &mut Terminal) {
+        while let Some(line) = terminal.line(&question.prompt()).await {
+            let sent = match question.read(&line) {
+                Ok(data) => Box::pin(self.recipient.send(question, &data)).await,
+                Err(problem) => Err(NotRecorded::Again(problem.to_owned())),
+            };
+            match sent {
+                // Its event closes the question.
+                Ok(()) => std::future::pending().await,
+                Err(NotRecorded::Again(problem)) => output::note(&problem),
+                Err(NotRecorded::Forbidden(problem)) => return output::note(&problem),
+            }
+        }
+    }
+}
