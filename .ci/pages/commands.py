@@ -5,6 +5,7 @@
 * A command that serves runs in the background, until another command needs a node of its own.
 * What a page takes for granted is in setup.bash. `ID` is a new run from there.
 * Other scripts of .ci/ take the blocks that build, install or need an engine from their pages (blocks.py).
+* sdks/tests/test_readme.py runs the examples of the SDKs, which need their installed packages.
 * Any other command that does not run as written must be in exceptions.toml.
 """
 
@@ -46,24 +47,26 @@ def adapt(command):
     return bare + MUST_SUCCEED * ("&&" in bare)
 
 
-def decide(command, block):
+def decide(command, is_taken):
     """Returns how a command counts, and the lines that this script runs for it."""
     bare = without_comment(command)
     how, instead = EXCEPTIONS.get(bare, (None, None))
-    if block in TAKEN or (NOT_HERE.match(bare) and bare in TAKEN_COMMANDS):
+    if is_taken or (NOT_HERE.match(bare) and bare in TAKEN_COMMANDS):
         return how or "run by other steps", ""
     if not how and NOT_HERE.match(bare):
         instead = "echo 'run this command in another step (blocks.py), or add it to exceptions.toml'; false"
     return how or "run", f"echo {shlex.quote('$ ' + command)}\n{instead or adapt(command)}"
 
 
-def script(text):
+def script(page, text):
     """Yields each piece of a page's script, with how it counts."""
+    examples = text.partition("## Start in five minutes")[2] if Path(page).match("sdks/*/README.md") else ""
+    taken = TAKEN | {block for _, block in blocks(examples)}
     for kind, block in blocks(text):
         if name := re.match(r"(?:#!.*\n)?# (\w+\.\w+)\n", block):
             yield None, f"save {name[1]} {shlex.quote(block)}"
         elif kind in ("sh", "bash"):
-            yield from (decide(command, block) for command in commands(block))
+            yield from (decide(command, block in taken) for command in commands(block))
 
 
 def summary(counts):
@@ -72,7 +75,7 @@ def summary(counts):
 
 def run(page, text):
     """Returns whether a page has passed, a report, and the counts of its commands."""
-    pieces = list(script(text))
+    pieces = list(script(page, text))
     counts = Counter(how for how, _ in pieces if how)
     if not pieces:
         return True, "", counts

@@ -16,6 +16,9 @@ from statistics import median
 
 HERE = Path(__file__).resolve().parent
 OTHERS = ["crane_postgres", "restate", "temporal", "dbos", "langgraph"]
+CAVEAT = """\
+**The table compares these setups on one small machine, not what the systems can do in production.**
+A limit in bold holds its row back, so do not read that row's ratios as Crane's lead over the system."""
 
 
 def measure(system, options):
@@ -52,19 +55,20 @@ def number(value):
 
 
 def table(rows, options, busy, with_range):
-    """Formats medians, and their ratios to the first row."""
-    lines = [f"| | 10 steps in a row | 10 steps at once | 10 in a row, {options.clients} runs at a time |"]
-    lines.append("|---|---:|---:|---:|")
+    """Formats medians, and how many times as long as the first row each takes for the same work."""
+    heads = ["10 steps in a row", "10 steps at once", f"10 in a row, {options.clients} runs at a time"]
+    lines = [CAVEAT, "", f"| system | setup measured | {' | '.join(heads)} |", "|---|---|---:|---:|---:|"]
     for row in rows:
-        cells = [row["name"]]
+        cells = [row["name"], row["setup"]]
         for key, unit in (("chain", "ms"), ("fan", "ms"), ("rate", "runs/s")):
             ratio = median(row[key]) / median(rows[0][key])
-            notes = [] if row is rows[0] else [f"{ratio:.2g}x" if ratio < 10 else f"{ratio:.0f}x"]
+            ratio = 1 / ratio if key == "rate" else ratio
+            notes = [] if row is rows[0] else [f"{ratio:.{0 if ratio >= 10 else 1}f}x as long"]
             notes += [f"{number(min(row[key]))} .. {number(max(row[key]))}"] * with_range
             cells.append(f"{number(median(row[key]))} {unit}" + (f" ({'; '.join(notes)})" if notes else ""))
         lines.append(f"| {' | '.join(cells)} |")
     lines += ["", f"Medians of {options.rounds} rounds on {os.cpu_count()} cores, {datetime.date.today()}."]
-    lines[-1] += f" In brackets: the ratio to the first row{', and the range' * with_range}."
+    lines.append(f"In brackets: the time for the same work, relative to the first row{', and the range' * with_range}.")
     if busy > 0.3:
         lines.append(f"**Unreliable: other programs used up to {busy:.1f} cores.**")
     return "\n".join(lines)
@@ -93,7 +97,7 @@ def main():
     for system in ["crane", *options.against]:
         busy, began = max(busy, busy_cores()), time.monotonic()
         rows.append(measure(system, options))
-        print(f"{rows[-1]['name']}: measured in {time.monotonic() - began:.0f}s", file=sys.stderr)
+        print(f"{system}: measured in {time.monotonic() - began:.0f}s", file=sys.stderr)
     print(table(rows, options, busy, with_range=True))
     if options.write:
         write("README.md", table(rows, options, busy, with_range=False))

@@ -31,7 +31,7 @@ async def load(run, shape, clients, seconds):
 
 async def main(name, rounds, seconds, clients):
     system = importlib.import_module(f"systems.{name}")
-    figures = {"name": system.version(), "chain": [], "fan": [], "rate": []}
+    figures = {"name": system.version(), "setup": system.setup(), "chain": [], "fan": [], "rate": []}
     async with AsyncExitStack() as stack:
         run = await system.start(stack)
         for shape in ("chain", "fan"):

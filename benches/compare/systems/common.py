@@ -1,5 +1,6 @@
-"""What the systems share. Each module here has `version()` and `start(stack)`, which returns `run(shape)`.
+"""What the systems share. Each module here has `setup()`, `version()` and `start(stack)`.
 
+The first two label its row of the table, and `start` returns `run(shape)`.
 A step is a Python function that adds 1. A "chain" passes 0 through STEPS steps. A "fan" gives 0 to STEPS steps at
 once and adds their results up. So each run must return STEPS.
 """

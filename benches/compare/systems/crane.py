@@ -22,6 +22,10 @@ PLANS = {
 }
 
 
+def setup():
+    return "server with its own store, and a worker"
+
+
 def version():
     return f"Crane {version_of(crane.testing.binary(), 1)}"
 

@@ -5,8 +5,12 @@ import postgres
 from . import crane
 
 
+def setup():
+    return "server on PostgreSQL, and a worker"
+
+
 def version():
-    return f"{crane.version()}, PostgreSQL"
+    return crane.version()
 
 
 async def start(stack):

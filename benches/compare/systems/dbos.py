@@ -24,8 +24,12 @@ async def run(shape: str) -> int:
     return n
 
 
+def setup():
+    return "library on PostgreSQL; **shares one core with the load generator**"
+
+
 def version():
-    return f"DBOS {metadata.version('dbos')}, PostgreSQL"
+    return f"DBOS {metadata.version('dbos')}"
 
 
 async def start(stack):

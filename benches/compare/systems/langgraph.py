@@ -27,8 +27,12 @@ def build(shape):
     return graph
 
 
+def setup():
+    return "library on SQLite; **shares one core with the load generator**"
+
+
 def version():
-    return f"LangGraph {metadata.version('langgraph')}, SQLite"
+    return f"LangGraph {metadata.version('langgraph')}"
 
 
 async def start(stack):

@@ -27,6 +27,10 @@ async def fan(ctx: restate.Context, n: int) -> int:
 app = restate.app([service])
 
 
+def setup():
+    return "server with its own store, and a worker"
+
+
 def version():
     return f"Restate {version_of('restate-server', 1)}"
 

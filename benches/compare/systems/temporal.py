@@ -37,8 +37,12 @@ def connect():
     return when_ready(lambda: Client.connect("127.0.0.1:7233"))
 
 
+def setup():
+    return "**development server** on SQLite, and a worker"
+
+
 def version():
-    return f"Temporal {version_of('temporal', 4).rstrip(',')}, development server"
+    return f"Temporal {version_of('temporal', 4).rstrip(',')}"
 
 
 async def start(stack):
