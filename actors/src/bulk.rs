@@ -1,4 +1,4 @@
-//! A bulk action is a run: a loop over the selected runs, in batches, and a step that counts the results.
+//! A bulk action is a run: two loops over the selected runs, in batches, and a step that counts the results.
 //!
 //! Architecture Invariant: its tool is in no catalog and cannot be declared, so no plan of a user passes the check with
 //! it. Only [`submission`] makes a run that can change other runs.
@@ -16,21 +16,25 @@ use serde_json::{Value, json};
 
 use crate::runs::Runs;
 
-/// The tool of both steps.
+/// The tool of all steps.
 pub(crate) const TOOL: &str = "crane:bulk";
 
 static PLAN: LazyLock<Json> = LazyLock::new(|| {
+    let apply = |id: &str, batches: &str, depends_on: &[&str]| {
+        json!({
+            "id": id, "tool": TOOL, "for_each": batches, "max_parallel": 4, "depends_on": depends_on,
+            "retry": { "max_attempts": 2 * limits::BULK_ATTEMPTS },
+            "input": { "action": "${input.action}", "by": "${input.by}", "runs": "${item}" },
+        })
+    };
     Json::from_value(&json!({
         "name": "bulk",
         // The default budget of the node is not meant for it.
         "budget": { "tool_calls": 10 * limits::BULK_BATCHES, "time": "24h" },
         "steps": [
-            {
-                "id": "runs", "tool": TOOL, "for_each": "${input.batches}", "max_parallel": 4,
-                "retry": { "max_attempts": 2 * limits::BULK_ATTEMPTS },
-                "input": { "action": "${input.action}", "by": "${input.by}", "runs": "${item}" },
-            },
-            { "id": "report", "tool": TOOL, "input": { "results": "${steps.runs.output}" } },
+            apply("first", "${input.first_batches}", &[]),
+            apply("runs", "${input.batches}", &["first"]),
+            { "id": "report", "tool": TOOL, "input": { "results": "${steps.first.output + steps.runs.output}" } },
         ],
     }))
 });
@@ -49,11 +53,12 @@ enum Job {
     },
 }
 
-/// The run that applies the `action` in `input` to these runs.
+/// The run that applies the `action` in `input` to these runs: to the `first` of them, then to the others.
 pub(crate) fn submission(
     input: Option<&Value>,
     by: Option<&str>,
     runs: &[(RunId, Seq)],
+    first: usize,
     request_hash: Option<u128>,
 ) -> Submission {
     let mut input = Value::Object(
@@ -63,9 +68,10 @@ pub(crate) fn submission(
             .unwrap_or_default(),
     );
     input["by"] = json!(by);
-    input["batches"] = json!(Vec::from_iter(
-        runs.chunks(runs.len().div_ceil(limits::BULK_BATCHES).max(1))
-    ));
+    let size = runs.len().div_ceil(limits::BULK_BATCHES).max(1);
+    let (first, others) = runs.split_at(first.min(runs.len()));
+    input["first_batches"] = json!(Vec::from_iter(first.chunks(size)));
+    input["batches"] = json!(Vec::from_iter(others.chunks(size)));
     let accepted = Accepted {
         prompt: None,
         plan: Some(PLAN.clone()),

@@ -1,9 +1,9 @@
 //! The language models of a node: the port behind which a provider stands, and the way of one call.
 //!
 //! ```text
-//!   call ──> key ──> budgets of the run's labels ──> gate ──> Model::complete ──> secrets hidden
-//!                      │ reserve                       │ breaker, permits, rates        │
-//!                      └───────────── settle <─────────┴──────────── report <───────────┘
+//!   call ──> key ──> gate ──> budgets of the run's labels ──> Model::complete ──> secrets hidden
+//!                     │ breaker, permits, rates    │ reserve                           │
+//!                     └───────── report <──────────┴──────────── settle <──────────────┘
 //! ```
 //!
 //! Architecture Invariant: a call is at most one request. Only the run repeats it or asks another model.

@@ -248,7 +248,7 @@ impl Work {
             recorder,
         };
         let mut text = self.followers.text(&origin);
-        let term = self.term.as_deref().filter(|term| term.is_leased());
+        let term = self.term.as_deref();
         let called = models::call(services, term, call, how, &mut |piece| text.push(piece)).await;
         let waited = self.scheduled.elapsed().saturating_sub(called.took);
         services.metrics.schedule_to_start.record(waited);

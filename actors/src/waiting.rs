@@ -5,8 +5,8 @@
 //!             └── CallQueued, again for a new reason ── CallAdmitted ── durable ──┘
 //! ```
 //!
-//! Recovery and cancellation rely on the last arrow: a call that is recorded as waiting has had no effect. Pure calls and
-//! those of models skip it, since a permit that is held through a sync cuts the capacity of a fast tool. Their
+//! Recovery and cancellation rely on the last arrow: a call that is recorded as waiting has had no effect and costs nothing.
+//! Pure calls of tools skip it, since a permit that is held through a sync cuts the capacity of a fast tool. Their
 //! `CallAdmitted` may be refused or lost; their outcome ends the wait then, and a cancellation kills their actor.
 
 use std::pin::pin;

@@ -76,7 +76,7 @@ pub use runs::{Page, RunQuery};
 pub use signals::Asker;
 pub use steps::{StepFilter, StepPage};
 pub use waits::{WaitPage, WaitQuery};
-pub use worker::Worker;
+pub use worker::{LateResult, Worker};
 
 /// What a client is made with.
 #[derive(Clone)]

@@ -24,10 +24,13 @@ pub struct RunQuery {
     pub parent: Option<RunId>,
     /// Only runs whose plan names this tool, or whose agent has called it.
     pub tool: Option<String>,
-    /// Only runs with this string in their prompt, goal, plan name, error or labels.
+    /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
+    /// unfinished `http` call.
     pub text: Option<String>,
     /// Only runs that are paused.
     pub paused: bool,
+    /// Only runs with a call whose outcome is unknown.
+    pub unknown_outcomes: bool,
     /// Only runs that wait for one of these; empty for all runs.
     pub waiting_for: Vec<WaitKind>,
     /// Longest page, from 1 to 100.
@@ -65,6 +68,18 @@ impl Client {
         self.create(self.route(&["runs"]), run, key).await
     }
 
+    /// As [`Client::submit`]; also returns whether an earlier request with this key has created the run.
+    ///
+    /// # Errors
+    /// As [`Client::submit`].
+    pub async fn submit_or_find(
+        &self,
+        run: &NewRun,
+        key: Option<&str>,
+    ) -> Result<(Run, bool), Error> {
+        self.create_or_find(self.route(&["runs"]), run, key).await
+    }
+
     /// Sends a request that creates a run, in the way of [`Client::submit`].
     pub(crate) async fn create(
         &self,
@@ -72,10 +87,19 @@ impl Client {
         run: &impl serde::Serialize,
         key: Option<&str>,
     ) -> Result<Run, Error> {
+        Ok(self.create_or_find(url, run, key).await?.0)
+    }
+
+    async fn create_or_find(
+        &self,
+        url: Url,
+        run: &impl serde::Serialize,
+        key: Option<&str>,
+    ) -> Result<(Run, bool), Error> {
         let key = key.map_or_else(new_key, |key| Ok(key.to_owned()))?;
         let request = self.0.http.post(url).json(run);
         let answer = self.repeat(request.header("idempotency-key", key)).await?;
-        self.read(&answer.body)
+        Ok((self.read(&answer.body)?, answer.status == StatusCode::OK))
     }
 
     /// The plan that this run would have; nothing runs. The request is not repeated, since a model may charge for it.
@@ -130,6 +154,9 @@ impl Client {
             }
             if query.paused {
                 pairs.append_pair("paused", "true");
+            }
+            if query.unknown_outcomes {
+                pairs.append_pair("unknown_outcomes", "true");
             }
             for kind in &query.waiting_for {
                 pairs.append_pair("waiting_for", kind.as_str());

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use crane_api_types::{
     Task, TaskError, Tool, ToolDeclaration, VersionedTool, WorkRequest, WorkTool, WorkerSession,
 };
-use crane_core::{Json, limits};
+use crane_core::{Json, RunId, limits};
 use futures_util::FutureExt as _;
 
 use super::runs::new_key;
@@ -49,6 +49,23 @@ pub struct Worker {
     pub label: String,
     /// Tasks that it works on at once, from 1 to [`limits::WORKER_PARALLEL`].
     pub parallel: usize,
+    /// Called for each result that no longer counts; by default it does nothing.
+    pub on_late_result: fn(LateResult<'_>),
+}
+
+/// The result of a call that has ended after its attempt, so that the run does not record it.
+#[derive(Clone, Copy, Debug)]
+pub struct LateResult<'a> {
+    /// The run.
+    pub run_id: RunId,
+    /// The address of the step.
+    pub step: &'a str,
+    /// The tool.
+    pub tool: &'a str,
+    /// Whether the handler has returned an output.
+    pub has_succeeded: bool,
+    /// The reason that the server has sent, such as `stale`.
+    pub reason: &'a str,
 }
 
 impl Worker {
@@ -60,6 +77,7 @@ impl Worker {
             tool,
             declaration: ToolDeclaration::default(),
             parallel: 1,
+            on_late_result: |_| {},
         }
     }
 
@@ -106,7 +124,7 @@ impl Worker {
         let parallel = self.parallel.clamp(1, limits::WORKER_PARALLEL);
         let handler = Box::new(move |task| handler(task).boxed());
         let calls = Calls::new(nodes.clone(), handler, parallel);
-        let mut session = Session::new(nodes, calls, identity, parallel);
+        let mut session = Session::new(nodes, calls, identity, parallel, self.on_late_result);
         let served = session.serve(stop, grace).await;
         // Without an answer, the leases of its tasks run out.
         let _ = tokio::time::timeout(limits::WORKER_CLOSE, session.close()).await;

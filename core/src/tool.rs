@@ -138,7 +138,7 @@ pub enum ErrorKind {
     Interrupted,
     /// The tool has refused the call because it comes too early, and has done nothing.
     RateLimited,
-    /// The connection to a service ended before its answer: the call may have had its effect.
+    /// The connection to a service, or that of its gateway, ended before its answer: the call may have had its effect.
     Disconnected,
     /// A person has rejected it, or has not named it in the retry that would repeat it.
     Rejected,

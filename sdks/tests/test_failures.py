@@ -61,7 +61,7 @@ def test_runs_step_once_when_paused_beyond_lease(system: Harness):
     assert system.error_kind(run) == "outcome_unknown"
     first.open_gate()
     first.send_signal(signal.SIGCONT)
-    first.expect_log("no longer counts: stale")
+    first.expect_log(f"once in step a of run {run.run_id} has succeeded, but its result no longer counts: stale")
     assert system.client.wait(run).status == "failed"
     first.expect_nothing_more()
     second.expect_nothing_more()

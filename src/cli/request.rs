@@ -10,7 +10,7 @@ use crane_actors::tools::ToolSet;
 use crane_client::Error;
 use crane_core::event::Labels;
 use crane_core::plan::{Finding, PlanResolver};
-use crane_core::{Limits, Plan, number};
+use crane_core::{Limits, Plan, limits, number};
 use serde_json::{Map, Value};
 
 use super::failure::Failure;
@@ -49,6 +49,17 @@ pub(super) fn named_value(text: &str) -> Result<(String, Value), String> {
 /// `NAME=VALUE` of `--label`.
 pub(super) fn label(text: &str) -> Result<(String, String), String> {
     pair(text)
+}
+
+/// The value of `--key`, which must fit into the header `Idempotency-Key`.
+pub(super) fn key(text: &str) -> Result<String, String> {
+    let most = limits::REQUEST_KEY_BYTES;
+    match (1..=most).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => Ok(text.to_owned()),
+        false => Err(format!(
+            "use 1 to {most} visible ASCII characters, without blanks"
+        )),
+    }
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {

@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use crane_actors::submit::Request;
-use crane_core::Seq;
 use crane_core::event::Labels;
+use crane_core::{RunId, RunStatus, Seq};
 use serde_json::Value;
 
 use super::failure::Failure;
@@ -58,13 +58,13 @@ pub(super) struct Arguments {
     prompt: Option<String>,
 
     /// Print the plan for the prompt instead of running it
-    #[arg(long, requires = "prompt", conflicts_with_all = ["plan", "resume", "detach"])]
+    #[arg(long, requires = "prompt", conflicts_with_all = ["plan", "resume", "detach", "key"])]
     plan_only: bool,
 
     /// Resume the unfinished runs of the data directory, or only this one (an id, its first
     /// characters, or `last`). With `-o json` it prints an array of runs
     #[arg(long, value_name = "ID", num_args = 0..=1,
-        conflicts_with_all = ["plan", "inputs", "input_file", "labels"])]
+        conflicts_with_all = ["plan", "inputs", "input_file", "labels", "key"])]
     resume: Option<Option<Reference>>,
 
     #[command(flatten)]
@@ -86,6 +86,11 @@ struct StartOptions {
     /// A label, to find the run later with `crane runs list --label`
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
     labels: Vec<(String, String)>,
+
+    /// An idempotency key of your choice. The same command with the same key follows the run that
+    /// exists, and starts no second one; with another plan, input or label it fails
+    #[arg(long, value_name = "KEY", value_parser = request::key)]
+    key: Option<String>,
 
     /// Show each step inside of loops as well, and not only how far the loops are
     #[arg(short, long)]
@@ -130,6 +135,7 @@ impl StartOptions {
             plan_name: None,
             input: request::input(self.input_file.as_deref(), &self.inputs, &limits)?,
             labels: request::labels(&self.labels)?,
+            key: self.key.clone(),
         })
     }
 
@@ -153,6 +159,7 @@ struct Order {
     plan_name: Option<String>,
     input: Option<Value>,
     labels: Labels,
+    key: Option<String>,
 }
 
 /// Executes the command.
@@ -205,7 +212,7 @@ fn detach_needs_a_server() -> Failure {
     )
 }
 
-/// Executes a new run with a node in this process.
+/// Executes a new run, or the one that has the key, with a node in this process.
 async fn here(
     order: Order,
     data: &Data,
@@ -219,13 +226,12 @@ async fn here(
         plan: plan.as_ref().map(|document| document.value.clone()),
         input: order.input,
         labels: order.labels,
+        key: order.key,
         by: door::user(),
         ..Request::default()
     };
     let accepted = Cell::new(None);
     let outcome = session::with_workers(data, work, async |node, workers| {
-        mention_others(node, data);
-        let screen = Screen::new(Live::of_one().verbose(is_verbose));
         if let Some(name) = &plan_name {
             request.stored_plan = Some(node.runtime().named_plan(name).await?);
         }
@@ -233,8 +239,14 @@ async fn here(
         workers.wait_for_tools(node, &request).await;
         let submitted = node.runtime().submit(request, false).await;
         let submitted = submitted.map_err(|error| request::refused(error, plan.as_ref()))?;
-        let id = submitted.run.id;
+        let (id, status) = (submitted.run.id, submitted.run.status());
         accepted.set(Some(id));
+        mention_others(node, data, !submitted.created && !status.is_ended());
+        let screen = Screen::new(Live::of_one().verbose(is_verbose));
+        if !submitted.created {
+            note_repeat(id, status);
+            return Box::pin(resume::existing(node, submitted.run, &screen, data)).await;
+        }
         let following = watch::to_the_end(node, id, Seq(0), &screen);
         Box::pin(screen.attend(node, data, following)).await
     })
@@ -250,8 +262,17 @@ async fn here(
     }
 }
 
-fn mention_others(node: &Node, data: &Data) {
-    let runs = match node.runtime().unfinished_at_start() {
+fn note_repeat(id: RunId, status: RunStatus) {
+    output::note(&format!(
+        "run {id} already has this key, and is {}; no new run was started",
+        status.as_str()
+    ));
+}
+
+/// `is_resumed`: the command's own run is one of the unfinished ones.
+fn mention_others(node: &Node, data: &Data, is_resumed: bool) {
+    let unfinished = node.runtime().unfinished_at_start();
+    let runs = match unfinished.saturating_sub(usize::from(is_resumed)) {
         0 => return,
         1 => "1 other unfinished run".to_owned(),
         count => format!("{count} other unfinished runs"),

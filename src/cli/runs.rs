@@ -61,6 +61,8 @@ pub(super) enum Command {
     /// Show the events of a run
     Events(Events),
     /// Follow a run with the live view of `crane run`, and print its result
+    ///
+    /// It never asks for an approval or an answer: use `crane runs approve`, `reject` or `answer` for that.
     Watch(Watch),
     /// Show the conversation of an agent or an llm step
     Messages(messages::Arguments),

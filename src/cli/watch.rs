@@ -18,7 +18,7 @@ use super::screen::Screen;
 use crate::node::Node;
 use crate::output;
 
-pub(super) use advice::{unknown_outcomes, with_flags};
+pub(super) use advice::{print_unknown_calls, unknown_outcomes, with_flags};
 pub(super) use repeats::{names, steps};
 
 /// Follows a run from the event after `seen` until it ends, and shows what happens.
@@ -98,6 +98,16 @@ pub(super) async fn remote_to_the_end(
     }
 }
 
+/// Follows a run of a server from where it is now; one that has ended is returned at once.
+pub(super) async fn join(client: &Client, id: RunId, screen: &Screen) -> Result<Run, Failure> {
+    let run = client.folded(id).await.map_err(about(id))?;
+    screen.joins(&run);
+    match run.status().is_ended() {
+        true => Ok(run),
+        false => remote_to_the_end(client, id, run.seq, Some(screen)).await,
+    }
+}
+
 /// Prints the outcome of a run and returns its exit code. `node` is the node that has the run, and
 /// `option` what a later command needs to find it.
 pub(super) fn report(run: &Run, node: &str, shape: Shape, option: &str) -> Result<u8, Failure> {
@@ -116,7 +126,7 @@ pub(super) fn advise(run: &Run, option: &str) {
     let is_hopeless = run.failure == Some(FailureReason::Planning);
     let can_retry =
         matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless;
-    advice::print_unknown_calls(run, can_retry);
+    print_unknown_calls(run, can_retry);
     if can_retry {
         advice::print(run, option);
     }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use crane_client::Worker;
+use crane_client::{LateResult, Worker};
 use crane_core::limits;
 use tokio::sync::Mutex;
 
@@ -76,6 +76,19 @@ fn variable(name: &str) -> Result<String, &'static str> {
     }
 }
 
+/// The line for a result that no longer counts. It never has the output.
+fn late_line(late: LateResult<'_>) -> String {
+    let ending = if late.has_succeeded {
+        "succeeded"
+    } else {
+        "failed"
+    };
+    format!(
+        "the call of {} in step {} of run {} has {ending}, but its result no longer counts: {}",
+        late.tool, late.step, late.run_id, late.reason
+    )
+}
+
 /// Works until Ctrl-C or SIGTERM.
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     let mut worker = Worker::new(arguments.tool);
@@ -88,6 +101,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     worker.declaration.timeout = arguments.timeout;
     worker.declaration.lease = arguments.lease;
     worker.declaration.idempotent = arguments.not_idempotent.then_some(false);
+    if arguments.not_idempotent {
+        worker.on_late_result = |late| output::note(&format!("warning: {}", late_line(late)));
+    } else {
+        worker.on_late_result = |late| output::note(&late_line(late));
+    }
     if let Some(path) = &arguments.schema {
         let schema = request::read_document(path, &request::server_limits())?;
         worker.declaration.input_schema = Some(schema.value);

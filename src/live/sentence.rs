@@ -42,7 +42,9 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::StepCompleted { duration_us, .. } => {
             completed(run, step, attempt, *duration_us, paint)
         }
-        Event::StepFailed { error, .. } => failed(run, step, attempt, error, paint),
+        Event::StepFailed { error, .. } => {
+            paint.failure(run, step, &again(attempt), &message(error))
+        }
         // The steps that come into the run have lines of their own.
         Event::StepsAdded { .. } => return None,
         Event::StepWaiting { kind, text, until } => waiting(
@@ -128,15 +130,6 @@ fn completed(
         again(attempt),
         aside(spending::of_step(run, step), paint)
     )
-}
-
-fn failed(run: &Run, step: StepIndex, attempt: Attempt, error: &ToolError, paint: Paint) -> String {
-    let (status, message) = (paint.failed_step(run, step), message(error));
-    match message.strip_prefix("rejected") {
-        // The message begins with the status.
-        Some(rest) if run.is_rejected(step) => format!("{status}{rest}"),
-        _ => format!("{status}{}: {message}", again(attempt)),
-    }
 }
 
 fn aside(text: Option<String>, paint: Paint) -> String {

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use crane_core::tool::OUTCOME_UNKNOWN;
 use crane_core::{Run, RunStatus, StepIndex, StepStatus, Timestamp};
 use owo_colors::{OwoColorize, Style};
 
@@ -74,6 +75,17 @@ impl Paint {
             self.warn("rejected")
         } else {
             self.step(StepStatus::Failed)
+        }
+    }
+
+    /// The status of a failed step, `detail`, and the message of its error without a repeat of that status.
+    pub fn failure(self, run: &Run, step: StepIndex, detail: &str, message: &str) -> String {
+        let status = self.failed_step(run, step);
+        let cause = message.strip_prefix(OUTCOME_UNKNOWN);
+        let cause = cause.filter(|_| run.is_outcome_unknown(step));
+        match message.strip_prefix("rejected") {
+            Some(rest) if run.is_rejected(step) => format!("{status}{rest}"),
+            _ => format!("{status}{detail}: {}", cause.unwrap_or(message)),
         }
     }
 

@@ -11,6 +11,7 @@ mod broken;
 mod doors;
 mod hints;
 mod interruptions;
+mod keys;
 mod outputs;
 mod refusals;
 mod secrets;

@@ -84,10 +84,11 @@ fn every_filter_is_documented_with_a_true_example() {
 
 /// The strings of a constant in a file of `core/src`.
 fn listed(file: &str, constant: &str) -> BTreeSet<String> {
-    let source = std::fs::read_to_string(repository(&format!("core/src/{file}"))).unwrap();
+    let source =
+        std::fs::read_to_string(repository(&format!("core/src/{file}"))).expect("the source file");
     let start = format!("const {constant}: &[&str] = &[");
-    let (_, list) = source.split_once(start.as_str()).unwrap();
-    let list = list.split("];").next().unwrap();
+    let (_, list) = source.split_once(start.as_str()).expect("the list");
+    let list = list.split("];").next().expect("its end");
     let names = list.split('"').skip(1).step_by(2);
     names.map(str::to_owned).collect()
 }

@@ -11,12 +11,14 @@ use crane_core::trace::TraceContext;
 use tokio::time::Instant;
 
 use super::entry::ModelEntry;
+use super::ledger::LabelReservation;
 use super::port::{ModelContext, OnText};
 use crate::services::Services;
 use crate::term::ShardTerm;
 use crate::tool::Origin;
 use crate::tools::call::{admit, verdict_of};
-use crate::tools::entry::{Refused, WaitLimit};
+use crate::tools::entry::{CallPermit, Refused, WaitLimit};
+use crate::tools::gates::Endpoint;
 use crate::waiting::WaitRecorder;
 
 /// On whose behalf a model is called, and how long that may take.
@@ -87,22 +89,7 @@ async fn admit_and_send(
         ),
         None => None,
     };
-    let price = entry.settings.spec.price;
-    let mut reservation = services
-        .ledger
-        .reserve(call, price, how.labels, how.origin)
-        .await?;
-    let (gate, tokens) = ((&entry.gate, &None), call.estimate.total());
-    let wait_limit = how.wait_limit.with_fallback(call.has_fallback);
-    let permit = match admit(services, term, gate, tokens, wait_limit, how.recorder).await {
-        Ok(permit) => permit,
-        Err(refused) => {
-            let now = services.clock.now();
-            services.sleeping.add(how.origin, gate, &refused, now);
-            reservation.settle(&TokenUsage::default()).await;
-            return Err(refused);
-        }
-    };
+    let (permit, mut reservation) = admit_and_reserve(services, term, &entry, call, how).await?;
     reservation.spend();
     let result = send(services, &entry, call, how, key.as_deref(), on_text).await;
     let used = match &result {
@@ -110,7 +97,7 @@ async fn admit_and_send(
         Err(failure) if failure.is_billed => call.estimate,
         Err(_) => TokenUsage::default(),
     };
-    permit.used(used.total());
+    permit.used(Some(used.total()));
     let took = permit.finish(match &result {
         Ok(_) => CallOutcome::Success.into(),
         Err(failure) => verdict_of(&failure.error),
@@ -121,6 +108,48 @@ async fn admit_and_send(
         took,
         is_put_off: false,
     })
+}
+
+/// Waits for a permit, and only then reserves from the budgets of labels: a crash in the queue leaves no reservation.
+/// A call that does not fit into them holds no permit and uses up no rate.
+async fn admit_and_reserve(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    entry: &ModelEntry,
+    call: &ModelCall,
+    how: &Calling<'_>,
+) -> Result<(CallPermit, LabelReservation), Refused> {
+    let (ledger, clock, price) = (&services.ledger, &services.clock, entry.settings.spec.price);
+    let gate: (_, &Endpoint) = (&entry.gate, &None);
+    let wait_limit = how.wait_limit.with_fallback(call.has_fallback);
+    let begun = Instant::now();
+    loop {
+        let left = wait_limit.after(begun.elapsed());
+        let acquire = move || async move {
+            ledger.wait_for_room(call, price, how.labels, left).await?;
+            let tokens = call.estimate.total();
+            gate.0.acquire(gate.1, tokens, left, clock).await
+        };
+        let admitted = admit(services, term, gate, how.recorder, acquire).await;
+        let mut permit = admitted.inspect_err(|refused| {
+            let now = clock.now();
+            services.sleeping.add(how.origin, gate, refused, now);
+        })?;
+        let reserved = ledger.reserve(call, price, how.labels, how.origin).await;
+        // The write may have taken longer than the lease lasts.
+        let unused = match reserved {
+            Ok(Some(reservation)) if term.is_none_or(ShardTerm::may_call) => {
+                permit.restart();
+                return Ok((permit, reservation));
+            }
+            unused => unused,
+        };
+        permit.used(None);
+        drop(permit);
+        if let Some(reservation) = unused? {
+            reservation.settle(&TokenUsage::default()).await;
+        }
+    }
 }
 
 /// Sends the request, counts it, and hides secrets in all that comes back.

@@ -31,6 +31,7 @@ use super::port::LabelBudget;
 use crate::background::background;
 use crate::clock::Clock;
 use crate::tool::Origin;
+use crate::tools::entry::WaitLimit;
 
 /// The shared table, with the version of its rows.
 pub(crate) const TABLE: &str = "crane.budgets.1";
@@ -88,7 +89,6 @@ struct Shortfall {
 
 /// Money that is reserved for a call; empty if its run has no label with a budget. When it is dropped, it
 /// is spent as a whole if the request was sent, and returned otherwise.
-#[derive(Default)]
 pub(crate) struct LabelReservation {
     charge: Option<Charge>,
     cost: Usd,
@@ -117,19 +117,62 @@ impl Ledger {
             .filter(|label| labels.get(*label).is_none_or(String::is_empty))
     }
 
-    /// Reserves the most that a call can cost; that is durable when this returns.
+    /// Waits until a call fits into its budgets, if only calls in progress are in its way. Writes nothing.
+    pub(crate) async fn wait_for_room(
+        self: &Arc<Self>,
+        call: &ModelCall,
+        price: Option<Price>,
+        labels: &Labels,
+        limit: WaitLimit,
+    ) -> Result<(), ToolError> {
+        let Some(charge) = self.charge(call, price, labels, None)? else {
+            return Ok(());
+        };
+        let end = Instant::now() + limit.cap(limits::LABEL_BUDGET_WAIT);
+        while let Some(shortfall) = charge.shortfall().await.map_err(unusable)? {
+            if !shortfall.may_pass || Instant::now() >= end {
+                return Err(shortfall.error);
+            }
+            tokio::time::sleep(limits::LABEL_BUDGET_POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Reserves the most that a call can cost; that is durable when this returns. `None` if it does not fit.
     pub(crate) async fn reserve(
         self: &Arc<Self>,
         call: &ModelCall,
         price: Option<Price>,
         labels: &Labels,
         origin: Option<&Origin>,
-    ) -> Result<LabelReservation, ToolError> {
-        let mut reservation = LabelReservation::default();
+    ) -> Result<Option<LabelReservation>, ToolError> {
+        let mut reservation = LabelReservation {
+            charge: self.charge(call, price, labels, origin)?,
+            cost: Usd(0),
+        };
+        let shortfall = match &reservation.charge {
+            Some(charge) => charge.book(Booking::Reserve).await?,
+            None => None,
+        };
+        if shortfall.is_some() {
+            reservation.charge = None;
+            return Ok(None);
+        }
+        Ok(Some(reservation))
+    }
+
+    /// The money that a call needs today; `None` if its run has no label with a budget.
+    fn charge(
+        self: &Arc<Self>,
+        call: &ModelCall,
+        price: Option<Price>,
+        labels: &Labels,
+        origin: Option<&Origin>,
+    ) -> Result<Option<Charge>, ToolError> {
         let day = self.clock.now().0.div_euclid(DAY_MICROS);
         let accounts = self.accounts(day, labels);
         let Some(Account { name, .. }) = accounts.first() else {
-            return Ok(reservation);
+            return Ok(None);
         };
         let price = price.ok_or_else(|| {
             let model = &call.model;
@@ -141,22 +184,13 @@ impl Ledger {
             None => format!("{day:06}/{:x}", getrandom::u64().map_err(unusable)?),
         };
         self.sweep_once(day);
-        let charge = reservation.charge.insert(Charge {
+        Ok(Some(Charge {
             ledger: self.clone(),
             key,
             accounts,
             price,
             amount: price.of(&call.estimate),
-        });
-        let end = Instant::now() + limits::LABEL_BUDGET_WAIT;
-        while let Some(shortfall) = charge.book(Booking::Reserve).await? {
-            if !shortfall.may_pass || Instant::now() >= end {
-                reservation.charge = None;
-                return Err(shortfall.error);
-            }
-            tokio::time::sleep(limits::LABEL_BUDGET_POLL).await;
-        }
-        Ok(reservation)
+        }))
     }
 
     fn accounts(&self, day: i64, labels: &Labels) -> Vec<Account> {
@@ -209,6 +243,19 @@ impl Ledger {
 }
 
 impl Charge {
+    /// Why it does not fit at the moment.
+    async fn shortfall(&self) -> Result<Option<Shortfall>, Error> {
+        let (table, now) = (Table::shared(TABLE), self.ledger.clock.now());
+        for account in &self.accounts {
+            let stored = self.ledger.store.row(&table, &account.key).await?;
+            let balance = stored.as_ref().map_or_else(Balance::default, Balance::read);
+            if let Some(shortfall) = account.shortfall(&balance, self.amount, now) {
+                return Ok(Some(shortfall));
+            }
+        }
+        Ok(None)
+    }
+
     /// Makes a booking durable, unless it is already or does not fit.
     async fn book(&self, booking: Booking) -> Result<Option<Shortfall>, ToolError> {
         let ordered: BTreeSet<usize> = self.accounts.iter().map(|account| account.lock).collect();

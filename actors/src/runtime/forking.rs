@@ -24,10 +24,11 @@ impl Runtime {
     ) -> Result<Submission, SubmitError> {
         match request.derived.as_deref() {
             None => submit::check(&self.services, request, hash),
-            Some(Derived::Bulk { runs }) => Ok(bulk::submission(
+            Some(Derived::Bulk { runs, first }) => Ok(bulk::submission(
                 request.input.as_ref(),
                 request.by.as_deref(),
                 runs,
+                *first,
                 hash,
             )),
             Some(Derived::Child { sources }) => {

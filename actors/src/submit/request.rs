@@ -64,6 +64,9 @@ pub enum Derived {
     Bulk {
         /// The selected runs, each with its last event. A repeated request is the same also when these differ.
         runs: Vec<(RunId, crane_core::Seq)>,
+        /// How many runs at the start of `runs` are changed before any of the others.
+        #[serde(default)]
+        first: usize,
     },
     /// The child run of a fork; the request is complete.
     Child {

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use crane_core::event::Labels;
 use crane_core::model::{
-    Completion, ModelCall, ModelFailure, ModelRequest, ModelSpec, Price, TokenUsage,
+    Completion, ModelCall, ModelFailure, ModelRequest, ModelSpec, Price, TokenUsage, tool_specs,
 };
 use crane_core::money::Usd;
-use crane_core::tool::{ErrorKind, ToolCatalog, ToolError};
+use crane_core::tool::{ErrorKind, ToolCatalog, ToolError, ToolSpec};
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
@@ -20,6 +20,7 @@ use crate::models::{
     ModelSettings, OnText,
 };
 use crate::secrets::{Secret, Secrets, Source};
+use crate::tool::{CallContext, Outcome, Tool};
 use crate::tools::entry::WaitLimit;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -82,6 +83,19 @@ impl Model for Parrot {
     }
 }
 
+/// Puts `llm` or `agent` into the catalog.
+struct ModelStep(ToolSpec);
+
+impl Tool for ModelStep {
+    fn spec(&self) -> ToolSpec {
+        self.0.clone()
+    }
+
+    fn call(&self, _: Value, _: CallContext) -> BoxFuture<'static, Result<Outcome, ToolError>> {
+        panic!("a run calls its models itself")
+    }
+}
+
 /// A node with the model `m`, and $50 a day for each customer.
 struct Rig {
     runtime: Runtime,
@@ -128,9 +142,11 @@ impl Rig {
             source: Source::Value(Ok("sk-secret".into())),
             tools: Vec::new(),
         };
+        let mut tools = test_tools(&Arc::new(World::new()));
+        tools.extend(tool_specs().map(|spec| Arc::new(ModelStep(spec)) as Arc<dyn Tool>));
         let options = Options {
             store,
-            tools: test_tools(&Arc::new(World::new())),
+            tools,
             secrets: Secrets::new([("KEY".to_owned(), key)].into()),
             models,
             spans: None,

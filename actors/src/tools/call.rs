@@ -105,14 +105,8 @@ pub(crate) async fn call(
             None => {
                 let (gate, recorder) = ((gated, &endpoint), call.recorder);
                 let wait_limit = call.wait_limit.after(begun.elapsed());
-                Box::pin(async {
-                    tokio::select! {
-                        biased;
-                        refused = closing(term) => Err(refused),
-                        admitted = admit(services, term, gate, 0, wait_limit, recorder) => admitted,
-                    }
-                })
-                .await
+                let acquire = || gated.acquire(&endpoint, 0, wait_limit, &services.clock);
+                Box::pin(admit(services, term, gate, recorder, acquire)).await
             }
         };
         let permit = match admitted {
@@ -226,24 +220,38 @@ fn hide_links(
     }
 }
 
-/// Waits until the tool may be called.
-pub(crate) async fn admit(
+/// Waits until the tool may be called: for a permit of `acquire`, and for the lease. The call of a step stops waiting
+/// when its shard closes.
+pub(crate) async fn admit<F: Future<Output = Result<CallPermit, Refused>>>(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    gate: (&Arc<ToolEntry>, &Endpoint),
+    recorder: Option<WaitRecorder<'_>>,
+    acquire: impl Fn() -> F,
+) -> Result<CallPermit, Refused> {
+    let term_of_step = term.filter(|_| recorder.is_some());
+    tokio::select! {
+        biased;
+        refused = closing(term_of_step) => Err(refused),
+        admitted = leased_permit(services, term, gate, recorder, acquire) => admitted,
+    }
+}
+
+/// Waits until the node has a permit and its lease at the same time.
+async fn leased_permit<F: Future<Output = Result<CallPermit, Refused>>>(
     services: &Services,
     term: Option<&ShardTerm>,
     (entry, endpoint): (&Arc<ToolEntry>, &Endpoint),
-    tokens: u64,
-    wait_limit: WaitLimit,
     recorder: Option<WaitRecorder<'_>>,
+    acquire: impl Fn() -> F,
 ) -> Result<CallPermit, Refused> {
-    let clock = &services.clock;
     loop {
-        let acquire = entry.acquire(endpoint, tokens, wait_limit, clock);
         let permit = match recorder {
             Some(recorder) => {
                 let gate = (entry.as_ref(), endpoint);
-                recorder.record(acquire, gate, clock).await?
+                recorder.record(acquire(), gate, &services.clock).await?
             }
-            None => acquire.await?,
+            None => acquire().await?,
         };
         match term {
             // Looked at last: waiting for a permit may have taken longer than the lease lasts.

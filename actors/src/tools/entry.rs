@@ -399,8 +399,8 @@ impl CallPermit {
         self.started = Instant::now();
     }
 
-    /// Reports the tokens that the call has used.
-    pub(crate) fn used(&self, tokens: u64) {
+    /// Reports the tokens that the call has used. With `None` it was not made, and does not count against the quota.
+    pub(crate) fn used(&self, tokens: Option<u64>) {
         if let Some(admitted) = &self.admitted {
             self.entry.gates.used(admitted, tokens);
         }

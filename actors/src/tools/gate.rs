@@ -261,6 +261,21 @@ impl Gate {
         }
     }
 
+    /// The tokens that are left of its rate, if it has one.
+    pub(super) fn tokens(&mut self, now: Timestamp) -> Option<f64> {
+        let bucket = self.bucket.as_mut()?;
+        bucket.empty(now);
+        Some(bucket.tokens)
+    }
+
+    /// Sets the tokens that are left of its rate, up to one second's worth.
+    pub(super) fn set_tokens(&mut self, tokens: f64, now: Timestamp) {
+        if let Some(bucket) = &mut self.bucket {
+            bucket.tokens = tokens.min(bucket.per_second);
+            bucket.filled_at = now;
+        }
+    }
+
     /// Puts back a breaker that was stored.
     pub(super) fn restore(
         &mut self,

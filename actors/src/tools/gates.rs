@@ -148,8 +148,8 @@ impl Gates {
         self.lock().own.quota = Quota::new(requests, tokens);
     }
 
-    /// Counts the tokens that a call has used, in place of those that it was admitted with.
-    pub(super) fn used(&self, admitted: &Admitted, tokens: u64) {
+    /// Counts the tokens that a call has used, in place of those that it was admitted with; `None` if it was not made.
+    pub(super) fn used(&self, admitted: &Admitted, tokens: Option<u64>) {
         if let Some(number) = admitted.number
             && let Some(quota) = &mut self.lock().own.quota
         {
@@ -287,6 +287,14 @@ impl Gates {
         let spec = inner.spec.clone();
         let gate = inner.gate(endpoint, now);
         gate.restore(&spec, breaker, last_error, now);
+    }
+
+    /// Takes over what is left of the rate of the tool that this one replaces.
+    pub(crate) fn inherit_rate(&self, old: &Self, now: Timestamp) {
+        let tokens = old.lock().own.tokens(now);
+        if let Some(tokens) = tokens {
+            self.lock().own.set_tokens(tokens, now);
+        }
     }
 
     /// Endpoints whose gates were forgotten since the last call.

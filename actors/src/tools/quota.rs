@@ -11,11 +11,12 @@ const MINUTE: Duration = Duration::from_secs(60);
 pub(super) struct Quota {
     requests: u64,
     tokens: u64,
-    /// When each leaves the window, and its tokens.
-    window: VecDeque<(Timestamp, u64)>,
+    /// When each leaves the window, and its tokens; `None` if it was not sent after all.
+    window: VecDeque<(Timestamp, Option<u64>)>,
     /// The number of the first request in the window.
     first: usize,
-    used: u128,
+    used_requests: u64,
+    used_tokens: u128,
     /// When the request that was last refused can be tried again.
     pub(super) full_until: Option<Timestamp>,
 }
@@ -29,7 +30,8 @@ impl Quota {
             tokens: tokens.unwrap_or(u64::MAX),
             window: VecDeque::new(),
             first: 0,
-            used: 0,
+            used_requests: 0,
+            used_tokens: 0,
             full_until: None,
         }))
     }
@@ -38,10 +40,10 @@ impl Quota {
     pub(super) fn full(&mut self, tokens: u64, now: Timestamp) -> Option<Timestamp> {
         while let Some((_, old)) = self.window.pop_front_if(|(until, _)| *until <= now) {
             self.first += 1;
-            self.used -= u128::from(old);
+            self.recount(old, None);
         }
-        let fits = (self.window.len() as u64) < self.requests
-            && self.used + u128::from(tokens.min(self.tokens)) <= u128::from(self.tokens);
+        let fits = self.used_requests < self.requests
+            && self.used_tokens + u128::from(tokens.min(self.tokens)) <= u128::from(self.tokens);
         self.full_until = self
             .window
             .front()
@@ -52,17 +54,25 @@ impl Quota {
 
     /// Counts a request, and returns its number.
     pub(super) fn take(&mut self, tokens: u64, now: Timestamp) -> usize {
-        self.used += u128::from(tokens);
-        self.window.push_back((now.after(MINUTE), tokens));
+        self.recount(None, Some(tokens));
+        self.window.push_back((now.after(MINUTE), Some(tokens)));
         self.first + self.window.len() - 1
     }
 
-    /// Replaces the estimate of a request with what it has used.
-    pub(super) fn correct(&mut self, number: usize, tokens: u64) {
+    /// Replaces the estimate of a request with what it has used; `None` if it was not sent.
+    pub(super) fn correct(&mut self, number: usize, tokens: Option<u64>) {
         let place = number.checked_sub(self.first);
         if let Some((_, counted)) = place.and_then(|place| self.window.get_mut(place)) {
-            self.used = self.used - u128::from(*counted) + u128::from(tokens);
-            *counted = tokens;
+            let old = std::mem::replace(counted, tokens);
+            self.recount(old, tokens);
         }
+    }
+
+    /// Replaces one request with another in the sums.
+    fn recount(&mut self, old: Option<u64>, new: Option<u64>) {
+        self.used_requests += u64::from(new.is_some());
+        self.used_requests -= u64::from(old.is_some());
+        self.used_tokens += u128::from(new.unwrap_or(0));
+        self.used_tokens -= u128::from(old.unwrap_or(0));
     }
 }

@@ -43,6 +43,14 @@ impl WaitLimit {
         }
     }
 
+    /// Shortens the longest time of some other wait to the step's own limit, if it has one.
+    pub(crate) fn cap(self, longest: Duration) -> Duration {
+        match self.for_all {
+            true => longest.min(self.limit),
+            false => longest,
+        }
+    }
+
     /// Whether a call that has waited for so long may wait for this pause. Without a limit of its own a
     /// step waits for one more, however long.
     pub(crate) fn allows(self, waited: Duration, pause: Duration) -> bool {

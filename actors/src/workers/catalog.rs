@@ -232,13 +232,14 @@ fn install(services: &Services, record: ToolRecord) {
         record.clone(),
         &queue.metrics.label,
     ));
-    // A deploy must not close a breaker, least of all one that an operator has opened.
+    // A deploy must not close a breaker, least of all one that an operator has opened, nor refill the rate.
     if let Some(old) = &queue.tool {
         let now = services.clock.now();
         let view = old.entry.gates.view(&None, now);
         entry
             .gates
             .restore(&None, &view.breaker, view.last_error, now);
+        entry.gates.inherit_rate(&old.entry.gates, now);
     }
     match record.is_deleted {
         true => drop(services.tools.remove(name.as_str())),

@@ -2,18 +2,19 @@
 //!
 //! A question is only sent when the one before has ended, so its `holding` names every task that has arrived.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_api_types::{TaskResult, WorkRequest, WorkResponse};
-use crane_core::limits;
+use crane_api_types::{TaskNotice, TaskResult, WorkRequest, WorkResponse};
+use crane_core::{RunId, limits};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Fuse, FusedFuture as _};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
+use super::LateResult;
 use super::call::{Calls, TaskOutcome};
 use super::nodes::Nodes;
 use crate::Error;
@@ -35,6 +36,9 @@ pub(super) struct Session {
     sent: Vec<TaskResult>,
     /// When to report the free slots, also without a result.
     report_at: Option<Instant>,
+    /// Run, step and tool of the tasks that it holds.
+    names: HashMap<String, (RunId, String, String)>,
+    on_late_result: fn(LateResult<'_>),
 }
 
 impl Session {
@@ -43,6 +47,7 @@ impl Session {
         calls: Arc<Calls>,
         identity: WorkRequest,
         parallel: usize,
+        on_late_result: fn(LateResult<'_>),
     ) -> Self {
         Self {
             nodes,
@@ -55,6 +60,8 @@ impl Session {
             finished: VecDeque::new(),
             sent: Vec::new(),
             report_at: None,
+            names: HashMap::new(),
+            on_late_result,
         }
     }
 
@@ -193,7 +200,10 @@ impl Session {
                 .get_or_insert(Instant::now() + limits::WORKER_PAUSE);
         }
         match response {
-            Ok(response) => self.take(response),
+            Ok(response) => {
+                self.note_late(&response.refused, sent.iter());
+                self.take(response);
+            }
             Err(error) if sent.iter().all(|result| result.output.is_none()) => return Err(error),
             // An output that the node does not accept must fail its own task alone.
             Err(_) => {
@@ -211,14 +221,36 @@ impl Session {
         Ok(())
     }
 
+    /// Passes on those of the results that a notice names.
+    fn note_late<'a>(&self, notices: &[TaskNotice], results: impl Iterator<Item = &'a TaskResult>) {
+        for result in results {
+            if let Some(notice) = notices.iter().find(|notice| notice.task == result.task)
+                && let Some((run_id, step, tool)) = self.names.get(&result.task)
+            {
+                (self.on_late_result)(LateResult {
+                    run_id: *run_id,
+                    step,
+                    tool,
+                    has_succeeded: result.error.is_none(),
+                    reason: &notice.reason,
+                });
+            }
+        }
+    }
+
     fn take(&mut self, response: WorkResponse) {
         self.heartbeat = Duration::from_millis(response.heartbeat_ms).max(limits::WORKER_PAUSE);
         self.nodes.learn(&response.nodes);
+        let kept: HashSet<String> = self.holding().cloned().collect();
+        self.names.retain(|task, _| kept.contains(task));
         for task in response.tasks {
             if self.holding().all(|held| *held != task.task) {
+                let names = (task.run_id, task.step.clone(), task.tool.clone());
+                self.names.insert(task.task.clone(), names);
                 self.spawn(task.task.clone(), self.calls.clone().carry_out(task));
             }
         }
+        self.note_late(&response.stop, self.finished.iter());
         for notice in response.stop {
             self.finished.retain(|result| result.task != notice.task);
             if let Some(running) = self.running.remove(&notice.task) {

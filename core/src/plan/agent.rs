@@ -89,9 +89,14 @@ fn check_keywords(schema: &Value) -> Result<(), String> {
 }
 
 impl AgentBodies {
+    /// The list whose one step carries out the plan of this name, if the agent may call that plan.
+    pub fn call_of<'p>(&self, plan: &'p Plan, name: &str) -> Option<&'p Body> {
+        Some(plan.body(*self.plans.get(name)?))
+    }
+
     /// The plan of this name that the agent may call.
     pub(crate) fn plan<'p>(&self, plan: &'p Plan, name: &str) -> Option<&'p NamedPlan> {
-        plan.called_by(plan.body(*self.plans.get(name)?).steps.first()?)
+        plan.called_by(self.call_of(plan, name)?.steps.first()?)
     }
 }
 

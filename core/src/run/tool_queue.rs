@@ -7,8 +7,7 @@
 //!
 //! These are the events of [`super::workers`]; the name of the tool in `text` marks the difference. Such a call lives in
 //! its step actor and ends with it. It begins only when `step_taken` is durable, so a call without that event has had no
-//! effect when a crash or a cancellation ends it. Pure calls and those of models do not wait for the sync: the first have
-//! no effect anyway, and the second always count as begun.
+//! effect and costs nothing when a crash or a cancellation ends it. Pure calls of tools do not wait for the sync.
 
 use super::messages::{Decision, Input, Outcome, Rejected};
 use super::{Phase, Run, StepState, StepStatus};
@@ -97,15 +96,14 @@ impl Run {
             let is_harmless = definition.is_pure()
                 && !self.is_suspect
                 && self.delivery(step) == Delivery::AtLeastOnce;
-            !is_harmless && !definition.is_model_call()
+            !is_harmless || definition.is_model_call()
         })
     }
 
-    /// Whether a call counts as not made if it ends now. That of a model never does: it has reserved from the budgets of
-    /// its labels, and a refusal would pass it on to the next model. A pure one does, although it may just have begun:
-    /// the fold cannot depend on what tools declare.
+    /// Whether a call counts as not made if it ends now. A pure one does, although it may just have begun: the fold cannot
+    /// depend on what tools declare.
     pub(super) fn has_not_begun(&self, step: StepIndex) -> bool {
-        self.is_in_tool_queue(step) && !self.definition(step).is_some_and(Step::is_model_call)
+        self.is_in_tool_queue(step)
     }
 
     /// After a crash, lets the calls that had not begun start again as the same attempt.

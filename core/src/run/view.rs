@@ -6,6 +6,7 @@
 mod detail;
 mod drawing;
 mod link;
+mod origin;
 mod outline;
 mod search;
 mod step;
@@ -32,6 +33,7 @@ use crate::time::{Timestamp, as_milliseconds};
 pub use detail::{EventWindow, step_detail_view};
 pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
 pub use link::{LinkView, OpenWait, PastWait, link_view};
+pub use origin::{http_origin, input_for_logs};
 pub use outline::outline_view;
 pub use search::{Lineage, Search};
 pub use step::{

@@ -9,7 +9,7 @@ use crane_core::bulk::BulkAction;
 use crane_core::plan::Finding;
 use crane_core::run::Control;
 use crane_core::run::view::{Lineage, Search, ValueBudget};
-use crane_core::{RunId, Seq, limits};
+use crane_core::{RunId, RunStatus, Seq, limits};
 use crane_store::{Filter, Page};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
@@ -44,6 +44,14 @@ impl Router {
     /// # Errors
     /// The filter is empty or matches too many runs, or the store is unavailable.
     pub async fn select(&self, order: &BulkOrder) -> Result<Vec<(RunId, Seq)>, RouteError> {
+        let runs = self.select_with_status(order).await?;
+        Ok(runs.into_iter().map(|(run, _)| run).collect())
+    }
+
+    async fn select_with_status(
+        &self,
+        order: &BulkOrder,
+    ) -> Result<Vec<((RunId, Seq), RunStatus)>, RouteError> {
         let refuse = |message| {
             RouteError::invalid(&[Finding {
                 path: "filter".to_owned(),
@@ -55,10 +63,11 @@ impl Router {
             lineage,
             ..Filter::default()
         });
-        // Nearly every run is neither retrying nor paused.
+        // Nearly every run is neither retrying nor paused, and has no unknown outcome.
         let is_wide = Search {
             retrying: order.search.retrying.filter(|is_retrying| *is_retrying),
             paused: order.search.paused.filter(|is_paused| *is_paused),
+            unknown_outcomes: order.search.unknown_outcomes.filter(|has_any| *has_any),
             ..order.search.clone()
         } == Search::default();
         if is_wide && all.contains(&order.filter) {
@@ -83,7 +92,8 @@ impl Router {
             page.before = Some((last.outline.created_at, last.id));
             let found = stream::iter(listed.runs).map(|run| async move {
                 let matches = is_plain || self.matching(run.id, &order.search).await?.is_some();
-                Ok::<_, RouteError>(matches.then_some((run.id, run.outline.seq)))
+                let entry = ((run.id, run.outline.seq), run.outline.status);
+                Ok::<_, RouteError>(matches.then_some(entry))
             });
             let found: Vec<_> = found.buffered(limits::PARALLEL_READS).try_collect().await?;
             selected.extend(found.into_iter().flatten());
@@ -132,7 +142,8 @@ impl Router {
         expect: usize,
         wait: Option<Wait>,
     ) -> Result<Accepted, RouteError> {
-        let runs = self.select(&order).await?;
+        let selected = self.select_with_status(&order).await?;
+        let (runs, first) = pending_first(order.action, selected);
         let count = runs.len();
         // The first request with this key has changed what matches.
         let is_repeat = match order.key.as_ref().filter(|_| count != expect) {
@@ -150,13 +161,28 @@ impl Router {
             input: Some(
                 json!({ "action": order.action, "filter": order.written, "count": expect }),
             ),
-            derived: Some(Box::new(Derived::Bulk { runs })),
+            derived: Some(Box::new(Derived::Bulk { runs, first })),
             key: order.key,
             by: order.by,
             ..submit::Request::default()
         };
         self.route_submit(request, wait).await
     }
+}
+
+/// Moves the pending runs to the front and counts them, if the action frees keys or slots that would let them start.
+fn pending_first(
+    action: BulkAction,
+    mut runs: Vec<((RunId, Seq), RunStatus)>,
+) -> (Vec<(RunId, Seq)>, usize) {
+    let first = match action {
+        BulkAction::Cancel | BulkAction::Pause => {
+            runs.sort_by_key(|(_, status)| *status != RunStatus::Pending);
+            runs.partition_point(|(_, status)| *status == RunStatus::Pending)
+        }
+        BulkAction::Retry | BulkAction::Resume => 0,
+    };
+    (runs.into_iter().map(|(run, _)| run).collect(), first)
 }
 
 impl Routing {

@@ -60,7 +60,8 @@ impl Router {
             }
         }
         let summary = self.inspect(id, Inspection::Match(search.clone())).await?;
-        if summary.is_empty() {
+        let is_excluded = |wanted: bool| wanted != has_unknown_outcomes(&summary);
+        if summary.is_empty() || search.unknown_outcomes.is_some_and(is_excluded) {
             return Ok(None);
         }
         Ok(of_owner.or(Some(summary)))
@@ -137,6 +138,12 @@ impl Router {
 pub(super) fn wait_kind(summary: &[u8]) -> Option<WaitKind> {
     let mut summary: Value = serde_json::from_slice(summary).ok()?;
     serde_json::from_value(summary.pointer_mut("/waiting_for/kind")?.take()).ok()
+}
+
+/// Whether a run has calls with an unknown outcome, according to the JSON of its summary.
+fn has_unknown_outcomes(summary: &[u8]) -> bool {
+    serde_json::from_slice::<Value>(summary)
+        .is_ok_and(|summary| summary["unknown_outcome_count"].is_u64())
 }
 
 /// Limits a filter to the statuses that the search can find, since these have an index.

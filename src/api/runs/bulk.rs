@@ -28,6 +28,7 @@ const FILTERS: &[&str] = &[
     "tool",
     "retrying",
     "paused",
+    "unknown_outcomes",
     "waiting_for",
     "parent",
 ];

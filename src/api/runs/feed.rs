@@ -47,6 +47,7 @@ const REST: u32 = 4;
         ("tool" = Option<String>, Query, description = "As for the list of runs"),
         ("retrying" = Option<bool>, Query, description = "As for the list of runs"),
         ("paused" = Option<bool>, Query, description = "As for the list of runs"),
+        ("unknown_outcomes" = Option<bool>, Query, description = "As for the list of runs"),
         ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query, description = "As for the list of runs"),
         ("Last-Event-ID" = Option<String>, Header, description = "Resume after this event, at any node, within a minute"),
     ),

@@ -19,8 +19,8 @@ use crate::api::{answer, models, query};
 
 /// Lists runs, newest first.
 ///
-/// With `text`, `tool`, `retrying`, `paused` or `waiting_for` a request reads a bounded number of runs. If it has not read all,
-/// the response has `x-next`, the page may be short or empty, and the total is a lower bound.
+/// With `text`, `tool`, `retrying`, `paused`, `unknown_outcomes` or `waiting_for` a request reads a bounded number of runs.
+/// If it has not read all, the response has `x-next`, the page may be short or empty, and the total is a lower bound.
 #[utoipa::path(
     get, path = "/runs", tag = "runs", operation_id = "list_runs",
     params(
@@ -42,12 +42,14 @@ use crate::api::{answer, models, query};
         ("parent" = Option<String>, Query, format = "uuid",
             description = "Only the child runs of this run. Without it, child runs are left out"),
         ("text" = Option<String>, Query,
-            description = "Only runs with this string in their prompt, goal, plan name, error or labels, in any case; or whose id begins with these 6 or more characters"),
+            description = "Only runs with this string in their prompt, goal, plan name, error, labels or the origin of an unfinished `http` call, in any case; or whose id begins with these 6 or more characters"),
         ("tool" = Option<String>, Query,
             description = "Only runs whose plan names this tool, or whose agent has called it"),
         ("retrying" = Option<bool>, Query,
             description = "Only runs with (or without) a step that has had a failed attempt and has not ended"),
         ("paused" = Option<bool>, Query, description = "Only runs that are (or are not) paused"),
+        ("unknown_outcomes" = Option<bool>, Query,
+            description = "Only runs with (or without) a call whose outcome is unknown"),
         ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query,
             description = "Only runs whose `waiting_for` has this kind; if repeated, any of them. An empty value means any run"),
     ),
@@ -191,14 +193,15 @@ fn read(query: &str) -> Result<Asked, ApiError> {
         Some("summary") => true,
         Some(_) => return Err(ApiError::parameter("view", "must be summary")),
     };
-    let [text, tool, retrying, paused] =
-        query::values(Some(query), ["text", "tool", "retrying", "paused"])?;
+    let names = ["text", "tool", "retrying", "paused", "unknown_outcomes"];
+    let [text, tool, retrying, paused, unknown] = query::values(Some(query), names)?;
     Ok(Asked {
         search: Search {
             text: text.filter(|text| !text.is_empty()),
             tool: tool.filter(|tool| !tool.is_empty()),
             retrying: query::flag("retrying", retrying)?,
             paused: query::flag("paused", paused)?,
+            unknown_outcomes: query::flag("unknown_outcomes", unknown)?,
             waiting_for,
             ..Search::default()
         },

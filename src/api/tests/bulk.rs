@@ -99,6 +99,7 @@ async fn refuses_an_empty_filter_and_another_count() {
         json!({"tool": "sleep", "status": [""]}),
         json!("tool=sleep&text="),
         json!({"paused": false, "retrying": false}),
+        json!({"unknown_outcomes": false}),
     ] {
         assert!(
             bench

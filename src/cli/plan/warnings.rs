@@ -1,6 +1,8 @@
 //! Warnings about a valid plan that probably does not do what its author expects. They change neither standard
 //! output nor the exit code.
 
+use std::collections::HashSet;
+
 use crane_core::limits::FINDINGS;
 use crane_core::plan::{Action, Body, BodyKind, Delivery, Finding, Step, StepKind, WaitFor};
 use crane_core::{Plan, ToolName};
@@ -97,6 +99,7 @@ impl<'p> Review<'p> {
             }
             self.step(undo, &path, CallRules::default());
         }
+        self.plans_of_agent(step, path);
         match &step.action {
             Action::Call(tool) => self.call(step, tool, path, rules),
             Action::Wait(_) => {}
@@ -119,6 +122,53 @@ impl<'p> Review<'p> {
             }
             BodyKind::Plan(_) | BodyKind::Root | BodyKind::Agent(_) => {}
         }
+    }
+
+    /// Reviews the plans that a step has as tools, if it is an agent.
+    fn plans_of_agent(&mut self, step: &'p Step, path: &str) {
+        let plan = self.plan;
+        let (Some(agent), Some(tools)) = (plan.agent(step), step.written_input["tools"].as_array())
+        else {
+            return;
+        };
+        for (position, entry) in tools.iter().enumerate() {
+            if let Some(name) = entry["plan"].as_str()
+                && let Some(call) = agent.call_of(plan, name)
+            {
+                let path = format!("{path}.input.tools[{position}]");
+                // A plan never counts as destructive, so that value asks nobody.
+                if (entry["approve"].is_null() || entry["approve"] == "destructive")
+                    && let Some(tool) = self.unapproved_tool(call)
+                {
+                    let message = format!(
+                        "the plan {name} calls {tool}, which is not idempotent, without an approval; add \
+                         approve: always, or approve: never if that is intended"
+                    );
+                    self.warn(&path, message);
+                }
+                self.inside(call, &path, CallRules::default());
+            }
+        }
+    }
+
+    /// An at-most-once tool that these steps call at any depth, unless one of them asks for an approval. Agents among
+    /// them have their own rules.
+    fn unapproved_tool(&self, list: &'p Body) -> Option<&'p ToolName> {
+        let plan = self.plan;
+        let (mut open, mut seen, mut found) = (vec![list], HashSet::new(), None);
+        while let Some(list) = open.pop() {
+            for step in &list.steps {
+                match &step.action {
+                    Action::Call(tool) if self.once.contains(tool) => found = Some(tool),
+                    Action::Wait(_) if self.is_approval(step) => return None,
+                    Action::Steps(body) | Action::Child(body, _) if seen.insert(*body) => {
+                        open.push(plan.body(*body));
+                    }
+                    Action::Call(_) | Action::Wait(_) | Action::Steps(_) | Action::Child(..) => {}
+                }
+            }
+        }
+        found
     }
 
     fn call(&mut self, step: &Step, tool: &ToolName, path: &str, rules: CallRules) {
@@ -251,9 +301,13 @@ mod tests {
     /// Asserts the places of the warnings about these steps; the tool `pay` is at most once.
     #[track_caller]
     fn check(steps: &Value, expected: &[&str]) {
-        let source = json!({ "steps": steps });
-        let plan = Plan::load(&Json::from_value(&source)).unwrap();
-        let warnings = of(&plan, &source, &[ToolName::new("pay")]);
+        check_plan(&json!({ "steps": steps }), expected);
+    }
+
+    #[track_caller]
+    fn check_plan(source: &Value, expected: &[&str]) {
+        let plan = Plan::load(&Json::from_value(source)).unwrap();
+        let warnings = of(&plan, source, &[ToolName::new("pay")]);
         let paths: Vec<&str> = warnings.iter().map(|warning| &*warning.path).collect();
         assert_eq!(paths, expected, "{warnings:?}");
     }
@@ -299,6 +353,35 @@ mod tests {
         check(&json!([book, pay, mail]), &[]);
         let same = json!({"id": "pay", "tool": "pay", "depends_on": ["book"]});
         check(&json!([book, same, mail]), &[]);
+    }
+
+    #[test]
+    fn warns_when_a_plan_of_an_agent_pays_without_approval() {
+        let agent = |entry: Value| {
+            let input = json!({"prompt": "Help", "tools": [entry]});
+            json!({"id": "a", "tool": "agent", "input": input})
+        };
+        let pay = json!({"id": "pay", "tool": "pay"});
+        let ask = json!({"id": "ok", "wait": {"approval": "Pay?"}});
+        let plans = json!({
+            "pays": {"steps": [pay]},
+            "nests": {"steps": [{"id": "each", "for_each": [1], "plan": "pays"}]},
+            "asks": {"steps": [ask, {"id": "pay", "tool": "pay", "depends_on": ["ok"]}]},
+            "reads": {"steps": [{"id": "read", "tool": "echo"}]},
+            "delegates": {"steps": [agent(json!({"plan": "pays"}))]},
+        });
+        let with = |entry: Value| json!({"plans": plans, "steps": [agent(entry)]});
+        let entry = ["steps[0].input.tools[0]"];
+        check_plan(&with(json!({"plan": "pays"})), &entry);
+        check_plan(&with(json!({"plan": "nests"})), &entry);
+        check_plan(&with(json!({"plan": "asks"})), &[]);
+        check_plan(&with(json!({"plan": "reads"})), &[]);
+        let inner = ["plans.delegates.steps[0].input.tools[0]"];
+        check_plan(&with(json!({"plan": "delegates"})), &inner);
+        let approving = |rule: &str| with(json!({"plan": "pays", "approve": rule}));
+        check_plan(&approving("destructive"), &entry);
+        check_plan(&approving("always"), &[]);
+        check_plan(&approving("never"), &[]);
     }
 
     #[test]

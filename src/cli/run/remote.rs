@@ -1,6 +1,6 @@
 //! `crane run --server`: submits the run to a server and follows its event stream.
 //!
-//! The request has its own Idempotency-Key, so that it can be sent again when the response was lost,
+//! Without `--key` the request has a random Idempotency-Key, so that it can be sent again when the response was lost,
 //! unless the server cannot accept keys at the moment. Ctrl-C stops following, not the run.
 
 use std::cell::OnceCell;
@@ -14,7 +14,7 @@ use super::super::format::Shape;
 use super::super::remote::{Remote, attend};
 use super::super::screen::Screen;
 use super::super::{request, watch};
-use super::Order;
+use super::{Order, note_repeat};
 use crate::live::Live;
 use crate::output;
 use crate::plan_file::Document;
@@ -33,6 +33,7 @@ pub(super) async fn start(
         plan_name,
         input,
         labels,
+        key,
     } = order;
     let message = NewRun {
         prompt,
@@ -43,14 +44,25 @@ pub(super) async fn start(
     };
     let accepted = OnceCell::new();
     let outcome = attend(async {
-        let run = submit(&remote.client, &message, plan.as_ref()).await?;
+        let client = &remote.client;
+        let (run, exists) = submit(client, &message, key.as_deref(), plan.as_ref()).await?;
         let (id, node) = (run.run_id, run.node.clone());
         let _ = accepted.set(id);
+        // With a random key, the earlier request was this command's own.
+        let is_repeat = exists && key.is_some();
+        if is_repeat {
+            note_repeat(id, run.status);
+        }
         if detach {
             return detached(&run, shape);
         }
         let screen = Screen::new(Live::of_one().verbose(is_verbose));
-        let following = watch::remote_to_the_end(&remote.client, id, Seq(0), Some(&screen));
+        let following = Box::pin(async {
+            match is_repeat {
+                true => Box::pin(watch::join(client, id, &screen)).await,
+                false => watch::remote_to_the_end(client, id, Seq(0), Some(&screen)).await,
+            }
+        });
         let run = screen.attend_server(remote, following).await?;
         drop(screen);
         watch::report(&run, &node, shape, &remote.option)
@@ -71,9 +83,10 @@ pub(super) async fn start(
 async fn submit(
     client: &Client,
     message: &NewRun,
+    key: Option<&str>,
     plan: Option<&Document>,
-) -> Result<Run, Failure> {
-    let submitted = client.submit(message, None).await;
+) -> Result<(Run, bool), Failure> {
+    let submitted = client.submit_or_find(message, key).await;
     submitted.map_err(|error| match plan {
         Some(document) => request::refused_by_server(error, document),
         None => error.into(),

@@ -89,6 +89,21 @@ pub(super) async fn resume(
     Ok(runs.iter().map(watch::code_of).max().unwrap_or(0))
 }
 
+/// Resumes a run that an earlier command has created with the same key, unless it has ended.
+pub(super) async fn existing(
+    node: &Node,
+    run: Run,
+    screen: &Screen,
+    data: &Data,
+) -> Result<Run, Failure> {
+    if run.status().is_ended() {
+        return watch::with_values(node, run).await;
+    }
+    without_paused(node, vec![(run.id, run.seq)], &data.option()).await?;
+    let following = Box::pin(follow_one(node, run.id, run.seq, screen));
+    Box::pin(screen.attend(node, data, following)).await
+}
+
 async fn one_unfinished(node: &Node, id: RunId) -> Result<(RunId, Seq), Failure> {
     let run = node
         .runtime()

@@ -70,7 +70,8 @@ struct Conditions {
     #[arg(long, value_name = "TIME", value_parser = super::time)]
     until: Option<Timestamp>,
 
-    /// Only runs with this string in their prompt, goal, plan name, error or labels
+    /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
+    /// unfinished http call
     #[arg(long, value_name = "STRING")]
     text: Option<String>,
 
@@ -86,6 +87,11 @@ struct Conditions {
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     paused: bool,
+
+    /// Only runs with a call whose outcome is unknown
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unknown_outcomes: bool,
 
     /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = super::wait_kind)]

@@ -27,13 +27,18 @@ pub(crate) struct List {
     #[arg(long, value_name = "NAME")]
     pub(super) tool: Option<String>,
 
-    /// Only runs with this string in their prompt, goal, plan name, error or labels
+    /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
+    /// unfinished http call
     #[arg(long, value_name = "STRING")]
     pub(super) text: Option<String>,
 
     /// Only runs that are paused
     #[arg(long)]
     pub(super) paused: bool,
+
+    /// Only runs with a call whose outcome is unknown
+    #[arg(long)]
+    pub(super) unknown_outcomes: bool,
 
     /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = wait_kind)]

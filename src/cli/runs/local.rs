@@ -103,6 +103,7 @@ async fn search(
         tool: arguments.tool.clone().filter(|tool| !tool.is_empty()),
         text: arguments.text.clone().filter(|text| !text.is_empty()),
         paused: arguments.paused.then_some(true),
+        unknown_outcomes: arguments.unknown_outcomes.then_some(true),
         waiting_for: arguments.waiting_for.clone(),
         ..Search::default()
     };
@@ -344,6 +345,7 @@ pub(super) async fn watch(run: &Reference, shape: Shape, data: &Data) -> Result<
 
 pub(super) async fn result(run: &Reference, data: &Data) -> Result<u8, Failure> {
     let run = load(data, run).await?;
+    watch::print_unknown_calls(&run, false);
     let result = run.result.as_ref().map(crane_core::Json::to_value);
     super::print_result(run.id, run.status(), result, run.error.as_deref())
 }

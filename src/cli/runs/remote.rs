@@ -29,6 +29,7 @@ pub(super) async fn list(arguments: &List, client: &Client) -> Result<Listing, F
         tool: arguments.tool.clone(),
         text: arguments.text.clone(),
         paused: arguments.paused,
+        unknown_outcomes: arguments.unknown_outcomes,
         waiting_for: arguments.waiting_for.clone(),
         limit: usize::from(arguments.limit),
         offset: arguments.offset,
@@ -160,6 +161,9 @@ pub(super) async fn result(run: &Reference, client: &Client) -> Result<u8, Failu
         let mut run = get(client, find(client, run).await?).await?;
         if run.result.as_ref().is_some_and(is_left_out) {
             run.result = Some(client.result(run.run_id).await?);
+        }
+        if !run.unknown_outcomes.is_empty() {
+            watch::print_unknown_calls(&Box::pin(client.folded(run.run_id)).await?, false);
         }
         Ok(run)
     })
@@ -296,13 +300,9 @@ pub(super) async fn watch(run: &Reference, shape: Shape, remote: &Remote) -> Res
     attend(async {
         let id = find(client, run).await?;
         let node = get(client, id).await?.node;
-        let mut run = client.folded(id).await.map_err(watch::about(id))?;
         let screen = Screen::new(Live::of_one());
-        screen.joins(&run);
-        if !run.status().is_ended() {
-            let following = watch::remote_to_the_end(client, id, run.seq, Some(&screen));
-            run = screen.watch_server(remote, Box::pin(following)).await?;
-        }
+        let following = Box::pin(watch::join(client, id, &screen));
+        let run = screen.watch_server(remote, following).await?;
         drop(screen);
         watch::report(&run, &node, shape, &remote.option)
     })

@@ -4,6 +4,7 @@ mod events;
 mod models;
 mod step;
 
+use crane_actors::clock::Clock;
 use crane_api_types as api;
 use crane_core::plan::Step;
 use crane_core::run::StepState;
@@ -319,7 +320,7 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
         .optional(&["ATTEMPTS", "TOOL", "TOOK"])
         .cut_at(CELL_CHARS);
     let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
-    let mut listed = Vec::new();
+    let (mut listed, now) = (Vec::new(), Clock::system().now());
     for index in listed_steps(run, own) {
         let (Some(step), Some(state), Some(address)) =
             (run.definition(index), run.step(index), run.address(index))
@@ -334,6 +335,9 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
                 format!("{} incl. approval", duration(completed.since(started)))
             }
             (Some(started), Some(completed)) => duration(completed.since(started)),
+            (Some(started), None) if waiting::running_call(run, index).is_some() => {
+                format!("{} so far", duration(now.since(started)))
+            }
             _ => String::new(),
         };
         table.row([
@@ -348,7 +352,7 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
             },
             state.attempt.to_string(),
             took,
-            outcome(run, index, step, state),
+            waiting::with_call(run, index, outcome(run, index, step, state)),
         ]);
         listed.push(index);
     }

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use crane_client::{Client, Error, RunQuery, StepFilter};
 use crane_core::breaker::State;
 use crane_core::event::WaitKind;
-use crane_core::limits::PAGE_RUNS;
+use crane_core::limits::{PAGE_RUNS, STEP_TIMEOUT};
 use crane_core::plan::nearest;
 use crane_core::run::StepState;
+use crane_core::run::view::http_origin;
 use crane_core::{Run, RunId, RunStatus, StepIndex, StepStatus};
 
 use crate::cli::remote::Remote;
@@ -68,7 +69,32 @@ pub(super) fn deadline(run: &Run) -> Option<String> {
     let deadlines = watch::steps(run).filter_map(|step| Some((run.gives_up_at(step)?, step)));
     let (at, step) = deadlines.min()?;
     let address = run.address(step)?;
-    Some(format!("\n{address} waits for its tool until {at} at most"))
+    Some(format!(
+        "\n{address} waits for its tool until {at}, and fails if it is not called by then; \
+         after each attempt this limit starts again"
+    ))
+}
+
+/// `text`, which describes a step, with the origin of an unfinished `http` call and the timeout of a running call.
+pub(super) fn with_call(run: &Run, step: StepIndex, text: String) -> String {
+    let origin = http_origin(run, step).map(|origin| one_line(&origin, usize::MAX));
+    let timeout = running_call(run, step).and_then(|state| {
+        let of_http = origin.as_ref().map(|_| STEP_TIMEOUT);
+        match run.timeout(step).or(of_http) {
+            Some(limit) => Some(format!("timeout {}", output::duration(limit))),
+            None => Some(format!("times out at {}", output::seconds(state.until?))),
+        }
+    });
+    let origin = origin.filter(|origin| !text.contains(origin.as_str()));
+    let text = Some(text).filter(|text| !text.is_empty());
+    let parts: Vec<String> = [origin, text, timeout].into_iter().flatten().collect();
+    parts.join(", ")
+}
+
+/// The state of a step if it is a call that runs.
+pub(super) fn running_call(run: &Run, step: StepIndex) -> Option<&StepState> {
+    let state = run.step(step)?;
+    (state.status == StepStatus::Running && run.definition(step)?.is_call()).then_some(state)
 }
 
 /// The open questions of these steps, each whole, since a person decides by them.

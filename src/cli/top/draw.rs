@@ -20,10 +20,10 @@ const PAGE: Rect = Rect::new(0, 0, 160, 100);
 /// More characters than a line of a screen has.
 const LINE: usize = 500;
 
-/// The overview as plain text.
+/// The overview as plain text. Its figures are not cut.
 pub(super) fn text(state: &TopState) -> String {
     let mut buffer = Buffer::empty(PAGE);
-    overview(&state.overview, None, PAGE, &mut buffer);
+    overview(&state.overview, Vec::new(), None, PAGE, &mut buffer);
     let line = |cells: &[Cell]| {
         cells
             .iter()
@@ -32,13 +32,20 @@ pub(super) fn text(state: &TopState) -> String {
             .trim_end()
             .to_owned()
     };
-    let lines: Vec<String> = buffer.content.chunks(PAGE.width.into()).map(line).collect();
+    let tables = buffer.content.chunks(PAGE.width.into()).map(line);
+    let figures = figures(&state.overview);
+    let lines: Vec<String> = figures
+        .iter()
+        .map(ToString::to_string)
+        .chain(tables)
+        .collect();
     lines.join("\n").trim_end().to_owned()
 }
 
 pub(super) fn screen(state: &TopState, buffer: &mut Buffer) {
     let [body, bottom] = Layout::vertical([Fill(1), Length(1)]).areas(buffer.area);
-    overview(&state.overview, Some(state.selected), body, buffer);
+    let figures = figures(&state.overview);
+    overview(&state.overview, figures, Some(state.selected), body, buffer);
     let footer = match (state.question, &state.outage, &state.notice) {
         (Some((change, id)), ..) => format!("{} run {id}? y/n", change.verb()),
         (_, Some(outage), _) => format!("OUT OF DATE: {outage}"),
@@ -52,8 +59,14 @@ pub(super) fn screen(state: &TopState, buffer: &mut Buffer) {
     .render(bottom, buffer);
 }
 
-fn overview(overview: &Overview, selected: Option<usize>, area: Rect, buffer: &mut Buffer) {
-    let (figures, members) = (figures(overview), &overview.cluster.members);
+fn overview(
+    overview: &Overview,
+    figures: Vec<Line<'static>>,
+    selected: Option<usize>,
+    area: Rect,
+    buffer: &mut Buffer,
+) {
+    let members = &overview.cluster.members;
     let height = |lines: usize| {
         Length(
             u16::try_from(lines + 1)
@@ -99,7 +112,7 @@ fn figures(overview: &Overview) -> Vec<Line<'static>> {
             parts.join(", ")
         };
         Line::styled(
-            one_line(&format!("{title:9}{text}"), LINE),
+            one_line(&format!("{title:9}{text}"), usize::MAX),
             red_if(is_trouble && !parts.is_empty()),
         )
     };

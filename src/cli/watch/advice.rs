@@ -4,11 +4,15 @@
 use crane_core::budget::{BudgetKind, DAILY_BUDGET};
 use crane_core::event::FailureReason;
 use crane_core::plan::{OnError, WaitFor};
+use crane_core::run::view::input_for_logs;
 use crane_core::tool::ErrorKind;
-use crane_core::{Address, Run, StepStatus};
+use crane_core::{Address, Run, StepIndex, StepStatus};
 
 use super::{has_failed_undos, repeats};
 use crate::output;
+
+/// Longest input of a call in a warning, in characters.
+const INPUT_CHARS: usize = 200;
 
 /// How to continue a run that has failed or was cancelled, and what a retry may do twice.
 pub(super) fn print(run: &Run, option: &str) {
@@ -43,19 +47,34 @@ pub(super) fn print(run: &Run, option: &str) {
 
 /// Warns of each call whose outcome is unknown. A run can complete with such calls.
 /// With `can_retry`, it leaves out those that the advice for a retry names.
-pub(super) fn print_unknown_calls(run: &Run, can_retry: bool) {
+pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
     let named: Vec<Address> = run.unanswered().filter(|_| can_retry).collect();
     let warnings = run.unknown_calls().filter_map(|step| {
         let address = run.address(step).filter(|step| !named.contains(step))?;
         let tool = output::one_line(run.tool(step)?.as_str(), usize::MAX);
         Some(format!(
             "warning: the outcome of step {address} is unknown: the call of {tool} may have had its \
-             effect; check that before you repeat it"
+             effect; check that before you repeat it{}",
+            input_line(run, step).unwrap_or_default()
         ))
     });
     for warning in warnings {
         output::note(&warning);
     }
+}
+
+/// A further line with the input of a call, by which a person finds its effect.
+fn input_line(run: &Run, step: StepIndex) -> Option<String> {
+    let input = input_for_logs(run, step)?;
+    let input = output::one_line(input.as_str(), INPUT_CHARS);
+    Some(format!("\nThe input of {}: {input}", run.address(step)?))
+}
+
+/// The step whose rejection has failed the run.
+fn rejected_step(run: &Run) -> Option<Address> {
+    let (failed, _) = run.error.as_deref()?.split_once(": ")?;
+    let step = run.find(failed).filter(|step| run.is_rejected(*step))?;
+    run.address(step)
 }
 
 /// The command that suits the cause of the failure.
@@ -70,6 +89,13 @@ fn next_command(run: &Run, option: &str) -> String {
             "Completed steps are saved. To add to the budget and continue: {retry} --budget {}",
             same_budget(run)
         );
+    }
+    if let Some(step) = rejected_step(run) {
+        let again = match run.undo_counts() {
+            Some(_) => "run the undone steps and ask again",
+            None => "ask again",
+        };
+        return format!("The run has ended because step {step} was rejected. To {again}: {retry}");
     }
     if !run.fails_again() {
         return match run.undo_counts() {
@@ -150,11 +176,15 @@ pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String
         .map(|step| step.to_string())
         .collect();
     let (id, step) = (run.id, steps.first()?);
+    let inputs: String = steps
+        .iter()
+        .filter_map(|step| input_line(run, run.find(step)?))
+        .collect();
     if steps.len() > 1 {
         return Some(format!(
             "the steps {} may have had their effect. Find out, then name all of \
              them:\n  crane runs retry {id}{option} --repeat {}\nFor a step that had its effect, write --assume \
-             STEP=OUTPUT instead.",
+             STEP=OUTPUT instead.{inputs}",
             steps.join(", "),
             steps.join(" --repeat ")
         ));
@@ -162,7 +192,7 @@ pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String
     Some(format!(
         "step {step} may have had its effect. Find out, then continue with\n  \
          crane runs retry {id}{option} --assume {step}=OUTPUT   if it had; OUTPUT becomes its output\n  \
-         crane runs retry {id}{option} --repeat {step}          if it had not"
+         crane runs retry {id}{option} --repeat {step}          if it had not{inputs}"
     ))
 }
 

@@ -31,6 +31,7 @@ fn suggests_assume_or_repeat_when_a_worker_is_lost() {
     node.follow(&id, "").frames();
     let shown = home.crane(&format!("runs show last --server http://{}", node.address));
     assert_notes(&shown, 0, "--assume a=OUTPUT");
+    assert_notes(&shown, 0, "The input of a: ");
 }
 
 #[test]
@@ -38,7 +39,7 @@ fn warns_of_an_unknown_outcome_when_the_run_completes() {
     let home = Home::new();
     let node = Serving::start(&home);
     super::stalls::declare(&node, "pay", &json!({"idempotent": false}));
-    let step = json!({"id": "a", "tool": "pay", "on_error": "continue"});
+    let step = json!({"id": "a", "tool": "pay", "input": {"order": 7}, "on_error": "continue"});
     let id = node.submit(&json!({"plan": {"steps": [step]}}));
     let question = json!({"tools": ["pay"], "slots": 1, "wait": "30s"});
     let given = node.post("/work", &question).json();
@@ -56,6 +57,28 @@ fn warns_of_an_unknown_outcome_when_the_run_completes() {
     eventually("the mark in the list", || {
         home.crane(&list).stdout.contains("1 outcome unknown")
     });
+    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
+    assert_notes(&crane("runs result last"), 0, r#"of a: {"order":7}"#);
+    let step = crane("runs show last --step a");
+    assert_notes(&step, 1, "its status is unknown: TimeoutError");
+    node.submit(&json!({"plan": {"steps": [{"id": "a", "tool": "echo"}]}}));
+    let listed = crane("runs list --unknown-outcomes -o ids");
+    assert_eq!(listed.stdout.trim(), id);
+    let selected = crane("runs bulk retry --unknown-outcomes --preview");
+    assert!(selected.stdout.contains("matches 1 run"), "{selected:?}");
+}
+
+#[test]
+fn offers_to_ask_again_when_a_step_was_rejected() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
+    let id = node.submit(&json!({"plan": {"steps": [{"id": "ok", "wait": {"approval": "Pay?"}}]}}));
+    eventually("the rejection", || {
+        crane("runs reject last").code == Some(0)
+    });
+    let ended = crane(&format!("runs watch {id}"));
+    assert_notes(&ended, 1, "step ok was rejected. To ask again");
 }
 
 #[test]

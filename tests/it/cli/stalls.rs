@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::advice::assert_notes;
-use crate::program::Home;
 use crate::program::process::eventually;
 use crate::program::serving::Serving;
+use crate::program::{Home, Server};
 
 /// Declares a tool as a worker does.
 pub(super) fn declare(node: &Serving, tool: &str, declaration: &Value) {
@@ -212,4 +212,23 @@ fn shows_goals_and_waits_in_the_preview_of_a_bulk_action() {
     check(&format!("--server http://{}", node.address));
     node.kill();
     check("--data d");
+}
+
+#[test]
+fn names_and_finds_the_host_when_a_call_hangs() {
+    let (home, server) = (Home::new(), Server::start());
+    let node = Serving::start(&home);
+    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
+    let input = json!({"url": format!("{}?token=hidden", server.url)});
+    let step = json!({"id": "a", "tool": "http", "input": input, "timeout": "10m"});
+    let id = node.submit(&json!({"plan": {"steps": [step]}}));
+    let _unanswered = server.request();
+    let shown = crane("runs show last").stdout;
+    for part in ["so far", "http://127.0.0.1:", "timeout 10m"] {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+    assert!(!shown.contains("hidden"), "{shown}");
+    let found = |text: &str| crane(&format!("runs list -o ids --text {text}")).stdout;
+    assert_eq!(found("127.0.0.1").trim(), id);
+    assert_eq!(found("hidden"), "");
 }

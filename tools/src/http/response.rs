@@ -101,6 +101,8 @@ fn unexpected(
     // A server that names a time is healthy: it sets the pace.
     let kind = match retry_after {
         Some(_) if status == StatusCode::TOO_MANY_REQUESTS => ErrorKind::RateLimited,
+        // The service behind the gateway may have carried the request out.
+        _ if status == StatusCode::GATEWAY_TIMEOUT => ErrorKind::Disconnected,
         Some(_) | None => ErrorKind::Transient,
     };
     ToolError {

@@ -164,7 +164,9 @@ async fn unexpected_statuses_fail_and_say_whether_to_retry() {
         (429, ErrorKind::Transient),
         (500, ErrorKind::Transient),
         (501, ErrorKind::Permanent),
+        (502, ErrorKind::Transient),
         (503, ErrorKind::Transient),
+        (504, ErrorKind::Disconnected),
     ] {
         let response = ResponseTemplate::new(status).set_body_string("no\n  luck");
         let server = always(response).await;

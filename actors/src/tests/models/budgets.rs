@@ -1,6 +1,6 @@
 //! Budgets of labels: $50 a day, and a call reserves $10 and costs $4.
 
-use crane_core::{Attempt, Round, StepIndex};
+use crane_core::{Attempt, Round, RunStatus, StepIndex};
 use crane_store::RowQuery;
 
 use super::*;
@@ -17,6 +17,17 @@ impl Rig {
             Clock::new(move || START.after(day * 86_400 * SECOND)),
             |_| {},
         )
+        .await
+    }
+
+    /// Such a node with so many requests a minute, whose steps reserve 10 tokens.
+    async fn with_rate(store: &Arc<MemoryStore>, requests: u64) -> Self {
+        let start = Instant::now();
+        let clock = Clock::new(move || START.after(start.elapsed()));
+        Self::on(store.clone(), clock, |model| {
+            model.requests_per_minute = Some(requests);
+            model.spec.max_output = Some(10);
+        })
         .await
     }
 
@@ -137,4 +148,44 @@ async fn a_model_without_a_price_is_not_called_under_a_budget() {
             .await,
         0
     );
+}
+
+#[tokio::test]
+async fn a_call_uses_no_rate_while_it_waits_for_its_budget() {
+    let rig = Rig::with_rate(&Arc::new(MemoryStore::new()), 6).await;
+    let calls = join_all((0..6).map(|_| rig.call(asking("quick", false), ACME)));
+    for called in tokio::time::timeout(55 * SECOND, calls).await.unwrap() {
+        called.result.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_queued_call_costs_nothing_when_its_node_ends() {
+    for is_orderly in [false, true] {
+        let store = Arc::new(MemoryStore::new());
+        let rig = Rig::with_rate(&store, 1).await;
+        rig.call(asking("quick", false), &[]).await.result.unwrap();
+        let node = Node {
+            runtime: rig.runtime,
+            store,
+            world: Arc::new(World::new()),
+            limits: Limits::default(),
+        };
+        let input = json!({"model": "m", "instructions": "quick", "prompt": "?"});
+        let step = json!({"id": "a", "tool": "llm", "input": input});
+        let mut run = request(json!({"budget": {"model_calls": 1}, "steps": [step]}));
+        run.labels.insert("customer".into(), "acme".into());
+        let id = node.runtime.submit(run, false).await.unwrap().run.id;
+        node.wait_for(id, |event| event.name() == "step_waiting")
+            .await;
+        if is_orderly {
+            node.runtime.shutdown(30 * SECOND).await.unwrap();
+        }
+        let rig = Rig::with_rate(&Arc::new(node.store.reopen()), 100).await;
+        let run = tokio::time::timeout(60 * SECOND, rig.runtime.ended(id)).await;
+        let run = run.unwrap().unwrap().unwrap();
+        assert_eq!(run.status(), RunStatus::Completed, "{:?}", run.error);
+        assert_eq!(run.steps[0].attempt, Attempt(1));
+        assert_eq!(rig.answered(ACME).await, 10);
+    }
 }

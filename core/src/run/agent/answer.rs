@@ -55,6 +55,10 @@ impl Run {
         let Some(state) = self.agents.calls.get(&step) else {
             return Some(outcome);
         };
+        if let Some(error) = self.stopped_before_request(step, &outcome) {
+            decision.note(self.about(step, Event::ModelSettled(Box::default())));
+            return Some(Outcome::Refused(error));
+        }
         let task = match self.task(self.agent_of(step).unwrap_or(step)) {
             Ok(task) => task,
             Err(error) => return Some(Outcome::Failed(error)),
@@ -103,6 +107,22 @@ impl Run {
             .events
             .extend(event.map(|event| self.about(step, event)));
         outcome
+    }
+
+    /// The error of a call that its node has ended before the request. That is not a failure of the model, so the step
+    /// does not move on to another one.
+    fn stopped_before_request(&self, step: StepIndex, outcome: &Outcome) -> Option<ToolError> {
+        match outcome {
+            // A refusal by the gate of the model has a pause.
+            Outcome::Refused(error) if error.retry_after.unwrap_or_default().is_zero() => {
+                Some(error.clone())
+            }
+            Outcome::Interrupted if self.has_not_begun(step) => Some(ToolError::new(
+                ErrorKind::Unavailable,
+                "the model was not called before the node stopped",
+            )),
+            _ => None,
+        }
     }
 }
 

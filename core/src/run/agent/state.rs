@@ -155,13 +155,13 @@ impl Run {
         });
     }
 
-    /// An attempt ends. If its request has not settled, it costs its reservation.
+    /// An attempt ends. If its request has not settled and may have been sent, it costs its reservation.
     pub(crate) fn forfeit(&mut self, step: StepIndex, at: Timestamp) {
         if !self.agents.calls.is_empty() {
             self.settle_call(
                 step,
                 &Settlement {
-                    is_billed: true,
+                    is_billed: !self.has_not_begun(step),
                     ..Settlement::default()
                 },
                 at,

@@ -5,6 +5,7 @@ mod calls;
 mod drawing;
 mod forks;
 mod models;
+mod queued;
 mod random;
 
 use std::sync::LazyLock;

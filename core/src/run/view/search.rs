@@ -1,9 +1,11 @@
-//! Whether a run matches a search. Inputs and outputs are never searched.
+//! Whether a run matches a search. Inputs and outputs are not searched, except for the origin that an unfinished
+//! `http` call goes to.
 
 use serde::{Deserialize, Serialize};
 
 use super::super::{Run, RunStatus};
 use super::NO_LABELS;
+use super::origin::http_origin;
 use super::summary::{goal, retrying};
 use crate::event::WaitKind;
 use crate::ids::{RunId, StepIndex};
@@ -14,7 +16,8 @@ const ID_PREFIX_CHARS: usize = 6;
 /// What runs must have, all of it; the default matches every run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Search {
-    /// A part of the prompt, goal, plan name, error or a label, in any case; or the beginning of the id.
+    /// A part of the prompt, goal, plan name, error, a label or the origin of an unfinished `http` call, in any case;
+    /// or the beginning of the id.
     pub text: Option<String>,
     /// A tool that the plan names or an agent has called.
     pub tool: Option<String>,
@@ -34,6 +37,10 @@ pub struct Search {
     /// knows why its tasks wait now, so the router checks the owner's summary.
     #[serde(skip)]
     pub waiting_for: Vec<WaitKind>,
+    /// Whether it has calls with an unknown outcome. [`Search::matches`] ignores it, as an older node would: the router
+    /// checks the summary.
+    #[serde(skip)]
+    pub unknown_outcomes: Option<bool>,
 }
 
 /// Which runs are meant, by their parent.
@@ -110,8 +117,11 @@ fn has_text(run: &Run, text: &str) -> bool {
         .iter()
         .flat_map(|plan| plan.name.iter().chain(&plan.final_goal));
     let mut labels = run.accepted.iter().flat_map(|accepted| &accepted.labels);
+    let mut origins =
+        (0..run.steps.len()).filter_map(|step| http_origin(run, StepIndex::from_position(step)));
     contains(&goal(run))
         || of_plan.chain(&run.error).any(|whole| contains(whole))
         || labels.any(|(key, value)| contains(&format!("{key}={value}")))
+        || origins.any(|origin| contains(&origin))
         || text.len() >= ID_PREFIX_CHARS && run.id.to_string().starts_with(text)
 }

@@ -74,7 +74,7 @@ impl Waiting<'_> {
     }
 }
 
-/// The items or turns of a step by how far they are.
+/// The items or turns of a step, or the calls of an agent, by how far they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct PartCounts {
     /// Of a `for_each` all items, also those that have not begun.
@@ -287,11 +287,14 @@ impl PartCounts {
             total: group.items.as_ref().map_or(begun, |items| items.length()),
             ..Self::default()
         };
+        // A failed call does not fail its part, since the agent continues.
+        let is_agent = run.is_agent(step);
         for part in parts {
             let progress = run.part(*part);
             let (items, failed_items) = run.items_in(*part).unwrap_or((1, 0));
             counts.failed += failed_items;
-            let count = if progress.failed.is_some() && failed_items == 0 {
+            let has_failed = progress.failed.is_some() || (is_agent && has_failed_step(run, *part));
+            let count = if has_failed && failed_items == 0 {
                 &mut counts.failed
             } else if progress.is_completed() || failed_items > 0 {
                 &mut counts.completed
@@ -307,6 +310,12 @@ impl PartCounts {
         }
         Some(counts)
     }
+}
+
+/// Whether a step of a part has failed, also if the plan allows for that.
+fn has_failed_step(run: &Run, part: PartIndex) -> bool {
+    let mut states = steps_in(run, part).filter_map(|step| run.step(step));
+    states.any(|state| state.status == StepStatus::Failed)
 }
 
 /// Whether everything inside of a step that has begun waits.

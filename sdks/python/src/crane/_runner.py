@@ -39,6 +39,7 @@ class _Job:
     # Set only while an async tool runs. A thread cannot be interrupted, and keeps its slot until it returns.
     interruptible: asyncio.Task[Any] | None = None
     is_stopped_by_server: bool = False
+    has_succeeded: bool = False
 
 
 class Runner:
@@ -129,10 +130,12 @@ class Runner:
         except (Exception, asyncio.CancelledError, SystemExit) as error:
             if not job.context.cancelled:
                 result = _failure(job, error, self._tools.get(job.task["tool"]))
+            elif isinstance(error, Exception):
+                self._log_late(job, job.context.cancel_reason)
         finally:
             timer.cancel()
             del self._jobs[job.id], self._running[job.id]
-            self._session.finish(job.id, result)
+            self._session.finish(job.id, result, functools.partial(self._log_late, job))
 
     async def _execute(self, job: _Job) -> bytes | None:
         tool, context = self._tools[job.task["tool"]], job.context
@@ -148,8 +151,10 @@ class Runner:
             job.interruptible = asyncio.current_task()
             value = await value
             job.interruptible = None
+        job.has_succeeded = True
         # A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
         if context.cancelled and not job.is_stopped_by_server:
+            self._log_late(job, context.cancel_reason)
             return None
         try:
             output = encode(value)
@@ -168,6 +173,19 @@ class Runner:
         target = path("work", job.id, part)
         return await self._threads.run(lambda: self._nodes.request(method, target, body, lambda: job.context.cancelled))
 
+    def _log_late(self, job: _Job, reason: str | None) -> None:
+        """Logs how a call has ended whose result the run does not record. Any thread may call it."""
+        tool = self._tools.get(job.task["tool"])
+        log.log(
+            logging.WARNING if _is_once(tool) else logging.INFO,
+            "the call of %s in step %s of run %s has %s, but its result no longer counts: %s",
+            job.task["tool"],
+            job.context.step,
+            job.context.run_id,
+            "succeeded" if job.has_succeeded else "failed",
+            reason,
+        )
+
     def _time_out(self, job: _Job) -> None:
         _cancel(job, "timeout")
         # The server decides what a timeout means for the step, so the task is held until its `stop` arrives.
@@ -185,6 +203,10 @@ def _cancel(job: _Job, reason: str) -> None:
         job.interruptible = None
 
 
+def _is_once(tool: Tool[..., Any] | None) -> bool:
+    return tool is not None and tool.declaration.get("idempotent") is False
+
+
 def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> bytes:
     name = type(error).__name__
     for one in members(error):
@@ -196,8 +218,7 @@ def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> by
         return failure(job.id, "transient", str(error) or name, error.retry_after)
     details = (type(error), error, _tool_traceback(error))
     job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
-    is_once = tool is not None and tool.declaration.get("idempotent") is False
-    prefix = _UNKNOWN if is_once and is_unanswered(error) else ""
+    prefix = _UNKNOWN if _is_once(tool) and is_unanswered(error) else ""
     return failure(job.id, "transient", prefix + (f"{name}: {error}" if str(error) else name))
 
 

@@ -60,7 +60,7 @@ class Session:
         self._reporter = threading.Thread(target=self._guard, args=[self._report], name="crane-reporter", daemon=True)
         self._is_asking = False
         self._is_closed = False
-        self._unacknowledged: set[str] = set()
+        self._unacknowledged: dict[str, Callable[[str], None]] = {}
         self._heartbeat = 1.0
         self._offered = ledger.free
         self._asked_at = self._progress_at = 0.0
@@ -71,13 +71,16 @@ class Session:
         self._asker.start()
         self._reporter.start()
 
-    def finish(self, task: str, result: bytes | None) -> None:
-        """Frees a task's slot and reports its result. Without a result the task remains held."""
+    def finish(self, task: str, result: bytes | None, on_refused: Callable[[str], None]) -> None:
+        """Frees a task's slot and reports its result. Without a result the task remains held.
+
+        `on_refused` gets the reason if the result no longer counts.
+        """
         with self._lock:
             self._ledger.running.discard(task)
             if result:
                 self._ledger.results[task] = result
-                self._unacknowledged.add(task)
+                self._unacknowledged[task] = on_refused
             (self._wake_reporter if self._is_asking else self._wake_asker).notify()
 
     def forget(self, task: str) -> None:
@@ -114,14 +117,14 @@ class Session:
         self._leave()
         # Leaving ends the open question, but a response with tasks may already have been on its way.
         self._asker.join(0.5)
-        if self._ledger.held - self._unacknowledged:
+        if self._ledger.held.difference(self._unacknowledged):
             self._leave()
         self._questions.abort()
         self._reports.abort()
 
     def _leave(self) -> None:
         with self._lock:
-            release = self._ledger.held - self._unacknowledged
+            release = self._ledger.held.difference(self._unacknowledged)
             self._ledger.held -= release
             batch = self._ledger.batch(release=release, closing=True)
         give_up = time.monotonic() + 1
@@ -206,10 +209,12 @@ class Session:
             return self._recover(connection, batch, Unreachable(connection.endpoint.url, error))
         self._nodes.succeeded(response.get("nodes"))
         for refused in response.get("refused", ()):
-            log.info("a result no longer counts: %s", refused["reason"])
+            if on_refused := self._unacknowledged.get(refused["task"]):
+                on_refused(refused["reason"])
         with self._lock:
             tasks = self._ledger.acknowledge(batch, response)
-            self._unacknowledged.difference_update(batch.results)
+            for task in batch.results:
+                self._unacknowledged.pop(task, None)
             self._acknowledged.notify()
             heartbeat = response.get("heartbeat_ms", 5000) / 1000
             if heartbeat < self._heartbeat:

@@ -39,6 +39,8 @@ export interface Setup extends Connection {
 export interface Outcome {
   output?: string
   failure?: string
+  /** What to log, before the reason, if the result no longer counts. */
+  ifLate?: string
 }
 
 /** A message to the session's thread. */

@@ -85,13 +85,27 @@ export class Runner {
     const timer = left > LONGEST_TIMER_MS ? undefined : setTimeout(cancel, left, job, 'timeout').unref()
     try {
       const value = await this.host.call(job.task, this.#context(job))
+      const ifLate = this.#ifLate(job.task, 'succeeded')
       // A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
-      return job.isCancelled && !job.isStoppedByServer ? {} : { output: encode(value) }
+      return job.isCancelled && !job.isStoppedByServer ? this.#drop(job, ifLate) : { output: encode(value), ifLate }
     } catch (error) {
-      return job.isCancelled ? {} : { failure: this.#failure(job.task, error) }
+      const ifLate = this.#ifLate(job.task, 'failed')
+      if (!job.isCancelled) return { failure: this.#failure(job.task, error), ifLate }
+      // A tool that stops at the signal has no result.
+      return error instanceof Error && error.name === 'AbortError' ? {} : this.#drop(job, ifLate)
     } finally {
       clearTimeout(timer)
     }
+  }
+
+  #ifLate({ tool, step, run_id }: Task, ending: string): string {
+    const level = this.host.isIdempotent(tool) ? '' : 'warning: '
+    return `${level}the call of ${tool} in step ${step} of run ${run_id} has ${ending}, but its result no longer counts`
+  }
+
+  #drop({ controller }: Job, message: string): Outcome {
+    this.host.log(`${message}: ${(controller.signal.reason as Error).message}`)
+    return {}
   }
 
   #context({ task, deadline, controller }: Job): Context {

@@ -27,6 +27,7 @@ export class Session {
   readonly #wakeAsker = new Wakeup()
   readonly #wakeReporter = new Wakeup()
   readonly #acknowledged = new Wakeup()
+  readonly #ifLate = new Map<string, string>()
   #asker: Promise<void> | undefined
   #isAsking = false
   #isClosed = false
@@ -49,11 +50,12 @@ export class Session {
   }
 
   /** Frees a task's slot and reports its outcome. */
-  finish(task: string, { output, failure }: Outcome): void {
+  finish(task: string, { output, failure, ifLate }: Outcome): void {
     if (output && Buffer.byteLength(output) > INLINE_BYTES) return void this.#upload(task, output)
     const result = output ? `{"task":${JSON.stringify(task)},"output":${output}}` : failure
     this.ledger.running.delete(task)
     if (result) {
+      if (ifLate) this.#ifLate.set(task, ifLate)
       this.ledger.results.set(task, result)
       this.ledger.unacknowledged.add(task)
     } else if (this.ledger.held.has(task)) {
@@ -178,7 +180,9 @@ export class Session {
     if (tasks.length) this.send({ type: 'tasks', tasks, receivedAt: Date.now() })
     for (const task of received) if (!('input' in task)) void this.#download(task)
     for (const stop of response.stop ?? []) this.send({ ...stop, type: 'stop' })
-    for (const { reason } of response.refused ?? []) this.nodes.log(`a result no longer counts: ${reason}`)
+    for (const { task, reason } of response.refused ?? [])
+      this.nodes.log(`${this.#ifLate.get(task) ?? 'a result no longer counts'}: ${reason}`)
+    for (const task of batch.results.keys()) this.#ifLate.delete(task)
   }
 
   async #download(task: Task): Promise<void> {

@@ -100,6 +100,26 @@ async fn admits_in_order_up_to_the_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn changes_queued_runs_before_the_holder_in_bulk() {
+    for action in ["cancel", "pause"] {
+        let node = Timed::new().await;
+        let [a, b, holder] = node.several(1, "queue").await;
+        node.cancel(&b).await;
+        node.cancel(&a).await;
+        for run in [&a, &b] {
+            node.order(&format!("/runs/{run}/retry")).await;
+        }
+        assert_eq!(node.statuses().await, "pending pending waiting");
+        let filter = json!({ "status": ["pending", "waiting"] });
+        let order = json!({ "action": action, "filter": filter, "expect": 3 });
+        let bulk = node.post("/runs/bulk?wait=60s", &order).await.json();
+        assert_eq!(bulk["result"]["succeeded"], 3, "{bulk}");
+        let changed = each(&bulk["result"]["results"], "run_id");
+        assert_eq!(changed, json!([b, a, holder]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn queues_a_retry_behind_the_others() {
     let node = Timed::new().await;
     let [a, b, c] = node.several(1, "queue").await;

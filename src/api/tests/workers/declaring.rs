@@ -149,6 +149,19 @@ async fn keeps_limit_and_breaker_when_a_tool_is_declared_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn keeps_the_used_rate_when_a_declaration_changes() {
+    let shop = Shop::open(json!({ "rate_limit": 1 })).await;
+    shop.start(json!({})).await;
+    shop.start(json!({})).await;
+    let start = Instant::now();
+    shop.take("first").await;
+    shop.declare(json!({ "rate_limit": 1, "description": "new" }))
+        .await;
+    shop.take("second").await;
+    assert!(start.elapsed() >= Duration::from_millis(990));
+}
+
+#[tokio::test(start_paused = true)]
 async fn continues_an_old_run_while_a_worker_serves_its_schema() {
     let shop = Shop::open(requiring("old")).await;
     let old = shop.declare(requiring("old")).await["schema"].take();

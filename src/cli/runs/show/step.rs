@@ -1,13 +1,13 @@
 //! One step of a run: its output, which is JSON, or all that is known of the step.
 
 use crane_core::run::view::step_view;
-use crane_core::{Run, StepIndex};
+use crane_core::{Run, StepIndex, StepStatus};
 use serde_json::{Value, json};
 
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
 use crate::cli::runs::waiting;
-use crate::output;
+use crate::output::{self, Paint};
 
 /// Steps that are named when the user has named an unknown one.
 const NAMED: usize = 20;
@@ -32,12 +32,16 @@ pub(in super::super) fn print_step(run: &Run, id: &str, format: Format) -> Resul
         (Format::Table, Some(output)) => output::print_json(&output.to_value())?,
         (Format::Table, None) => {
             let status = state.status.as_str();
-            let error = state.error.as_ref();
-            let why = waiting::reason(state).or(error.map(|error| error.message.to_string()));
-            let why = why.map(|why| format!(": {why}"));
+            let error = state.error.as_ref().map(|error| error.message.to_string());
+            let status = match waiting::reason(state).or(error) {
+                Some(why) if state.status == StepStatus::Failed => {
+                    Paint::new(false).failure(run, step, "", &why)
+                }
+                Some(why) => format!("{status}: {why}"),
+                None => status.to_owned(),
+            };
             output::note(&format!(
-                "error: step {id} has no output, its status is {status}{}",
-                why.unwrap_or_default()
+                "error: step {id} has no output, its status is {status}"
             ));
             return Ok(FAILED);
         }

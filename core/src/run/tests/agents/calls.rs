@@ -24,6 +24,18 @@ fn grows_by_the_answers_of_its_model() {
 }
 
 #[test]
+fn counts_its_failed_calls_as_failed_parts() {
+    let mut bench = Bench::started(&agent(json!({})));
+    bench.reply("a.1", "", &[FIND, FIND]);
+    bench.complete("a.1.1");
+    bench.fail("a.1.2", ErrorKind::Permanent);
+    bench.reply("a.2", "done", &[]);
+    let view = json!(crate::run::view::step_view(&bench.run, bench.index("a")));
+    let parts = json!({"total": 4, "completed": 3, "failed": 1, "running": 0, "waiting": 0});
+    assert_eq!(view["parts"], parts);
+}
+
+#[test]
 fn returns_mistakes_to_the_model_twice_in_a_row() {
     let mut bench = Bench::started(&agent(json!({"tools": ["orders.refund"]})));
     let turn = bench.reply(
