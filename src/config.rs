@@ -22,6 +22,7 @@ mod certificates;
 mod cluster;
 mod file;
 mod hidden;
+mod load;
 mod mcp;
 mod models;
 mod nearest;
@@ -40,7 +41,7 @@ mod workers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crane_actors::secrets::Secret;
@@ -50,10 +51,8 @@ use crane_tools::ToolsConfig;
 
 use crate::telemetry::Format;
 use crate::token::Tokens;
-use file::File;
-use reader::{Layers, PREFIX, Reader};
+use reader::{Layers, Reader};
 use secrets::Variables;
-use value::Value;
 
 pub use hidden::Hidden;
 pub use models::ModelsConfig;
@@ -314,93 +313,6 @@ impl Config {
     /// Whether a node that serves has a copy of a replicated store: it is in a cluster without a database.
     pub fn is_replicated(&self) -> bool {
         self.store.postgres.is_none() && self.cluster.listen.is_some()
-    }
-
-    /// Reads the configuration of this process.
-    ///
-    /// # Errors
-    /// All errors of the configuration together.
-    pub fn load(sources: Sources) -> Result<Loaded, Refused> {
-        let variables = std::env::vars_os().filter_map(|(name, value)| {
-            // The names of Crane's variables are UTF-8.
-            let name = name.into_string().ok()?;
-            Some((name, value.to_string_lossy().into_owned()))
-        });
-        Self::load_from(sources, variables)
-    }
-
-    fn load_from(
-        sources: Sources,
-        variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Loaded, Refused> {
-        let path = sources.file.or_else(|| {
-            let default = Path::new(DEFAULT_FILE);
-            default.exists().then(|| default.to_owned())
-        });
-        let file = match &path {
-            Some(path) => File::read(path)?,
-            None => File::default(),
-        };
-        Self::read(file, sources.flags, sources.purpose, variables).map(|mut loaded| {
-            loaded.file = path;
-            loaded
-        })
-    }
-
-    fn read(
-        file: File,
-        flags: Vec<(&'static str, Origin, String)>,
-        purpose: Purpose,
-        variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Loaded, Refused> {
-        let flags: BTreeMap<_, _> = flags
-            .into_iter()
-            .map(|(name, origin, value)| (name, (origin, value)))
-            .collect();
-        let variables: Variables = variables.into_iter().collect();
-        let secret = variables.get(cluster::SECRET_VARIABLE);
-        let secret = secret.filter(|value| !value.is_empty()).map(|value| {
-            let secret = Value::List(vec![Value::Text(value.clone())]);
-            (cluster::SECRET_VARIABLE.to_owned(), secret)
-        });
-        let environment = variables
-            .iter()
-            .filter(|(name, _)| name.starts_with(PREFIX))
-            .map(|(name, value)| (name.clone(), value.clone()))
-            .collect();
-        let (ambient, unusable_proxy) = proxy::read(&variables);
-        let mut reader = Reader::new(Layers {
-            file,
-            environment,
-            other: secret
-                .map(|secret| ("cluster.secrets", secret))
-                .into_iter()
-                .collect(),
-            ambient,
-            flags,
-        });
-        let (mut config, mut warnings) = sections::read(&mut reader, &variables);
-        warnings.extend(unusable_proxy);
-        relations::check(&mut reader, &config);
-        cluster::check(&mut reader, &mut config, host_name());
-        if purpose != Purpose::Work {
-            relations::check_exposure(&mut reader, &config, &mut warnings);
-            warnings.extend(relations::short_retention(&config));
-            cluster::check_exposure(&mut reader, &config);
-        }
-        if purpose == Purpose::Serve {
-            certificates::check(&mut reader, &config);
-        }
-        let settings = reader.finish().map_err(|findings| Refused {
-            findings,
-            is_json_log: config.log.format == Format::Json,
-        })?;
-        Ok(Loaded {
-            config,
-            settings,
-            file: None,
-            warnings,
-        })
     }
 }
 

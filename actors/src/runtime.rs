@@ -1,5 +1,6 @@
 //! The typed handle of a node's supervision tree; it hides the actors from callers.
 
+mod changing;
 mod children;
 mod concurrency;
 mod forking;
@@ -19,10 +20,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
-use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal};
-use crane_core::{
-    Address, Json, Run, RunId, RunStatus, Seq, ShardId, StepIndex, StepStatus, limits,
-};
+use crane_core::{Run, RunId, RunStatus, Seq, ShardId, StepIndex, StepStatus, limits};
 use crane_store::{Filter, Listing, Page, Summary};
 use ractor::Actor;
 use tokio::sync::{oneshot, watch};
@@ -32,14 +30,12 @@ use crate::mailbox::Mailbox;
 use crate::metrics::ActorKind;
 use crate::payloads::PayloadReader;
 use crate::probe::Prober;
-use crate::queued::{Queued, Reply};
 use crate::runs::Runs;
 use crate::services::Services;
 use crate::shard::Inherited;
 use crate::shards::{ShardMsg, Shards};
 use crate::supervisor::{NodeArgs, NodeMsg, NodeSupervisor, unfinished_by_shard};
 use crate::workers::{catalog, desk::Desk, sweeper::Sweeper};
-use signal::check_signal;
 
 pub use crate::error::{ChangeError, Occupied, ReadError, StartError};
 pub use crate::metrics::planner::PlannerFigures;
@@ -137,134 +133,6 @@ impl Runtime {
     /// Runs of all shards and nodes, as the actors reach them; `None` before they are connected.
     pub fn runs(&self) -> Option<Arc<dyn Runs>> {
         self.services.runs()
-    }
-
-    /// Cancels a run; the request is durable when this returns. Repeating it is harmless until
-    /// the run has ended.
-    ///
-    /// # Errors
-    /// No such run, or it has ended already, or it is not here.
-    pub async fn cancel(&self, id: RunId) -> Result<Run, ChangeError> {
-        self.cancel_by(id, None).await
-    }
-
-    /// As [`Runtime::cancel`], for a person or client that events name.
-    ///
-    /// # Errors
-    /// The same.
-    pub async fn cancel_by(&self, id: RunId, by: Option<Arc<str>>) -> Result<Run, ChangeError> {
-        self.change(id, Input::Cancel, by).await
-    }
-
-    /// Opens a failed or cancelled run again; that is durable when this returns.
-    ///
-    /// # Errors
-    /// No such run, or it has not ended, or it completed, or it is not here, or `options` lack a step of
-    /// unknown outcome.
-    pub async fn retry(&self, id: RunId, options: Box<RetryOptions>) -> Result<Run, ChangeError> {
-        self.retry_by(id, options, None).await
-    }
-
-    /// As [`Runtime::retry`], for a person or client that events name.
-    ///
-    /// # Errors
-    /// The same.
-    pub async fn retry_by(
-        &self,
-        id: RunId,
-        options: Box<RetryOptions>,
-        by: Option<Arc<str>>,
-    ) -> Result<Run, ChangeError> {
-        Box::pin(self.reopen(id, Input::Retry(options), by)).await
-    }
-
-    /// Pauses or resumes a run, or repeats its failed undos; that is durable when this returns.
-    ///
-    /// # Errors
-    /// No such run, it is not here, or its status does not allow that.
-    pub async fn control(
-        &self,
-        id: RunId,
-        control: Control,
-        by: Option<Arc<str>>,
-    ) -> Result<Run, ChangeError> {
-        self.change(id, Input::Control(control), by).await
-    }
-
-    /// Makes the next attempt of a step due now; that is durable when this returns.
-    ///
-    /// # Errors
-    /// No such run or step, the run is paused or not here, or the step does not wait for another attempt.
-    pub async fn try_now(
-        &self,
-        id: RunId,
-        step: Address,
-        by: Option<Arc<str>>,
-    ) -> Result<Run, ChangeError> {
-        self.change(id, Input::TryNow(step), by).await
-    }
-
-    /// Sends something to a run, or to a step that asks for it; that is durable when this returns.
-    ///
-    /// # Errors
-    /// No such run, it has ended or is not here, nothing in it waits under that name, the wait was ended by
-    /// another answer, or the data is not what it asks for.
-    pub async fn signal(&self, id: RunId, mut signal: Signal) -> Result<Run, ChangeError> {
-        let known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
-        let findings = check_signal(&known, &signal, &self.services.tools.current());
-        if !findings.is_empty() {
-            return Err(ChangeError::Invalid(findings));
-        }
-        // Webhooks often contain the URL that they are sent to.
-        if let Some(hidden) = crate::links::hidden(signal.data.as_str()) {
-            signal.data = Json::from_trusted(hidden);
-        }
-        // It has the name of its sender in it.
-        self.change(id, Input::Signal(Box::new(signal)), None).await
-    }
-
-    async fn change(
-        &self,
-        id: RunId,
-        input: Input,
-        by: Option<Arc<str>>,
-    ) -> Result<Run, ChangeError> {
-        for tries in 0..limits::ENDED_ACTOR_TRIES {
-            // An earlier try may have been carried out.
-            let elsewhere = |shard| match tries {
-                0 => ChangeError::Elsewhere(shard),
-                _ => ChangeError::NotOwner(shard),
-            };
-            // Also in a shard that is being closed: what runs there can be cancelled.
-            if !self.holds(id.shard()) {
-                return Err(elsewhere(id.shard()));
-            }
-            let known = self.services.store.summary(id).await;
-            let Some(known) = known.map_err(ReadError::from)? else {
-                return Err(ChangeError::NotFound(id));
-            };
-            // It would otherwise be woken for nothing, and could get ahead of others that wait.
-            if matches!(&input, Input::Retry(options) if options.budget.is_none() || known.waits.is_empty())
-                && !known.status.is_reopenable()
-            {
-                let (input, status) = ("retry", known.status);
-                return Err(Rejected::WrongStatus { input, status }.into());
-            }
-            let (sender, answer) = oneshot::channel();
-            let queued = Queued {
-                input: input.clone(),
-                by: by.clone(),
-                reply: Reply::Verdict(sender),
-            };
-            self.send(id, ShardMsg::Deliver(id, queued));
-            match answer.await {
-                Ok(Err(ChangeError::Elsewhere(shard))) => return Err(elsewhere(shard)),
-                Ok(verdict) => return verdict,
-                // The run's actor ended before it got to it: ask again, the store knows more now.
-                Err(_) => tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await,
-            }
-        }
-        Err(ChangeError::Lost(id))
     }
 
     /// Takes up an unfinished run that was left alone at the start.

@@ -16,7 +16,9 @@
 //! * A field whose name outside begins with `_` is stored and never shown to users.
 //! * A step is named by its index in the plan, so that an event stays small; users see its id.
 
+mod accepted;
 mod child;
+mod failure;
 mod fork;
 mod form;
 mod lease;
@@ -24,29 +26,24 @@ mod model;
 mod value;
 mod wait;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantNames};
 
 use crate::budget::{Budget, BudgetKind, OnExhausted};
-use crate::concurrency::Claim;
 use crate::ids::{Attempt, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::names::named;
 use crate::plan::Delivery;
 use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
-use crate::trace::SpanId;
+pub use accepted::{Accepted, Labels};
 pub use child::{ChildEnd, Command, FailedItem, ParentOrder, Restart, Restarts};
+pub use failure::FailureReason;
 pub use fork::{Remembered, RememberedItems, TakenItems};
 pub use lease::TaskLease;
 pub use model::{AgentCall, Purpose, Reservation, Settlement};
 pub use wait::WaitKind;
-
-/// Labels of a run, sorted by key.
-pub type Labels = BTreeMap<String, String>;
 
 /// One event with its place in the run's sequence.
 #[derive(Clone, Debug, PartialEq)]
@@ -104,78 +101,6 @@ impl From<Event> for Fact {
         }
     }
 }
-
-/// What a run was asked to do.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Accepted {
-    /// The goal in words, when the run was submitted as a prompt.
-    pub prompt: Option<Arc<str>>,
-    /// The plan as written (JSON text), when the run was submitted as a plan.
-    pub plan: Option<Json>,
-    /// The run's input: the plan's defaults overlaid with the request's input. For a prompt, the
-    /// request's input.
-    pub input: Json,
-    /// Labels given by the caller.
-    #[serde(default)]
-    pub labels: Labels,
-    /// Hash of the canonical request, when it came with an idempotency key.
-    #[serde(default, rename = "_request_hash")]
-    pub request_hash: Option<u128>,
-    /// W3C trace id that the lines and calls of this run carry.
-    pub trace_id: Option<Arc<str>>,
-    /// The caller's span in that trace.
-    #[serde(default, rename = "_parent_span")]
-    pub parent_span: Option<SpanId>,
-    /// The tick of the schedule that has started the run.
-    #[serde(default)]
-    pub scheduled_at: Option<Timestamp>,
-    /// The places that the run needs before it starts, in the order in which it gets them.
-    #[serde(default)]
-    pub claims: Vec<Claim>,
-}
-
-/// Why a run failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum FailureReason {
-    /// A step failed.
-    Step,
-    /// No plan could be made of the prompt.
-    Planning,
-    /// The run crashed its actor or its process too often.
-    Poisoned,
-    /// The run passed a limit.
-    Limit,
-    /// The plan's `output` could not be evaluated.
-    Output,
-    /// A call did not fit into a budget.
-    Budget,
-}
-
-impl FailureReason {
-    /// All reasons.
-    pub const ALL: [Self; 6] = [
-        Self::Step,
-        Self::Planning,
-        Self::Poisoned,
-        Self::Limit,
-        Self::Output,
-        Self::Budget,
-    ];
-
-    /// The reason as users read it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Step => "step_failed",
-            Self::Planning => "planning_failed",
-            Self::Poisoned => "poisoned",
-            Self::Limit => "limit_exceeded",
-            Self::Output => "output_failed",
-            Self::Budget => "budget_exhausted",
-        }
-    }
-}
-
-named!(FailureReason, or FailureReason::Step);
 
 /// What happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, IntoStaticStr, VariantNames)]

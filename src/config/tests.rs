@@ -4,9 +4,12 @@ mod bad;
 mod clusters;
 mod tokens;
 
+use std::path::Path;
+
 use crane_actors::secrets::Source;
 use serde_json::json;
 
+use super::file::File;
 use super::*;
 
 fn file(text: &str) -> File {

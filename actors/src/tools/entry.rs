@@ -9,11 +9,13 @@
 //! An entry outlives the [`super::actor::ToolActor`] that guards it, so a crash of that actor loses
 //! neither the window of a breaker nor a permit.
 
+mod permit;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use crane_core::breaker::{CallOutcome, Mode};
+use crane_core::breaker::Mode;
 use crane_core::event::WaitKind;
 use crane_core::model::LLM;
 use crane_core::tool::{BREAKER, ErrorKind, ToolError, ToolSpec, UNAVAILABLE};
@@ -22,8 +24,8 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::gate::{Cause, Verdict, Wait};
-use super::gates::{Admitted, Endpoint, Gates, is_cut_off};
+use super::gate::{Cause, Wait};
+use super::gates::{Endpoint, Gates, is_cut_off};
 use super::schema::Schema;
 pub(crate) use super::wait_limit::WaitLimit;
 use crate::clock::Clock;
@@ -31,6 +33,7 @@ use crate::mailbox::Mailbox;
 use crate::metrics::{Refusal, ToolMetrics};
 use crate::models::entry::GATE_PREFIX;
 use crate::tool::Tool;
+pub(crate) use permit::CallPermit;
 
 /// A tool with all that belongs to it: its declaration, its schema, and what decides when it may be
 /// called.
@@ -381,70 +384,5 @@ struct Place {
 impl Drop for Place {
     fn drop(&mut self) {
         self.entry.gates.dequeue(&self.endpoint, self.clock.now());
-    }
-}
-
-/// The right to make one call; given back when dropped.
-pub(crate) struct CallPermit {
-    entry: Arc<ToolEntry>,
-    endpoint: Endpoint,
-    clock: Clock,
-    admitted: Option<Admitted>,
-    started: Instant,
-}
-
-impl CallPermit {
-    /// Lets the time of the call begin now.
-    pub(crate) fn restart(&mut self) {
-        self.started = Instant::now();
-    }
-
-    /// Reports the tokens that the call has used. With `None` it was not made, and does not count against the quota.
-    pub(crate) fn used(&self, tokens: Option<u64>) {
-        if let Some(admitted) = &self.admitted {
-            self.entry.gates.used(admitted, tokens);
-        }
-    }
-
-    /// Reports how the call ended and gives the permit back. Returns how long it took.
-    pub(crate) fn finish(mut self, verdict: Verdict) -> Duration {
-        let took = self.started.elapsed();
-        self.give_back(verdict, took);
-        took
-    }
-
-    fn give_back(&mut self, verdict: Verdict, took: Duration) {
-        let Some(admitted) = self.admitted.take() else {
-            return;
-        };
-        let now = self.clock.now();
-        let gates = &self.entry.gates;
-        let freed = gates.report(&self.endpoint, admitted, verdict, took, now);
-        if freed.changed || freed.any {
-            self.entry.send(ToolMsg::Look);
-        } else if freed.same {
-            self.entry.send(ToolMsg::Freed(self.endpoint.clone()));
-        }
-    }
-}
-
-impl std::fmt::Debug for CallPermit {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("CallPermit")
-    }
-}
-
-impl Drop for CallPermit {
-    fn drop(&mut self) {
-        if self.admitted.is_some() {
-            // A panic counts against the tool; a killed attempt does not.
-            let outcome = if std::thread::panicking() {
-                CallOutcome::Failure { retry_after: None }
-            } else {
-                CallOutcome::Abandoned
-            };
-            let took = self.started.elapsed();
-            self.give_back(outcome.into(), took);
-        }
     }
 }

@@ -1,0 +1,212 @@
+//! One attempt of a step: the call of its tool or model, and the report of the outcome.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::event::{Accepted, Labels};
+use crane_core::model::ModelCall;
+use crane_core::run::{Outcome, StartStep};
+use crane_core::tool::ToolError;
+use crane_core::trace::{SpanKey, TraceContext};
+use crane_core::{Json, RunId, Timestamp, limits};
+
+use crate::models::{self, Calling};
+use crate::secrets::{Filled, GivenSecret};
+use crate::services::Services;
+use crate::term::ShardTerm;
+use crate::tool::{self, Followers, Origin};
+use crate::tools::call::{self, Call};
+use crate::tools::entry::{ToolEntry, WaitLimit};
+use crate::tools::outage;
+use crate::waiting::WaitRecorder;
+
+/// An attempt that is to be made.
+#[derive(Debug)]
+pub(crate) struct Work {
+    /// The term of the run's shard; `None` for a self-test.
+    pub(crate) term: Option<Arc<ShardTerm>>,
+    /// `None` when the node has no such tool (any more).
+    pub(crate) tool: Option<Arc<ToolEntry>>,
+    pub(crate) run: RunId,
+    pub(crate) start: Box<StartStep>,
+    /// Whether the call, if it has to wait, begins only when the end of its wait is durable.
+    pub(crate) needs_durable_permit: bool,
+    /// The labels and the trace of the run.
+    pub(crate) accepted: Option<Arc<Accepted>>,
+    pub(crate) followers: Followers,
+    pub(crate) scheduled: tokio::time::Instant,
+}
+
+/// What came of an attempt.
+#[derive(Debug)]
+pub(crate) struct Report {
+    pub(crate) outcome: Outcome,
+    pub(crate) duration_us: u64,
+    /// Until when it continues elsewhere, if it does; then there is no outcome yet.
+    pub(crate) taken_until: Option<Timestamp>,
+}
+
+impl Report {
+    /// The attempt ended before it reached its tool.
+    fn not_called(outcome: Outcome) -> Self {
+        Self {
+            outcome,
+            duration_us: 0,
+            taken_until: None,
+        }
+    }
+}
+
+impl Work {
+    /// The input with its secrets and links, and the links as what has to be hidden.
+    async fn fill(&self, services: &Services) -> Result<(Filled, Vec<GivenSecret>), ToolError> {
+        let StartStep {
+            tool,
+            input,
+            secrets,
+            links,
+            ..
+        } = &*self.start;
+        let store = services.store.as_ref();
+        let links = services.links.give(store, self.run, input, links).await?;
+        let filled = services.secrets.fill(tool, input, secrets, &links).await?;
+        let links = links.into_iter();
+        let links = links.map(|link| GivenSecret::new("link", link.url));
+        Ok((filled, links.collect()))
+    }
+
+    fn origin(&self) -> Origin {
+        Origin {
+            run: self.run,
+            step: self.start.address.clone(),
+            turn: self.start.turn,
+            index: self.start.step,
+            round: self.start.round,
+            attempt: self.start.attempt,
+        }
+    }
+
+    fn trace(&self) -> Option<TraceContext> {
+        self.accepted.as_ref()?.span(
+            self.run,
+            SpanKey::Attempt(self.start.step, self.start.attempt),
+        )
+    }
+
+    /// The longest time of the call.
+    pub(super) fn timeout(&self) -> Duration {
+        let tool = self.tool.as_ref().filter(|_| self.start.model.is_none());
+        let declared = tool.map_or(limits::MODEL_REQUEST_TIME, |tool| tool.spec().timeout);
+        self.start.timeout.unwrap_or(declared)
+    }
+
+    /// How long the attempt may still wait for its tool or model.
+    fn wait_limit(&self, services: &Services) -> WaitLimit {
+        let waited = self
+            .start
+            .refused_since
+            .map_or(Duration::ZERO, |at| services.clock.now().since(at));
+        WaitLimit::of_step(self.start.start_within).after(waited)
+    }
+
+    /// Sends one request to a model, and its text to those who follow the run.
+    async fn ask_model(
+        &self,
+        services: &Services,
+        call: &ModelCall,
+        recorder: Option<WaitRecorder<'_>>,
+    ) -> Report {
+        let (origin, no_labels) = (self.origin(), Labels::new());
+        let how = Calling {
+            origin: Some(&origin),
+            labels: self
+                .accepted
+                .as_ref()
+                .map_or(&no_labels, |accepted| &accepted.labels),
+            trace: self.trace(),
+            timeout: self.start.timeout,
+            wait_limit: self.wait_limit(services),
+            recorder,
+        };
+        let mut text = self.followers.text(&origin);
+        let term = self.term.as_deref();
+        let called = models::call(services, term, call, how, &mut |piece| text.push(piece)).await;
+        let waited = self.scheduled.elapsed().saturating_sub(called.took);
+        services.metrics.schedule_to_start.record(waited);
+        Report {
+            outcome: match called.result {
+                Ok(completion) => Outcome::Answered(Arc::new(completion)),
+                Err(failure) if called.is_put_off => Outcome::Refused(failure.error),
+                Err(failure) => Outcome::Unanswered(failure),
+            },
+            duration_us: u64::try_from(called.took.as_micros()).unwrap_or(u64::MAX),
+            taken_until: None,
+        }
+    }
+
+    pub(super) async fn attempt(
+        &self,
+        services: &Services,
+        recorder: Option<WaitRecorder<'_>>,
+    ) -> Report {
+        if let Some(call) = &self.start.model {
+            return Box::pin(self.ask_model(services, call, recorder)).await;
+        }
+        let Some(tool) = &self.tool else {
+            if self.start.tool.as_str() == crate::bulk::TOOL {
+                let output = Box::pin(crate::bulk::call(services.runs(), &self.start)).await;
+                return Report::not_called(output.map_or_else(Outcome::Failed, Outcome::Completed));
+            }
+            let (tools, now) = (services.tools.current(), services.clock.now());
+            return Report::not_called(outage::missing(&tools, &self.start, now));
+        };
+        let start = &self.start;
+        let filled = match start.secrets.is_empty() && start.links.is_empty() {
+            true => Ok((start.input.to_value().into(), Vec::new())),
+            false => Box::pin(self.fill(services)).await,
+        };
+        let (input, links) = match filled {
+            Ok(filled) => filled,
+            Err(error) => return Report::not_called(Outcome::Failed(error)),
+        };
+        let called = call::call(
+            services,
+            self.term.as_deref(),
+            tool,
+            Call {
+                input: input.value,
+                secrets: input.secrets,
+                links,
+                origin: Some(self.origin()),
+                trace: self.trace(),
+                followers: self.followers.clone(),
+                timeout: self.start.timeout,
+                wait_limit: self.wait_limit(services),
+                recorder,
+            },
+        )
+        .await;
+        let waited = self.scheduled.elapsed().saturating_sub(called.took);
+        services.metrics.schedule_to_start.record(waited);
+        if called.reached {
+            tool.metrics.duration.record(called.took);
+        }
+        let left = self.timeout().saturating_sub(called.took);
+        let is_taken = matches!(called.result, Ok(tool::Outcome::Later));
+        Report {
+            taken_until: is_taken.then(|| services.clock.now().after(left)),
+            outcome: match called.result {
+                Ok(tool::Outcome::Done { output, .. }) => {
+                    Outcome::Completed(Json::from_value(&output))
+                }
+                Ok(tool::Outcome::Later) => Outcome::Aborted,
+                Err(error) if called.is_put_off => Outcome::Refused(error),
+                Err(error) if called.reached => {
+                    outage::failed(tool, error, start, services.clock.now())
+                }
+                Err(error) => Outcome::Failed(error),
+            },
+            duration_us: u64::try_from(called.took.as_micros()).unwrap_or(u64::MAX),
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The permit for one call, which reports the outcome of the call to its gate.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::breaker::CallOutcome;
+use tokio::time::Instant;
+
+use super::{ToolEntry, ToolMsg};
+use crate::clock::Clock;
+use crate::tools::gate::Verdict;
+use crate::tools::gates::{Admitted, Endpoint};
+
+/// The right to make one call; given back when dropped.
+pub(crate) struct CallPermit {
+    pub(super) entry: Arc<ToolEntry>,
+    pub(super) endpoint: Endpoint,
+    pub(super) clock: Clock,
+    pub(super) admitted: Option<Admitted>,
+    pub(super) started: Instant,
+}
+
+impl CallPermit {
+    /// Lets the time of the call begin now.
+    pub(crate) fn restart(&mut self) {
+        self.started = Instant::now();
+    }
+
+    /// Reports the tokens that the call has used. With `None` it was not made, and does not count against the quota.
+    pub(crate) fn used(&self, tokens: Option<u64>) {
+        if let Some(admitted) = &self.admitted {
+            self.entry.gates.used(admitted, tokens);
+        }
+    }
+
+    /// Reports how the call ended and gives the permit back. Returns how long it took.
+    pub(crate) fn finish(mut self, verdict: Verdict) -> Duration {
+        let took = self.started.elapsed();
+        self.give_back(verdict, took);
+        took
+    }
+
+    fn give_back(&mut self, verdict: Verdict, took: Duration) {
+        let Some(admitted) = self.admitted.take() else {
+            return;
+        };
+        let now = self.clock.now();
+        let gates = &self.entry.gates;
+        let freed = gates.report(&self.endpoint, admitted, verdict, took, now);
+        if freed.changed || freed.any {
+            self.entry.send(ToolMsg::Look);
+        } else if freed.same {
+            self.entry.send(ToolMsg::Freed(self.endpoint.clone()));
+        }
+    }
+}
+
+impl std::fmt::Debug for CallPermit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("CallPermit")
+    }
+}
+
+impl Drop for CallPermit {
+    fn drop(&mut self) {
+        if self.admitted.is_some() {
+            // A panic counts against the tool; a killed attempt does not.
+            let outcome = if std::thread::panicking() {
+                CallOutcome::Failure { retry_after: None }
+            } else {
+                CallOutcome::Abandoned
+            };
+            let took = self.started.elapsed();
+            self.give_back(outcome.into(), took);
+        }
+    }
+}
