@@ -18,7 +18,7 @@ HERE = Path(__file__).resolve().parent
 OTHERS = ["crane_postgres", "restate", "temporal", "dbos", "langgraph"]
 CAVEAT = """\
 **The table compares these setups on one small machine, not what the systems can do in production.**
-A limit in bold holds its row back, so do not read that row's ratios as Crane's lead over the system."""
+A limit in bold holds its row back, so do not read that row's figures as Crane's lead over the system."""
 
 
 def measure(system, options):
@@ -54,21 +54,28 @@ def number(value):
     return f"{value:,.0f}" if value >= 100 else f"{value:.1f}"
 
 
-def table(rows, options, busy, with_range):
-    """Formats medians, and how many times as long as the first row each takes for the same work."""
+def compared(values, first, is_rate):
+    """Returns notes on how the figures of a cell relate to those of the first row."""
+    ratio = median(values) / median(first)
+    note = f"{ratio:#.2g}x the rate" if is_rate else f"{ratio:.{0 if ratio >= 10 else 1}f}x as long"
+    overlaps = min(values) <= max(first) and min(first) <= max(values)
+    return [note] + ["ranges overlap"] * overlaps
+
+
+def table(rows, options, busy, in_detail):
+    """Formats medians and ratios. `in_detail` adds the ranges, and the ratios of rows with a limit in bold."""
     heads = ["10 steps in a row", "10 steps at once", f"10 in a row, {options.clients} runs at a time"]
     lines = [CAVEAT, "", f"| system | setup measured | {' | '.join(heads)} |", "|---|---|---:|---:|---:|"]
     for row in rows:
         cells = [row["name"], row["setup"]]
+        has_ratios = row is not rows[0] and (in_detail or "**" not in row["setup"])
         for key, unit in (("chain", "ms"), ("fan", "ms"), ("rate", "runs/s")):
-            ratio = median(row[key]) / median(rows[0][key])
-            ratio = 1 / ratio if key == "rate" else ratio
-            notes = [] if row is rows[0] else [f"{ratio:.{0 if ratio >= 10 else 1}f}x as long"]
-            notes += [f"{number(min(row[key]))} .. {number(max(row[key]))}"] * with_range
+            notes = compared(row[key], rows[0][key], key == "rate") if has_ratios else []
+            notes += [f"{number(min(row[key]))} .. {number(max(row[key]))}"] * in_detail
             cells.append(f"{number(median(row[key]))} {unit}" + (f" ({'; '.join(notes)})" if notes else ""))
         lines.append(f"| {' | '.join(cells)} |")
     lines += ["", f"Medians of {options.rounds} rounds on {os.cpu_count()} cores, {datetime.date.today()}."]
-    lines.append(f"In brackets: the time for the same work, relative to the first row{', and the range' * with_range}.")
+    lines.append(f"In brackets: the ratio to the first row{', and the range of the rounds' * in_detail}.")
     if busy > 0.3:
         lines.append(f"**Unreliable: other programs used up to {busy:.1f} cores.**")
     return "\n".join(lines)
@@ -98,10 +105,10 @@ def main():
         busy, began = max(busy, busy_cores()), time.monotonic()
         rows.append(measure(system, options))
         print(f"{system}: measured in {time.monotonic() - began:.0f}s", file=sys.stderr)
-    print(table(rows, options, busy, with_range=True))
+    print(table(rows, options, busy, in_detail=True))
     if options.write:
-        write("README.md", table(rows, options, busy, with_range=False))
-        write("docs/performance.md", table(rows, options, busy, with_range=True))
+        write("README.md", table(rows, options, busy, in_detail=False))
+        write("docs/performance.md", table(rows, options, busy, in_detail=True))
 
 
 main()

@@ -49,6 +49,8 @@ pub struct Worker {
     pub label: String,
     /// Tasks that it works on at once, from 1 to [`limits::WORKER_PARALLEL`].
     pub parallel: usize,
+    /// Called with the tool's name when the server has accepted the declaration; by default it does nothing.
+    pub on_declared: fn(&str, &Client),
     /// Called for each result that no longer counts; by default it does nothing.
     pub on_late_result: fn(LateResult<'_>),
 }
@@ -77,6 +79,7 @@ impl Worker {
             tool,
             declaration: ToolDeclaration::default(),
             parallel: 1,
+            on_declared: |_, _| {},
             on_late_result: |_| {},
         }
     }
@@ -112,6 +115,7 @@ impl Worker {
             declared = declaring => declared?,
             () = &mut stop => return Ok(()),
         };
+        (self.on_declared)(&self.tool, client);
         let identity = WorkRequest {
             worker: Some(self.label),
             session: Some(new_key()?),

@@ -88,7 +88,8 @@ struct StartOptions {
     labels: Vec<(String, String)>,
 
     /// An idempotency key of your choice. The same command with the same key follows the run that
-    /// exists, and starts no second one; with another plan, input or label it fails
+    /// exists, and starts no second one; with another plan, input or label it fails. A stored plan counts
+    /// by its name, so you get the old run even if the plan was replaced
     #[arg(long, value_name = "KEY", value_parser = request::key)]
     key: Option<String>,
 

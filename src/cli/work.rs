@@ -83,9 +83,13 @@ fn late_line(late: LateResult<'_>) -> String {
     } else {
         "failed"
     };
+    let reason = match late.reason {
+        "stale" => "the attempt has timed out, or was cancelled or replaced",
+        other => other,
+    };
     format!(
-        "the call of {} in step {} of run {} has {ending}, but its result no longer counts: {}",
-        late.tool, late.step, late.run_id, late.reason
+        "the call of {} in step {} of run {} has {ending}, but its result no longer counts: {reason}",
+        late.tool, late.step, late.run_id
     )
 }
 
@@ -121,11 +125,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         ));
         let _ = tokio::time::timeout(limits::WORKER_GRACE, signal()).await;
     };
-    output::note(&format!(
-        "serving the tool {} for {}",
-        worker.tool,
-        client.servers()
-    ));
+    worker.on_declared = |tool, client| {
+        output::note(&format!("serving the tool {tool} for {}", client.servers()));
+    };
     let handler = move |task| script.clone().call(task);
     worker.run(&client, handler, signal(), grace).await?;
     Ok(0)

@@ -140,8 +140,12 @@ impl<'p> Review<'p> {
                 if (entry["approve"].is_null() || entry["approve"] == "destructive")
                     && let Some(tool) = self.unapproved_tool(call)
                 {
+                    let why = match self.once.contains(tool) {
+                        true => "which is not idempotent",
+                        false => "in a step that is at_most_once",
+                    };
                     let message = format!(
-                        "the plan {name} calls {tool}, which is not idempotent, without an approval; add \
+                        "the plan {name} calls {tool}, {why}, without an approval; add \
                          approve: always, or approve: never if that is intended"
                     );
                     self.warn(&path, message);
@@ -151,18 +155,24 @@ impl<'p> Review<'p> {
         }
     }
 
-    /// An at-most-once tool that these steps call at any depth, unless one of them asks for an approval. Agents among
-    /// them have their own rules.
+    /// A tool that these steps call at any depth and that is at most once, by its declaration or by `delivery`, unless
+    /// one of them asks for an approval. Agents among them have their own rules.
     fn unapproved_tool(&self, list: &'p Body) -> Option<&'p ToolName> {
         let plan = self.plan;
-        let (mut open, mut seen, mut found) = (vec![list], HashSet::new(), None);
-        while let Some(list) = open.pop() {
+        let (mut open, mut seen, mut found) = (vec![(list, false)], HashSet::new(), None);
+        while let Some((list, is_inherited)) = open.pop() {
             for step in &list.steps {
+                let is_once = is_inherited || step.delivery == Delivery::AtMostOnce;
+                let has_effect = !step.is_pure() && !step.is_model_call();
                 match &step.action {
-                    Action::Call(tool) if self.once.contains(tool) => found = Some(tool),
+                    Action::Call(tool) if self.once.contains(tool) || (is_once && has_effect) => {
+                        found = Some(tool);
+                    }
                     Action::Wait(_) if self.is_approval(step) => return None,
-                    Action::Steps(body) | Action::Child(body, _) if seen.insert(*body) => {
-                        open.push(plan.body(*body));
+                    Action::Steps(body) | Action::Child(body, _)
+                        if seen.insert((*body, is_once)) =>
+                    {
+                        open.push((plan.body(*body), is_once));
                     }
                     Action::Call(_) | Action::Wait(_) | Action::Steps(_) | Action::Child(..) => {}
                 }
@@ -367,6 +377,9 @@ mod tests {
             "pays": {"steps": [pay]},
             "nests": {"steps": [{"id": "each", "for_each": [1], "plan": "pays"}]},
             "asks": {"steps": [ask, {"id": "pay", "tool": "pay", "depends_on": ["ok"]}]},
+            "posts": {"steps": [{"id": "post", "tool": "http", "delivery": "at_most_once"}]},
+            "loops": {"steps": [{"id": "each", "for_each": [1], "delivery": "at_most_once",
+                "steps": [{"id": "post", "tool": "http"}]}]},
             "reads": {"steps": [{"id": "read", "tool": "echo"}]},
             "delegates": {"steps": [agent(json!({"plan": "pays"}))]},
         });
@@ -374,6 +387,8 @@ mod tests {
         let entry = ["steps[0].input.tools[0]"];
         check_plan(&with(json!({"plan": "pays"})), &entry);
         check_plan(&with(json!({"plan": "nests"})), &entry);
+        check_plan(&with(json!({"plan": "posts"})), &entry);
+        check_plan(&with(json!({"plan": "loops"})), &entry);
         check_plan(&with(json!({"plan": "asks"})), &[]);
         check_plan(&with(json!({"plan": "reads"})), &[]);
         let inner = ["plans.delegates.steps[0].input.tools[0]"];

@@ -71,7 +71,7 @@ struct Conditions {
     until: Option<Timestamp>,
 
     /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
-    /// unfinished http call
+    /// unfinished http call; //HOST:PORT/ selects exactly one host
     #[arg(long, value_name = "STRING")]
     text: Option<String>,
 

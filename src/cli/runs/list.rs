@@ -28,7 +28,7 @@ pub(crate) struct List {
     pub(super) tool: Option<String>,
 
     /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
-    /// unfinished http call
+    /// unfinished http call; //HOST:PORT/ selects exactly one host
     #[arg(long, value_name = "STRING")]
     pub(super) text: Option<String>,
 

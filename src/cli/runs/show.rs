@@ -327,6 +327,7 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
         else {
             continue;
         };
+        let is_active = matches!(state.status, StepStatus::Running | StepStatus::Waiting);
         // From the start of the first attempt, with all pauses.
         let took = match (state.started_at, state.completed_at) {
             (Some(started), Some(completed))
@@ -335,7 +336,7 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
                 format!("{} incl. approval", duration(completed.since(started)))
             }
             (Some(started), Some(completed)) => duration(completed.since(started)),
-            (Some(started), None) if waiting::running_call(run, index).is_some() => {
+            (Some(started), None) if step.is_call() && is_active => {
                 format!("{} so far", duration(now.since(started)))
             }
             _ => String::new(),
@@ -363,7 +364,7 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
 fn outcome(run: &Run, index: StepIndex, step: &Step, state: &StepState) -> String {
     match (run.output(index), &state.error) {
         (Some(output), _) => payload(output),
-        (None, _) if state.held_up.is_some() => waiting::reason(state).unwrap_or_default(),
+        (None, _) if state.held_up.is_some() => waiting::reason(run, index).unwrap_or_default(),
         (None, Some(error)) => error.message.to_string(),
         (None, None) if state.status == StepStatus::Waiting => {
             let child = run.child(index).map(|child| format!("child run {child}"));

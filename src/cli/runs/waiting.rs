@@ -52,12 +52,14 @@ pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
 }
 
 /// Why the tool of a step has not taken its call, beginning with the name that the JSON has.
-pub(super) fn reason(state: &StepState) -> Option<String> {
-    let kind = state.held_up?;
+pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
+    let kind = run.step(step)?.held_up?;
+    let is_http = run.tool(step).is_some_and(|tool| tool.as_str() == "http");
     let meaning = match kind {
         WaitKind::NoWorker => ": no worker serves its tool",
         WaitKind::Breaker => ": the breaker of its tool is open",
         WaitKind::Rate => ": its tool is at its rate limit",
+        WaitKind::AllBusy if is_http => ": its host has no free slot",
         WaitKind::AllBusy => ": its tool has no free slot",
         _ => "",
     };
@@ -92,7 +94,7 @@ pub(super) fn with_call(run: &Run, step: StepIndex, text: String) -> String {
 }
 
 /// The state of a step if it is a call that runs.
-pub(super) fn running_call(run: &Run, step: StepIndex) -> Option<&StepState> {
+fn running_call(run: &Run, step: StepIndex) -> Option<&StepState> {
     let state = run.step(step)?;
     (state.status == StepStatus::Running && run.definition(step)?.is_call()).then_some(state)
 }

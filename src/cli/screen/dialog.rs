@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use crane_actors::runtime::ChangeError;
-use crane_api_types::ErrorType;
+use crane_api_types::{ErrorType, Role};
 use crane_client::{Asker, Client, Error};
 use crane_core::Json;
 use crane_core::plan::Finding;
@@ -33,6 +33,15 @@ enum NotRecorded {
 }
 
 impl Recipient<'_> {
+    /// Whether this user may approve. If that is unknown, the server decides when it gets the answer.
+    async fn may_approve(self) -> bool {
+        let Self::Server(client) = self else {
+            return true;
+        };
+        let role = Box::pin(client.me()).await.map(|identity| identity.role);
+        !matches!(role, Ok(Role::Read | Role::Submit))
+    }
+
     /// Records an answer.
     async fn send(self, question: &Question, data: &Value) -> Result<(), NotRecorded> {
         let lines = |findings: &[Finding]| {
@@ -86,6 +95,8 @@ pub(super) struct Dialog<'a> {
     /// What another command needs to reach the same runs.
     option: String,
     terminal: Option<Terminal>,
+    /// `None` before the first approval.
+    may_approve: Option<bool>,
 }
 
 impl<'a> Dialog<'a> {
@@ -102,6 +113,7 @@ impl<'a> Dialog<'a> {
             recipient,
             option,
             terminal,
+            may_approve: None,
         }
     }
 
@@ -115,7 +127,11 @@ impl<'a> Dialog<'a> {
 
     /// Asks on the terminal if it can, and otherwise prints the command that answers.
     pub(super) async fn ask(&mut self, question: &Question) {
-        if question.is_for_people()
+        if self.terminal.is_some() && question.is_approval() && !self.may_approve().await {
+            // With a terminal, the live view leaves questions out.
+            output::note(&question.text(self.screen.live().is_of_several()));
+            output::note("this token may not approve; that needs the role operate");
+        } else if question.is_for_people()
             && let Some(terminal) = self.terminal.take()
         {
             self.terminal = self.prompt(question, terminal).await;
@@ -125,6 +141,13 @@ impl<'a> Dialog<'a> {
             self.screen.live().set_asks(false);
         }
         output::note(&question.how_to_answer(&self.option));
+    }
+
+    async fn may_approve(&mut self) -> bool {
+        if self.may_approve.is_none() {
+            self.may_approve = Some(self.recipient.may_approve().await);
+        }
+        self.may_approve == Some(true)
     }
 
     /// Asks until the question has an answer, from here or from elsewhere. Gives the terminal back, unless

@@ -74,6 +74,11 @@ impl Question {
         matches!(self.kind, WaitKind::Approval | WaitKind::Ask)
     }
 
+    /// Whether it is an approval, which needs the role `operate`.
+    pub(super) fn is_approval(&self) -> bool {
+        self.kind == WaitKind::Approval
+    }
+
     /// The question with the name of its step, and `with_run` that of its run.
     pub(super) fn text(&self, with_run: bool) -> String {
         let lines = self.text.lines().map(|line| one_line(line, usize::MAX));

@@ -28,15 +28,19 @@ pub(super) fn list(tools: &[Tool]) -> String {
 
 /// One tool with all its details. In a cluster, `node` is the node that has counted its calls.
 pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
+    let each = match tool.name.as_str() {
+        "http" => " for each host",
+        _ => "",
+    };
     let mut lines = vec![
         format!("tool         {}", tool.name),
         format!("description  {}", tool.description),
         format!("kind         {}", kind(tool)),
         format!("timeout      {}", timeout(tool)),
-        format!("concurrency  {}", tool.concurrency),
+        format!("concurrency  {}{each}", tool.concurrency),
     ];
     if let Some(rate) = tool.rate_limit {
-        lines.push(format!("rate limit   {rate}/s"));
+        lines.push(format!("rate limit   {rate}/s{each}"));
     }
     lines.push(format!("breaker      {}", breaker(&tool.breaker)));
     for transition in tool.breaker.transitions.iter().rev() {
@@ -60,7 +64,8 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
     }
     for host in &tool.origins {
         let (state, calls) = (breaker(&host.breaker), calls(host.running, host.waiting));
-        lines.push(format!("host         {}: {state}, {calls}", host.origin));
+        let origin = &host.origin;
+        lines.push(format!("host         {origin}: breaker {state}, {calls}"));
         if let Some(LastError { at, message, .. }) = &host.last_error {
             lines.push(format!("             {at} {message}"));
         }

@@ -135,8 +135,12 @@ fn reports_an_open_breaker_in_health_tools_and_top() {
     });
     let health = crane("health");
     assert_eq!((health.code, &*health.stdout), (Some(0), "ready\n"));
+    let shown = crane("tools show http");
+    for part in [" for each host\n", "127.0.0.1:1: breaker "] {
+        assert!(shown.stdout.contains(part), "{part}: {shown:?}");
+    }
     assert_notes(
-        &crane("tools show http"),
+        &shown,
         0,
         "crane runs list --waiting-for breaker --tool http",
     );
@@ -215,6 +219,19 @@ fn shows_goals_and_waits_in_the_preview_of_a_bulk_action() {
 }
 
 #[test]
+fn shows_the_time_so_far_when_a_call_waits() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    declare(&node, "print_label", &json!({}));
+    let plan = json!({"steps": [{"id": "a", "tool": "print_label"}]});
+    submit(&node, &plan, "waiting");
+    let line = format!("runs show last --server http://{}", node.address);
+    eventually("the time of the wait", || {
+        home.crane(&line).stdout.contains(" so far  no_worker")
+    });
+}
+
+#[test]
 fn names_and_finds_the_host_when_a_call_hangs() {
     let (home, server) = (Home::new(), Server::start());
     let node = Serving::start(&home);
@@ -231,4 +248,7 @@ fn names_and_finds_the_host_when_a_call_hangs() {
     let found = |text: &str| crane(&format!("runs list -o ids --text {text}")).stdout;
     assert_eq!(found("127.0.0.1").trim(), id);
     assert_eq!(found("hidden"), "");
+    let host = server.url.split('/').nth(2).unwrap();
+    assert_eq!(found(&format!("//{host}/")).trim(), id);
+    assert_eq!(found(&format!("{}/", &host[..host.len() - 1])), "");
 }

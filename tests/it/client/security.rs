@@ -4,6 +4,7 @@ use rcgen::{CertifiedKey, generate_simple_self_signed};
 use serde_json::json;
 
 use super::Node;
+use crate::program::terminal::Terminal;
 use crate::program::{Ended, Home};
 
 const TOKEN: &str = "open-sesame-4711";
@@ -80,21 +81,40 @@ fn reports_why_access_failed_and_never_prints_the_token() {
     assert!(ended.stderr.contains("https"), "{ended:?}");
 }
 
-#[test]
-fn reports_which_role_a_command_needs() {
-    let home = Home::new();
+/// A node whose only token has this role, and the options that lead to it.
+fn node_with_role(home: &Home, role: &str) -> (Node, String) {
     let made = home.json("config token -o json");
     home.file("token", made["token"].as_str().unwrap());
     let table = format!(
-        "[api.tokens.dashboard]\nhash = {}\nrole = \"read\"\n",
+        "[api.tokens.dashboard]\nhash = {}\nrole = \"{role}\"\n",
         made["hash"]
     );
     home.file("server.toml", table);
     let node = Node::spawn(
-        &home,
+        home,
         &["--config", "server.toml", "--listen", "127.0.0.1:0"],
     );
     let options = format!("--server {} --token-file token", node.url);
+    (node, options)
+}
+
+#[test]
+fn prints_the_command_when_the_token_may_not_approve() {
+    let home = Home::new();
+    let (_node, options) = node_with_role(&home, "submit");
+    home.file("p.yaml", "steps: [{id: pay, wait: {approval: 'Pay?'}}]");
+    let line = format!("run p.yaml {options}");
+    let (terminal, mut child) = Terminal::start(home.command(line.split_whitespace()));
+    terminal.wait_for("pay asks: Pay?");
+    terminal.wait_for("crane runs approve");
+    child.kill().unwrap();
+    child.wait().unwrap();
+}
+
+#[test]
+fn reports_which_role_a_command_needs() {
+    let home = Home::new();
+    let (_node, options) = node_with_role(&home, "read");
     let listed = home.crane(&format!("runs list {options}"));
     assert_eq!(listed.code, Some(0), "{listed:?}");
     let ended = home.crane(&format!("run --prompt sing {options}"));

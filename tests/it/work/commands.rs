@@ -95,7 +95,9 @@ fn declares_its_schema_and_fills_its_slots() {
         home.crane("work --data d --tool x -- ./missing").code,
         Some(2)
     );
-    assert_eq!(home.crane("work --data d --tool echo -- cat").code, Some(1));
+    let refused = home.crane("work --data d --tool echo -- cat");
+    assert_eq!(refused.code, Some(1));
+    assert!(!refused.stderr.contains("serving the tool"), "{refused:?}");
 }
 
 #[test]

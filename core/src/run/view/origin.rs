@@ -16,7 +16,7 @@ pub fn http_origin(run: &Run, step: StepIndex) -> Option<String> {
 }
 
 /// The input of a step for a message that may end up in a log: without credentials, and of the address of an `http`
-/// call only the origin and the path.
+/// call only the origin and the path. `?…` marks a query that is left out.
 pub fn input_for_logs(run: &Run, step: StepIndex) -> Option<Json> {
     let input = without_credentials(run.step(step)?.input.as_ref()?);
     if run.tool(step)?.as_str() != "http" {
@@ -24,16 +24,22 @@ pub fn input_for_logs(run: &Run, step: StepIndex) -> Option<Json> {
     }
     let mut input = input.to_value();
     let fields = input.as_object_mut()?;
-    fields.shift_remove("query");
+    let has_query = fields
+        .shift_remove("query")
+        .is_some_and(|query| !query.is_null());
     let url = fields.get_mut("url")?;
-    *url = url.as_str().and_then(origin_and_path).into();
+    *url = url.as_str().and_then(|url| redacted(url, has_query)).into();
     Some(Json::from_value(&input))
 }
 
-fn origin_and_path(url: &str) -> Option<String> {
-    let rest = url.split_once("://")?.1.split(['?', '#']).next()?;
+/// Origin and path, with a marker if the URL has a query or the call adds one.
+fn redacted(url: &str, adds_query: bool) -> Option<String> {
+    let rest = url.split_once("://")?.1.split('#').next()?;
+    let has_query = adds_query || rest.contains('?');
+    let marker = if has_query { "?…" } else { "" };
+    let rest = rest.split('?').next()?;
     let path = rest.find('/').map_or("", |slash| &rest[slash..]);
-    Some(origin_of(url)? + path)
+    Some(origin_of(url)? + path + marker)
 }
 
 fn origin_of(url: &str) -> Option<String> {
@@ -50,12 +56,17 @@ fn origin_of(url: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{origin_and_path, origin_of};
+    use super::{origin_of, redacted};
 
     #[test]
     fn keeps_the_path_without_credentials_and_query() {
-        let shown = origin_and_path("https://ada:pw@bank/pay/7?key=a/b#c");
-        assert_eq!(shown.as_deref(), Some("https://bank/pay/7"));
+        for (url, adds_query, shown) in [
+            ("https://ada:pw@bank/7?key=a/b#c", false, "https://bank/7?…"),
+            ("https://bank/pay/7", true, "https://bank/pay/7?…"),
+            ("https://bank/pay/7#c?d", false, "https://bank/pay/7"),
+        ] {
+            assert_eq!(redacted(url, adds_query).as_deref(), Some(shown));
+        }
     }
 
     #[test]

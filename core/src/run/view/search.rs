@@ -122,6 +122,7 @@ fn has_text(run: &Run, text: &str) -> bool {
     contains(&goal(run))
         || of_plan.chain(&run.error).any(|whole| contains(whole))
         || labels.any(|(key, value)| contains(&format!("{key}={value}")))
-        || origins.any(|origin| contains(&origin))
+        // The slash lets a search mark the end of the host or port.
+        || origins.any(|origin| contains(&format!("{origin}/")))
         || text.len() >= ID_PREFIX_CHARS && run.id.to_string().starts_with(text)
 }

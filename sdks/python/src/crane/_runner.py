@@ -183,7 +183,7 @@ class Runner:
             job.context.step,
             job.context.run_id,
             "succeeded" if job.has_succeeded else "failed",
-            reason,
+            "the attempt has timed out, or was cancelled or replaced" if reason == "stale" else reason,
         )
 
     def _time_out(self, job: _Job) -> None:

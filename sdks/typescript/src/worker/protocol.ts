@@ -27,6 +27,11 @@ export interface WorkResponse {
   nodes?: string[]
 }
 
+/** Why a result no longer counts, for a log. */
+export function explain(reason: string): string {
+  return reason === 'stale' ? 'the attempt has timed out, or was cancelled or replaced' : reason
+}
+
 /** What the session's thread starts with. */
 export interface Setup extends Connection {
   name: string

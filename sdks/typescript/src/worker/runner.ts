@@ -4,7 +4,7 @@ import { inspect } from 'node:util'
 import { isUnanswered, members, OutcomeUnknown, Permanent, Transient } from '../errors.js'
 import type { Context } from '../tool.js'
 import { duration } from '../values.js'
-import { type Command, failure, type Outcome, type Task } from './protocol.js'
+import { type Command, explain, failure, type Outcome, type Task } from './protocol.js'
 import { LONGEST_TIMER_MS } from './wakeup.js'
 
 const PROGRESS_BYTES = 64 * 1024
@@ -104,7 +104,7 @@ export class Runner {
   }
 
   #drop({ controller }: Job, message: string): Outcome {
-    this.host.log(`${message}: ${(controller.signal.reason as Error).message}`)
+    this.host.log(`${message}: ${explain((controller.signal.reason as Error).message)}`)
     return {}
   }
 

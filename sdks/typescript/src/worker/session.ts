@@ -8,7 +8,7 @@ import { ApiError } from '../errors.js'
 import { path } from '../http.js'
 import type { Batch, Ledger } from './ledger.js'
 import type { Nodes } from './nodes.js'
-import { failure, type Notice, type Outcome, type Task, type WorkResponse } from './protocol.js'
+import { explain, failure, type Notice, type Outcome, type Task, type WorkResponse } from './protocol.js'
 import { Wakeup } from './wakeup.js'
 
 // A response that vanishes is noticed after the sum of both, well within a step's default timeout.
@@ -181,7 +181,7 @@ export class Session {
     for (const task of received) if (!('input' in task)) void this.#download(task)
     for (const stop of response.stop ?? []) this.send({ ...stop, type: 'stop' })
     for (const { task, reason } of response.refused ?? [])
-      this.nodes.log(`${this.#ifLate.get(task) ?? 'a result no longer counts'}: ${reason}`)
+      this.nodes.log(`${this.#ifLate.get(task) ?? 'a result no longer counts'}: ${explain(reason)}`)
     for (const task of batch.results.keys()) this.#ifLate.delete(task)
   }
 

@@ -33,7 +33,7 @@ pub(in super::super) fn print_step(run: &Run, id: &str, format: Format) -> Resul
         (Format::Table, None) => {
             let status = state.status.as_str();
             let error = state.error.as_ref().map(|error| error.message.to_string());
-            let status = match waiting::reason(state).or(error) {
+            let status = match waiting::reason(run, step).or(error) {
                 Some(why) if state.status == StepStatus::Failed => {
                     Paint::new(false).failure(run, step, "", &why)
                 }
