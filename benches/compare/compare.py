@@ -18,7 +18,7 @@ HERE = Path(__file__).resolve().parent
 OTHERS = ["crane_postgres", "restate", "temporal", "dbos", "langgraph"]
 CAVEAT = """\
 **The table compares these setups on one small machine, not what the systems can do in production.**
-A limit in bold holds its row back, so do not read that row's figures as Crane's lead over the system."""
+Setups with bold text are handicapped: do not compare their figures with Crane's."""
 
 
 def measure(system, options):
@@ -63,7 +63,7 @@ def compared(values, first, is_rate):
 
 
 def table(rows, options, busy, in_detail):
-    """Formats medians and ratios. `in_detail` adds the ranges, and the ratios of rows with a limit in bold."""
+    """Formats medians and ratios. `in_detail` adds the ranges, and the ratios of handicapped setups."""
     heads = ["10 steps in a row", "10 steps at once", f"10 in a row, {options.clients} runs at a time"]
     lines = [CAVEAT, "", f"| system | setup measured | {' | '.join(heads)} |", "|---|---|---:|---:|---:|"]
     for row in rows:

@@ -23,7 +23,7 @@ PLANS = {
 
 
 def setup():
-    return "server with its own store, and a worker"
+    return "server with its own store, and a worker tuned to 1,000 slots"
 
 
 def version():
