@@ -669,7 +669,7 @@ tests:
               command: "crane cluster status"
               runbook_url: "docs/operating.md#cranehasonlytwovoters"
 
-  - name: trial calls do not hide an open breaker; one closes, the other stays half-open without calls
+  - name: trial calls do not hide an open breaker; one closes, the other stays half-open
     interval: 30s
     input_series:
       - series: 'crane_tool_breaker_state{instance="a",tool="http"}'

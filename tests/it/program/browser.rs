@@ -20,6 +20,8 @@ use crate::operate::node::program;
 
 /// A name that leads to this machine, as after DNS rebinding.
 pub(crate) const REBOUND: &str = "rebound.example";
+/// How often chromedriver may choose a port.
+const PORT_TRIES: usize = 10;
 
 /// Chromium without a window. Its methods block, like those of the other helpers.
 pub(crate) struct Browser {
@@ -36,7 +38,19 @@ struct Driver {
 }
 
 impl Driver {
-    fn start(home: &Home) -> Option<Self> {
+    /// Returns it with its URL once it listens.
+    fn start(home: &Home) -> Option<(Self, String)> {
+        // It takes a free port of IPv6, and exits if another test uses the same number with IPv4.
+        for _ in 0..PORT_TRIES {
+            let mut driver = Self::spawn(home)?;
+            if let Some(url) = driver.url() {
+                return Some((driver, url));
+            }
+        }
+        panic!("chromedriver has found no free port");
+    }
+
+    fn spawn(home: &Home) -> Option<Self> {
         let mut process = program("chromedriver")?
             .arg("--port=0")
             .current_dir(home.path(""))
@@ -49,14 +63,18 @@ impl Driver {
         Some(Self { process, output })
     }
 
-    /// Waits until it listens.
-    fn url(&mut self) -> String {
-        let url = self.output.find_map(|line| {
-            let line = line.unwrap();
-            let (_, port) = line.split_once("started successfully on port ")?;
-            Some(format!("http://127.0.0.1:{}", port.trim_end_matches('.')))
-        });
-        url.unwrap()
+    /// Waits until it listens; `None` if its port is taken.
+    fn url(&mut self) -> Option<String> {
+        let mut last = String::new();
+        for line in &mut self.output {
+            last = line.unwrap();
+            if let Some((_, port)) = last.split_once("started successfully on port ") {
+                return Some(format!("http://127.0.0.1:{}", port.trim_end_matches('.')));
+            }
+        }
+        let is_taken = last.contains("port not available");
+        assert!(is_taken, "chromedriver has ended: {last}");
+        None
     }
 }
 
@@ -110,7 +128,7 @@ impl Browser {
     /// `None` where it is not installed.
     pub(crate) fn start(home: &Home) -> Option<Self> {
         program("chromium")?;
-        let mut driver = Driver::start(home)?;
+        let (driver, url) = Driver::start(home)?;
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -118,7 +136,7 @@ impl Browser {
             .unwrap();
         let mut builder = ClientBuilder::new(HttpConnector::new());
         builder.capabilities(capabilities());
-        let client = runtime.block_on(builder.connect(&driver.url())).unwrap();
+        let client = runtime.block_on(builder.connect(&url)).unwrap();
         Some(Self {
             client,
             runtime,
