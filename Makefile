@@ -2,6 +2,8 @@
 
 .PHONY: verify fix bench soak deny
 
+BENCH_RUNS = $(if $(filter 1,$(CRANE_BENCH_QUICK)),400,20000)
+
 verify:
 	cargo fmt --check
 	.ci/words
@@ -15,7 +17,7 @@ fix:
 
 # Measures this machine, in about fifteen minutes (docs/performance.md explains the figures).
 bench:
-	cargo run --release -- bench --shape chain:10,diamond,fanout:100 --concurrency 256 --runs 20000
+	cargo run --release -- bench --shape chain:10,diamond,fanout:100 --concurrency 256 --runs $(BENCH_RUNS)
 	python3 benches/service.py
 	cargo bench --bench scale
 	cargo bench --bench micro

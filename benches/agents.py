@@ -20,8 +20,10 @@ import time
 import urllib.request
 from pathlib import Path
 
+from quick import scaled
+
 TURNS = 20
-AGENTS = 1000
+AGENTS = scaled(1000)
 
 
 class Provider:
@@ -69,7 +71,7 @@ def step(tool, model, **more):
 
 async def overhead(name, provider, runs, steps):
     provider.gaps = []
-    for _ in range(100):
+    for _ in range(scaled(100)):
         provider.answered_at = None
         run = await submit(f"{runs}?wait=30s", steps)
         assert run["status"] == "completed" and run["spent"]["model_calls"] == TURNS, run["error"]
@@ -91,7 +93,7 @@ async def crowd(provider, runs, node):
         while provider.waiting < AGENTS:
             await asyncio.sleep(0.05)
     _, started = used(node)
-    await asyncio.sleep(10)
+    await asyncio.sleep(scaled(10.0))
     memory, waited = used(node)
     print(f"{AGENTS} agents that wait: {memory:.0f} MB ({idle:.0f} MB before); processor: {started - before:.2f} s "
           f"to start them, then {(waited - started) * 10:.1f} % of a core")

@@ -16,7 +16,9 @@ import tempfile
 import time
 import urllib.request
 
-STEPS = 10_000
+from quick import scaled
+
+STEPS = scaled(10_000)
 FLAGS = """--headless --window-size=1280,1200 --disable-gpu --disable-quic --no-first-run --disable-sync
 --disable-background-networking --disable-component-update""".split()
 WAIT = """const [selector, done] = arguments;
@@ -65,7 +67,7 @@ def measure(browser, node):
     print(f"following {events / seconds:.0f} events a second for {seconds:.1f} s: {used / seconds:.0%} of a core (target: under 100% at 2,000)")
 
     times = []
-    for _ in range(5):
+    for _ in range(scaled(5)):
         browser.open(f"{node}/#{run}")
         times.append((browser.wait(".step"), browser.wait("main:has(.box):has(.event):has(#side h2)")))
     first, whole = (statistics.median(column) for column in zip(*times))

@@ -16,6 +16,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 
+from quick import scaled
+
 API, CLUSTER = 18180, 17980
 
 
@@ -63,13 +65,14 @@ def wait_until_ready(process, number):
 
 def bench(program):
     """The figures of five seconds of full load on the first node."""
-    command = [program, "bench", "--server", f"http://127.0.0.1:{API}", "--concurrency", "192", "--duration", "5s"]
+    command = [program, "bench", "--server", f"http://127.0.0.1:{API}", "--concurrency", "192"]
+    command += ["--duration", f"{scaled(5000)}ms"]
     return json.loads(subprocess.run([*command, "-o", "json"], capture_output=True, check=False).stdout)
 
 
 def one(program):
     rates = {False: [], True: []}
-    for in_cluster in [False, True] * 3:
+    for in_cluster in [False, True] * scaled(3):
         with tempfile.TemporaryDirectory() as data, node(program, data, 0, in_cluster) as process:
             wait_until_ready(process, 0)
             rates[in_cluster].append(round(bench(program)["steps_per_second"]))
@@ -91,7 +94,7 @@ def join(program, gib):
     with tempfile.TemporaryDirectory() as data:
         with node(program, data, 0, False) as process:
             wait_until_ready(process, 0)
-            fill(float(gib))
+            fill(scaled(float(gib)))
         with node(program, data, 0, True) as process:
             wait_until_ready(process, 0)
             before = [bench(program) for _ in range(3)]

@@ -21,6 +21,8 @@ import tempfile
 import threading
 import time
 
+from quick import scaled
+
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 CRANE = os.path.join(ROOT, "target", "release", "crane")
 SHAPES = [("chain:10", 1, 1_000), ("chain:10", 64, 30_000), ("diamond", 256, 60_000),
@@ -66,7 +68,7 @@ class Node:
     def bench(self, shape, concurrency, runs):
         out = subprocess.run(
             [self.generator, "bench", "--server", f"http://127.0.0.1:{self.port}", "--shape", shape,
-             "--concurrency", str(concurrency), "--runs", str(runs), "-o", "json"],
+             "--concurrency", str(concurrency), "--runs", str(scaled(runs)), "-o", "json"],
             check=True, capture_output=True, text=True).stdout
         return json.loads(out)
 
@@ -131,9 +133,9 @@ def memory(directory, _rounds):
     node.kill()
 
 
-def restart(directory, rounds, sleepers=100_000):
+def restart(directory, rounds):
     """Kills a node with 100,000 unfinished runs; a run that was under way must go on."""
-    node = Node(directory)
+    node, sleepers = Node(directory), scaled(100_000)
     steps = [{"id": f"s{n}", "tool": "sleep", "input": {"milliseconds": 20},
               "depends_on": [f"s{n - 1}"] if n else []} for n in range(3_000)]
     sleeper = {"steps": [{"id": "a", "tool": "sleep", "input": {"milliseconds": 3_600_000},
@@ -184,7 +186,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("tasks", nargs="*", metavar="TASK", help=", ".join(tasks))
     parser.add_argument("--dir", default=os.path.join(ROOT, "target"))
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=scaled(5))
     parser.add_argument("--against", metavar="PROGRAM", help="another crane to compare the speed with")
     arguments = parser.parse_args()
     unknown = set(arguments.tasks) - set(tasks)

@@ -23,6 +23,8 @@ import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from quick import scaled
+
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
 import crane  # noqa: E402
 
@@ -92,7 +94,7 @@ def generate(server, concurrency, seconds):
                 read_completed(key.fileobj)
                 now = time.monotonic()
                 latencies.append(now - sent.pop(key.fileobj))
-                if now < start + seconds:
+                if now < start + scaled(float(seconds)):
                     sent[key.fileobj] = now
                     key.fileobj.sendall(request)
         return latencies, time.monotonic() - start
@@ -123,7 +125,7 @@ def cancel(server, process):
     """cancel to the function, p50 in ms"""
     delays = []
     with server.client() as client:
-        for _ in range(15):
+        for _ in range(scaled(15)):
             run = start_holding(client, process)
             start = time.monotonic()
             client.cancel(run)
@@ -147,7 +149,7 @@ def main():
     parser.add_argument("program")
     parser.add_argument("figures", nargs="*")
     parser.add_argument("--dir")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=scaled(5))
     arguments = parser.parse_intermixed_args()
     os.environ["CRANE_BIN"] = os.path.abspath(arguments.program)
     tempfile.tempdir = arguments.dir

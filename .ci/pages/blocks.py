@@ -14,12 +14,14 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-# For each command that does not run as written: "changed" or "not run", and what runs instead.
+# What runs instead of a command that cannot run as written.
 EXCEPTIONS = {
-    command: (group["how"], instead)
+    command: instead
     for group in tomllib.loads((HERE / "exceptions.toml").read_text())["group"]
     for command, instead in group["instead"].items()
 }
+# The benchmarks and the selections of tests, which measurements.py runs.
+MEASUREMENT = re.compile(r"(\w+=\S* )*(cargo bench|cargo test .*--test |make bench|(python3 )?benches/\S+( |\.py$))")
 # `bash -e` ignores a failure on the left of `&&`.
 MUST_SUCCEED = "\ntest $? = 0"
 
@@ -55,5 +57,5 @@ def without_comment(command):
 
 if __name__ == "__main__":
     for command in map(without_comment, commands(find(*sys.argv[1:]))):
-        command = EXCEPTIONS[command][1] if command in EXCEPTIONS else command
+        command = EXCEPTIONS.get(command, command)
         print(command + MUST_SUCCEED * ("&&" in command))

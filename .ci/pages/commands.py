@@ -6,7 +6,8 @@
 * What a page takes for granted is in setup.bash. `ID` is a new run from there.
 * Other scripts of .ci/ take the blocks that build, install or need an engine from their pages (blocks.py).
 * sdks/tests/test_readme.py runs the examples of the SDKs, which need their installed packages.
-* Any other command that does not run as written must be in exceptions.toml.
+* measurements.py runs the benchmarks.
+* exceptions.toml lists the commands that those scripts change.
 """
 
 import re
@@ -19,7 +20,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from blocks import EXCEPTIONS, HERE, MUST_SUCCEED, ROOT, blocks, commands, find, without_comment
+from blocks import EXCEPTIONS, HERE, MEASUREMENT, MUST_SUCCEED, ROOT, blocks, commands, find, without_comment
 
 NOT_HERE = re.compile(r"(\w+=\S* )*(cargo|docker|systemctl|sudo|packaging|benches|make)\b")
 TAKEN = {
@@ -50,12 +51,12 @@ def adapt(command):
 def decide(command, is_taken):
     """Returns how a command counts, and the lines that this script runs for it."""
     bare = without_comment(command)
-    how, instead = EXCEPTIONS.get(bare, (None, None))
+    if MEASUREMENT.match(bare):
+        return "run in a short form", ""
     if is_taken or (NOT_HERE.match(bare) and bare in TAKEN_COMMANDS):
-        return how or "run by other steps", ""
-    if not how and NOT_HERE.match(bare):
-        instead = "echo 'run this command in another step (blocks.py), or add it to exceptions.toml'; false"
-    return how or "run", f"echo {shlex.quote('$ ' + command)}\n{instead or adapt(command)}"
+        return "run by other steps" + " with changes" * (bare in EXCEPTIONS), ""
+    lines = "echo 'run this command in another step (blocks.py)'; false" if NOT_HERE.match(bare) else adapt(command)
+    return "run", f"echo {shlex.quote('$ ' + command)}\n{lines}"
 
 
 def script(page, text):
@@ -98,19 +99,16 @@ def main():
         "crane run examples/order.yaml  # prints: 360.5",
         "crane serve\ncurl -s http://127.0.0.1:8080/api/v1/missing | jq .",
         "cargo --version",
-        "has_tests it missing::",
-        "has_bench crane missing",
-        "has_bench crane scale 'name: \"missing\"'",
     ):
         assert not run("control", f"```sh\n{broken}\n```")[0], f"not noticed: {broken}"
     documents = "".join(page.read_text() for page in [ROOT / "README.md", *ROOT.glob("docs/*.md")])
     for command in EXCEPTIONS:
-        assert re.search(rf"(?m)^{re.escape(command)}( +#|$)", documents), f"unused in exceptions.toml: {command}"
+        assert re.search(rf"(?m)(^|`){re.escape(command)}( +#|$|`)", documents), f"unused in exceptions.toml: {command}"
     with ThreadPoolExecutor(2) as pool:
         results = pool.map(lambda page: run(page, Path(page).read_text()), sys.argv[1:])
     passed, reports, counts = zip(*results, strict=True)
     total = sum(counts, Counter())
-    print(*reports, f"{total.total()} commands: {summary(total)} (see .ci/pages/exceptions.toml)", sep="")
+    print(*reports, f"{total.total()} commands: {summary(total)}", sep="")
     sys.exit(not all(passed))
 
 

@@ -94,21 +94,6 @@ kubernetes() {
     await kubectl get service kubernetes
 }
 
-# Fails unless the newest build of the test program $1 has tests that the other arguments select.
-has_tests() {
-    local newest
-    newest=$(find "${CARGO_TARGET_DIR:-$root/target}/debug/deps" -name "$1-*" -executable -printf '%T@ %p\n' | sort -n | tail -n 1)
-    "${newest#* }" --list "${@:2}" | grep -c ': test$'
-}
-
-# Fails unless the package $1 has the benchmark $2, and its source contains the other arguments.
-has_bench() {
-    local main text
-    main=$(cd "$root" && cargo metadata --no-deps --offline --format-version 1 | jq -er --arg package "$1" --arg name "$2" \
-        '.packages[] | select(.name == $package).targets[] | select(.kind == ["bench"] and .name == $name).src_path')
-    for text in "${@:3}"; do grep -rqF -- "$text" "${main%/main.rs}"; done
-}
-
 case $1 in
     README.md) outside ;;
     docs/console.md)

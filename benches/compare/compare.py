@@ -14,6 +14,8 @@ from contextlib import suppress
 from pathlib import Path
 from statistics import median
 
+from quick import scaled
+
 HERE = Path(__file__).resolve().parent
 OTHERS = ["crane_postgres", "restate", "temporal", "dbos", "langgraph"]
 CAVEAT = """\
@@ -93,11 +95,11 @@ def main():
     parser = argparse.ArgumentParser(prog="benches/compare/run", description=__doc__)
     parser.add_argument("program", type=Path, help="a release build of crane")
     parser.add_argument("--write", action="store_true", help="put the table into README.md and docs/performance.md")
-    parser.add_argument("--against", nargs="*", choices=OTHERS, default=OTHERS, help="default: all")
-    parser.add_argument("--rounds", type=int, default=5, help="default: 5")
-    parser.add_argument("--seconds", type=float, default=2, help="of a round; half for latencies (default: 2)")
-    parser.add_argument("--clients", type=int, default=32, help="runs at a time, for throughput (default: 32)")
-    parser.add_argument("--dir", type=Path, default="/var/tmp", help="on the disk to measure (default: /var/tmp)")
+    parser.add_argument("--against", nargs="*", choices=OTHERS, default=OTHERS, help="other systems (all)")
+    parser.add_argument("--rounds", type=int, default=scaled(5), help="for each workload (5)")
+    parser.add_argument("--seconds", type=float, default=scaled(2.0), help="of a round; half for latencies (2)")
+    parser.add_argument("--clients", type=int, default=scaled(32), help="runs at a time, for throughput (32)")
+    parser.add_argument("--dir", type=Path, default="/var/tmp", help="on the disk to measure (/var/tmp)")
     options = parser.parse_args()
 
     rows, busy = [], 0

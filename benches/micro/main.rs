@@ -5,6 +5,8 @@
 
 mod domain;
 mod fixtures;
+#[path = "../common/quick.rs"]
+mod quick;
 mod recording;
 #[path = "../common/runs.rs"]
 mod runs;

@@ -13,12 +13,13 @@ use criterion::{BatchSize, Criterion};
 use tokio::time::Instant;
 
 use crate::fixtures::{self, NOW, id};
+use crate::quick::scaled;
 use crate::runs::chain;
 
 /// Runs of the catalog that is listed.
 const RUNS: u32 = 1_000_000;
 /// Runs of the history that is opened.
-const RECORDS: u64 = 100_000;
+const RECORDS: u32 = 100_000;
 
 /// Measures all of it.
 pub(crate) fn measure(criterion: &mut Criterion) {
@@ -85,13 +86,14 @@ fn history(criterion: &mut Criterion) {
     group.bench_function("append a 10-chain", |bencher| {
         bencher.iter_custom(|count| append(count, &events).0);
     });
-    let (_, dir) = append(RECORDS, &events);
+    let records = u64::from(scaled(RECORDS));
+    let (_, dir) = append(records, &events);
     group.bench_function("open with 100,000 runs", |bencher| {
         bencher.iter(|| {
             let mut count = 0;
             let options = HistoryOptions::default();
             let history = History::open(dir.path(), options, |_| count += 1).expect("opened");
-            assert_eq!(count, RECORDS);
+            assert_eq!(count, records);
             history
         });
     });
@@ -123,7 +125,8 @@ fn catalog(criterion: &mut Criterion) {
     group.bench_function("insert and end 10,000 runs", |bencher| {
         bencher.iter(|| ended_runs(10_000));
     });
-    let mut catalog = ended_runs(RUNS);
+    let runs = scaled(RUNS);
+    let mut catalog = ended_runs(runs);
     let deep = Page::new(990_000, 100);
     let first = Page::new(0, deep.limit);
     let statuses = |status| Filter {
@@ -145,7 +148,7 @@ fn catalog(criterion: &mut Criterion) {
     group.bench_function("change of a status", |bencher| {
         bencher.iter_batched(
             || {
-                number = (number + 7_919) % RUNS;
+                number = (number + 7_919) % runs;
                 (id(u64::from(number)), summary(number, RunStatus::Cancelled))
             },
             |(run, summary)| catalog.live(run, &summary, None),
@@ -155,7 +158,7 @@ fn catalog(criterion: &mut Criterion) {
     let labels: Labels = [("a", "1"), ("b", "1")]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into();
-    for number in RUNS..2 * RUNS {
+    for number in runs..2 * runs {
         let run = id(u64::from(number));
         catalog.live(run, &summary(number, RunStatus::Running), Some(&labels));
     }

@@ -9,11 +9,12 @@ use crate::load::Load;
 use crate::machine::{Stretch, files, sleeps, written};
 use crate::node::{self, Node};
 use crate::plans::{self, CHAIN};
+use crate::quick::scaled;
 use crate::rows::Value;
 use crate::unfinished::{self, Kind, Leave};
 
 /// Chains that are carried out before.
-const RUNS: u64 = 20_000;
+const RUNS: u32 = 20_000;
 /// Chains at a time.
 const CONCURRENCY: usize = 64;
 /// Runs that wait.
@@ -28,20 +29,20 @@ const TARGET: f64 = 0.5;
 /// `task` names what the node has behind or before it.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
     if task.starts_with("prepare") {
-        unfinished::make(dir, WAITING, &[Kind::Waiting], Leave::Closed)?;
+        unfinished::make(dir, scaled(WAITING), &[Kind::Waiting], Leave::Closed)?;
         return Ok(Vec::new());
     }
     node::block_on(async {
         let node = Node::open(dir, Limits::default()).await?;
         if task == "after work" {
             let plan = plans::chain("chain", CHAIN);
-            let load = Load::start(&node.runtime, plan, CONCURRENCY, RUNS);
+            let load = Load::start(&node.runtime, plan, CONCURRENCY, scaled(RUNS).into());
             load.join().await?;
         }
-        tokio::time::sleep(SETTLE).await;
+        tokio::time::sleep(scaled(SETTLE)).await;
         let (files_before, sleeps_before) = (files(dir)?, sleeps()?);
         let (before, stretch) = (written()?, Stretch::begin()?);
-        tokio::time::sleep(WINDOW).await;
+        tokio::time::sleep(scaled(WINDOW)).await;
         let (stretched, after) = (stretch.end()?, written()?);
         let woken = sleeps()?.saturating_sub(sleeps_before) as f64;
         let files_after = files(dir)?;

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use crate::machine::{reset_peak, resident};
 use crate::node::{self, Node};
+use crate::quick::scaled;
 use crate::recorder::Metrics;
 use crate::rows::{Row, Value};
 use crate::{load, plans};
@@ -21,7 +22,7 @@ const TIME: &str = "time of an item";
 
 /// `task` is the number of items.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
-    let items: usize = task.parse()?;
+    let items = scaled(task.parse::<u32>()?) as usize;
     // 100,000 items need 17 MB of events.
     let limits = Limits {
         steps: items + 1,

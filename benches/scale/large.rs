@@ -10,6 +10,7 @@ use crate::load;
 use crate::machine::{reset_peak, resident};
 use crate::node::{self, Node};
 use crate::plans;
+use crate::quick::scaled;
 use crate::rows::{Row, Value};
 
 /// Runs of each kind. Each has a name of its own, so that each plan is checked and compiled.
@@ -23,7 +24,7 @@ const MEMORY: &str = "growth of resident memory at most";
 /// `task` is a shape and the number of its steps; the join of a fan comes on top.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
     let (shape, steps) = task.split_once(' ').context("a shape and a number")?;
-    let steps: usize = steps.parse()?;
+    let steps = scaled(steps.parse::<u32>()?) as usize;
     let plan = match shape {
         "chain" => plans::chain,
         _ => plans::fan,

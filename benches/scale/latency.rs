@@ -14,13 +14,14 @@ use crate::load;
 use crate::machine::Probe;
 use crate::node::{self, Node};
 use crate::plans::{self, CHAIN};
+use crate::quick::scaled;
 use crate::rows::Value;
 
 /// Each round has a median of its own.
 const ROUNDS: usize = 5;
 const WINDOW: Duration = Duration::from_secs(3);
 /// Chains before anything is counted.
-const WARM_UP: usize = 200;
+const WARM_UP: u32 = 200;
 /// Syncs that a chain waits for, one after the other.
 const SYNCS: usize = CHAIN + 1;
 /// Times the disk's part that a chain may take.
@@ -32,7 +33,7 @@ pub(crate) fn run(_task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let node = Node::open(dir, Limits::default()).await?;
         let plan = plans::chain("chain", CHAIN);
         let mut probe = Probe::new(dir)?;
-        for _ in 0..WARM_UP {
+        for _ in 0..scaled(WARM_UP) {
             load::one(&node.runtime, &plan).await?;
         }
         let (mut elapsed, mut disk) = (Vec::new(), Vec::new());
@@ -40,7 +41,7 @@ pub(crate) fn run(_task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         for _ in 0..ROUNDS {
             let (mut samples, mut times) = (Vec::new(), Vec::new());
             let begun = Instant::now();
-            while begun.elapsed() < WINDOW {
+            while times.is_empty() || begun.elapsed() < scaled(WINDOW) {
                 // Taken in turn, so that both see the same disk.
                 samples.extend(probe.samples(SYNCS)?);
                 let start = Instant::now();

@@ -13,7 +13,7 @@
 //! machine others used is measured with each task, and a verdict notes when that was too much.
 //!
 //! What never lives here: the tests of what is measured; measuring of single functions (that is
-//! `benches/micro.rs`).
+//! `benches/micro`).
 
 #![allow(clippy::print_stdout, reason = "printing is what it is for")]
 
@@ -28,6 +28,8 @@ mod node;
 mod payloads;
 mod plans;
 mod postgres;
+#[path = "../common/quick.rs"]
+mod quick;
 mod recorder;
 mod restore;
 mod rows;
@@ -215,7 +217,10 @@ fn run(args: &Args) -> anyhow::Result<()> {
             values.push(Value::new(OTHERS, stretch.end()?.other_cores, ""));
         }
         for value in values {
-            println!("{}", value.of(figure.name, task).to_line());
+            match value.undefined() {
+                Some(measure) => eprintln!("{task}: too little has happened for \"{measure}\""),
+                None => println!("{}", value.of(figure.name, task).to_line()),
+            }
         }
         return Ok(());
     }

@@ -10,6 +10,7 @@ use crate::load::Load;
 use crate::machine::{Stretch, resident};
 use crate::node::{self, Node};
 use crate::plans::{self, CHAIN};
+use crate::quick::scaled;
 use crate::rows::Value;
 
 /// Runs in progress at a time.
@@ -21,7 +22,7 @@ const TARGET: f64 = 120.0;
 
 /// `task` is the number of runs.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
-    let runs: u64 = task.parse()?;
+    let runs = u64::from(scaled(task.parse::<u32>()?));
     node::block_on(async {
         let (empty, _) = resident()?;
         let node = Node::open(dir, Limits::default()).await?;
@@ -31,7 +32,7 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let load = Load::start(&node.runtime, plan, CONCURRENCY, runs);
         load.join().await?;
         let stretched = stretch.end()?;
-        tokio::time::sleep(SETTLE).await;
+        tokio::time::sleep(scaled(SETTLE)).await;
         let (settled, peak) = resident()?;
         node.close().await?;
         let steps = (runs * CHAIN as u64) as f64;

@@ -13,11 +13,12 @@ use tokio::time::Instant;
 
 use crate::machine::{reset_peak, resident, written};
 use crate::node::{self, Node};
+use crate::quick::scaled;
 use crate::recorder::Metrics;
 use crate::rows::{Row, Value};
 use crate::{load, plans};
 
-const PAGES: usize = 200;
+const PAGES: u32 = 200;
 const PAGE_BYTES: usize = 200 << 10;
 const JOURNAL: &str = "bytes of journal";
 /// What each turn adds to the messages.
@@ -25,9 +26,9 @@ const MESSAGE_BYTES: usize = 10_000;
 
 /// `task` is `pages`, or the turns of a conversation. All limits have their defaults.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
-    let (plan, last, wanted) = match task.parse() {
+    let (plan, last, wanted) = match task.parse().map(scaled) {
         Ok(turns) => (conversation(turns), "memory", turns),
-        Err(_) => (pages(), "summary", PAGES),
+        Err(_) => (pages(scaled(PAGES)), "summary", scaled(PAGES)),
     };
     let metrics = Metrics::install()?;
     node::block_on(async {
@@ -46,7 +47,7 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let disk = written()?.bytes - disk;
         let done = completed(&run, last) as f64;
         Ok(vec![
-            Value::new("pages or turns done", done, "").at_least(wanted as f64),
+            Value::new("pages or turns done", done, "").at_least(wanted.into()),
             Value::new("time of the run", seconds, "s"),
             Value::new(JOURNAL, journal as f64 / 1e3, "kB"),
             Value::megabytes("bytes of payloads", run.payload_bytes() as u64),
@@ -69,8 +70,8 @@ fn completed(run: &Run, id: &str) -> usize {
     completed.count()
 }
 
-fn pages() -> Json {
-    let numbers: Vec<usize> = (0..PAGES).collect();
+fn pages(count: u32) -> Json {
+    let numbers: Vec<u32> = (0..count).collect();
     json!({
         "steps": [{ "id": "page", "for_each": numbers, "steps": [
             { "id": "fetch", "tool": "text", "input": { "bytes": PAGE_BYTES } },
@@ -82,7 +83,7 @@ fn pages() -> Json {
 }
 
 /// The agent of docs/plans.md: each call to the model gets all messages so far.
-fn conversation(turns: usize) -> Json {
+fn conversation(turns: u32) -> Json {
     json!({
         "steps": [{ "id": "chat", "until": format!("turn == {turns}"), "max_turns": turns, "steps": [
             { "id": "think", "tool": "text",

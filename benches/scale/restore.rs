@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::machine::{reset_peak, resident};
 use crate::node::{self, Node, open_store};
+use crate::quick::scaled;
 use crate::rows::Value;
 use crate::unfinished::{self, Kind, Leave};
 
@@ -31,13 +32,14 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// `task` names the state of the runs; with `prepare`, they are made.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
+    let runs = scaled(RUNS);
     match task {
-        "prepare waiting" => unfinished::make(dir, RUNS, &[Kind::Waiting], Leave::Closed)?,
+        "prepare waiting" => unfinished::make(dir, runs, &[Kind::Waiting], Leave::Closed)?,
         "prepare mixed" => {
             let kinds = [Kind::Waiting, Kind::Pending];
-            unfinished::make(dir, RUNS, &kinds, Leave::Closed)?;
+            unfinished::make(dir, runs, &kinds, Leave::Closed)?;
         }
-        "prepare running" => unfinished::make(dir, RUNS, &[Kind::Running], Leave::Killed)?,
+        "prepare running" => unfinished::make(dir, runs, &[Kind::Running], Leave::Killed)?,
         _ => return start(task, dir),
     }
     Ok(Vec::new())
@@ -53,7 +55,7 @@ fn start(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let node = Node::start(store, Limits::default()).await?;
         let started = begun.elapsed();
         let (after, _) = resident()?;
-        if node.runtime.unfinished_at_start() != RUNS as usize {
+        if node.runtime.unfinished_at_start() != scaled(RUNS) as usize {
             bail!("{} runs were found", node.runtime.unfinished_at_start());
         }
         let mut values = vec![
@@ -79,7 +81,7 @@ fn start(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
 
 /// Nothing happens.
 async fn waiting(node: &Node) -> Vec<Value> {
-    tokio::time::sleep(QUIET).await;
+    tokio::time::sleep(scaled(QUIET)).await;
     let (spawned, _) = actors(node, ActorKind::Run);
     vec![Value::new("run actors spawned", spawned, "").at_most(0.0)]
 }
@@ -91,7 +93,7 @@ async fn mixed(node: &Node, begun: Instant) -> anyhow::Result<Vec<Value>> {
         most = most.max(actors(node, ActorKind::Run).1);
         let counts = node.runtime.counts().await?;
         let completed = counts.get(&RunStatus::Completed).copied().unwrap_or(0);
-        if completed == RUNS as usize / 2 {
+        if completed == scaled(RUNS) as usize / 2 {
             break;
         }
         look_again(begun).await?;
@@ -100,18 +102,18 @@ async fn mixed(node: &Node, begun: Instant) -> anyhow::Result<Vec<Value>> {
     let (spawned, _) = actors(node, ActorKind::Run);
     Ok(vec![
         Value::new("pending runs done after", seconds, "s"),
-        Value::new("run actors spawned", spawned, "").at_most(f64::from(RUNS / 2)),
+        Value::new("run actors spawned", spawned, "").at_most(f64::from(scaled(RUNS) / 2)),
         Value::new("run actors at a time, at most seen", most, "").at_most(slots()),
     ])
 }
 
 /// Each slot is taken by a run whose step has started again.
 async fn running(node: &Node, begun: Instant) -> anyhow::Result<Vec<Value>> {
-    while actors(node, ActorKind::Step).1 < slots() {
+    while actors(node, ActorKind::Step).1 < slots().min(scaled(RUNS).into()) {
         look_again(begun).await?;
     }
     let seconds = begun.elapsed().as_secs_f64();
-    tokio::time::sleep(QUIET).await;
+    tokio::time::sleep(scaled(QUIET)).await;
     let (spawned, _) = actors(node, ActorKind::Run);
     let (now, _) = resident()?;
     Ok(vec![

@@ -77,6 +77,12 @@ impl Value {
         self
     }
 
+    /// The name of the measure, if its value comes from a division by zero. JSON has no such numbers.
+    pub(crate) fn undefined(&self) -> Option<&str> {
+        let mut numbers = self.range.iter().flatten().chain([&self.value]);
+        (!numbers.all(|number| number.is_finite())).then_some(&self.measure)
+    }
+
     /// As the value of a task.
     pub(crate) fn of(self, figure: &str, task: &str) -> Row {
         Row {

@@ -17,12 +17,13 @@ use crate::load;
 use crate::machine::{reset_peak, resident};
 use crate::node::{self, Node};
 use crate::plans::SIGNAL;
+use crate::quick::scaled;
 use crate::restore::actors;
 use crate::rows::Value;
 use crate::unfinished::{self, Kind, Leave};
 
 /// Runs that get their signal.
-const ANSWERED: usize = 100_000;
+const ANSWERED: u32 = 100_000;
 /// Signals on their way at a time.
 const CONCURRENCY: usize = 256;
 /// Time in which nothing may be spawned for runs that wait.
@@ -32,24 +33,24 @@ const TARGET: f64 = 3.0;
 
 /// `task` is the number of runs; with `prepare`, they are made.
 pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
-    if let Some(count) = task.strip_prefix("prepare ") {
-        unfinished::make(dir, count.parse()?, &[Kind::Asking], Leave::Closed)?;
+    let count: u32 = scaled(task.trim_start_matches("prepare ").parse()?);
+    if task.starts_with("prepare") {
+        unfinished::make(dir, count, &[Kind::Asking], Leave::Closed)?;
         return Ok(Vec::new());
     }
-    let count: usize = task.parse()?;
     node::block_on(async {
         reset_peak()?;
         let (before, _) = resident()?;
         let begun = Instant::now();
         let node = Node::open(dir, Limits::default()).await?;
         let started = begun.elapsed().as_secs_f64();
-        if node.runtime.unfinished_at_start() != count {
+        if node.runtime.unfinished_at_start() != count as usize {
             bail!("{} runs were found", node.runtime.unfinished_at_start());
         }
-        tokio::time::sleep(QUIET).await;
+        tokio::time::sleep(scaled(QUIET)).await;
         let (after, _) = resident()?;
         let (spawned, _) = actors(&node, ActorKind::Run);
-        let each = after.saturating_sub(before) as f64 / count as f64;
+        let each = after.saturating_sub(before) as f64 / f64::from(count);
         let mut values = vec![
             Value::new("opening and starting", started, "s").at_most(TARGET),
             Value::megabytes("after the start", after).at_most(800.0),
@@ -67,7 +68,7 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
 /// Sends the signal to the newest runs, and waits until they are done.
 async fn answer(runtime: &Runtime) -> anyhow::Result<Vec<Value>> {
     let page = runtime
-        .list(Filter::default(), Page::new(0, ANSWERED))
+        .list(Filter::default(), Page::new(0, scaled(ANSWERED) as usize))
         .await?;
     let runs: Vec<RunId> = page.runs.into_iter().map(|(run, _)| run).collect();
     let begun = Instant::now();

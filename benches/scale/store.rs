@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::machine::Stretch;
 use crate::node;
+use crate::quick::scaled;
 use crate::rows::Value;
 
 /// Appends of one run, the last of which ends it: those of a 10-step chain.
@@ -38,14 +39,14 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
 pub(crate) async fn drive(store: Arc<dyn RunStore>, writers: u64) -> anyhow::Result<Vec<Value>> {
     let shards = (0..SHARD_COUNT).map(ShardId).collect();
     let fences: Arc<[Fence]> = store.acquire(shards).await?.into();
-    let begun = Instant::now();
-    let until = begun + WARM_UP + WINDOW;
+    let from = Instant::now() + scaled(WARM_UP);
+    let until = from + scaled(WINDOW);
     let mut all = JoinSet::new();
     for writer in 0..writers {
         let (store, fences) = (Arc::clone(&store), Arc::clone(&fences));
-        all.spawn(write(store, fences, writer, begun + WARM_UP, until));
+        all.spawn(write(store, fences, writer, from, until));
     }
-    tokio::time::sleep_until(begun + WARM_UP).await;
+    tokio::time::sleep_until(from).await;
     let stretch = Stretch::begin()?;
     tokio::time::sleep_until(until).await;
     let stretched = stretch.end()?;

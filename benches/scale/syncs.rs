@@ -9,6 +9,7 @@ use crane_core::Limits;
 use crate::load::Load;
 use crate::node::{self, Node};
 use crate::plans::{self, CHAIN};
+use crate::quick::scaled;
 use crate::recorder::Metrics;
 use crate::rows::Value;
 
@@ -23,7 +24,7 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let node = Node::open(dir, Limits::default()).await?;
         let plan = plans::chain("chain", CHAIN);
         let load = Load::start(&node.runtime, plan, concurrency, u64::MAX);
-        tokio::time::sleep(WARM_UP).await;
+        tokio::time::sleep(scaled(WARM_UP)).await;
         let read = || -> anyhow::Result<[f64; 4]> {
             let (syncs, records) = metrics.histogram("crane_journal_batch_records")?;
             let bytes = metrics.counter("crane_journal_bytes_total")?;
@@ -31,14 +32,14 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
             Ok([steps as f64, syncs as f64, records, bytes as f64])
         };
         let before = read()?;
-        tokio::time::sleep(WINDOW).await;
+        tokio::time::sleep(scaled(WINDOW)).await;
         let after = read()?;
         let [steps, syncs, records, bytes] =
             std::array::from_fn(|place| after[place] - before[place]);
         load.stop().await?;
         node.close().await?;
         Ok(vec![
-            Value::new("steps a second", steps / WINDOW.as_secs_f64(), ""),
+            Value::new("steps a second", steps / scaled(WINDOW).as_secs_f64(), ""),
             Value::new("syncs a step", syncs / steps, ""),
             Value::new("batches a sync", records / syncs, ""),
             Value::new("bytes of journal a step", bytes / steps, "B"),

@@ -10,6 +10,7 @@ use crate::load::Load;
 use crate::machine::{Stretch, resident};
 use crate::node::{self, Node};
 use crate::plans::{self, CHAIN};
+use crate::quick::scaled;
 use crate::rows::Value;
 
 /// Time before anything is counted: the allocator, the plan cache and the first segments are warm.
@@ -26,13 +27,13 @@ pub(crate) fn run(task: &str, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let node = Node::open(dir, Limits::default()).await?;
         let plan = plans::chain("chain", CHAIN);
         let load = Load::start(&node.runtime, plan, concurrency, u64::MAX);
-        tokio::time::sleep(WARM_UP).await;
+        tokio::time::sleep(scaled(WARM_UP)).await;
         let (mut steps, mut own) = (Vec::new(), Vec::new());
         // What other work on the machine does not take away.
         let mut efficiency = Vec::new();
         for _ in 0..WINDOWS {
             let (before, stretch) = (load.completed(), Stretch::begin()?);
-            tokio::time::sleep(WINDOW).await;
+            tokio::time::sleep(scaled(WINDOW)).await;
             let (chains, stretched) = (load.completed() - before, stretch.end()?);
             let rate = (chains * CHAIN as u64) as f64 / stretched.seconds;
             steps.push(rate);

@@ -6,12 +6,15 @@
 
 #![allow(clippy::print_stdout, reason = "printing is what it is for")]
 
+#[path = "../../benches/common/quick.rs"]
+mod quick;
+
 use std::time::Instant;
 
 use crane_core::RunId;
 
 /// Rows by their size in bytes: a run of ten steps, and one with large payloads.
-const ROWS: [(usize, u64); 2] = [(1_200, 50_000), (60_000, 2_000)];
+const ROWS: [(usize, u32); 2] = [(1_200, 50_000), (60_000, 2_000)];
 /// Rows of a batch, as a checkpoint writes them.
 const BATCH: u64 = 512;
 /// Batches after which is flushed.
@@ -30,6 +33,7 @@ fn main() {
 
 fn measure<const FANOUT: usize>() {
     for (bytes, rows) in ROWS {
+        let rows = u64::from(quick::scaled(rows));
         let dir = tempfile::tempdir().expect("a directory");
         let config = sled::Config::new()
             .path(dir.path())

@@ -3,8 +3,8 @@
 //!
 //! ```text
 //!   cargo build --release
-//!   CRANE_BIN=$PWD/target/release/crane cargo test --test cluster figures -- --ignored --nocapture \
-//!       --test-threads 1
+//!   CRANE_BIN=$PWD/target/release/crane cargo test --workspace --test cluster figures -- --ignored \
+//!       --nocapture --test-threads 1
 //! ```
 //!
 //! * `CRANE_SAMPLES=N`: how often all of it is repeated: nodes that join, are killed, cut off,
@@ -13,14 +13,14 @@
 //!   measured on all stores.
 //! * `CRANE_HISTORY_MIB=N`: the size of the history that a joining node copies (256).
 //! * `CRANE_SECONDS=N`: how long a window or a round lasts (20).
+//! * `CRANE_BENCH_QUICK=1`: the shortest form, which only shows that all of it works.
 //!
-//! One of them: `figures_of_children`, `figures_of_joining`, `figures_of_a_kill`, `figures_of_being_cut_off`,
-//! `figures_of_a_rolling_restart`, `figures_of_idleness`, `figures_of_throughput`,
-//! `figures_of_a_failing_leader`, `figures_of_a_failing_follower` or `figures_of_copying_a_history` in place of
-//! `figures`. To see that all work takes minutes with `CRANE_SAMPLES=1 CRANE_SECONDS=2 CRANE_HISTORY_MIB=1`.
+//! `--list` prints the names of the single figures.
 
 mod children;
 mod failover;
+#[path = "../../benches/common/quick.rs"]
+mod quick;
 mod replication;
 mod rest;
 mod throughput;
@@ -53,7 +53,8 @@ fn name_of(store: Store) -> &'static str {
 
 fn number(variable: &str, default: u32) -> u32 {
     let asked = std::env::var(variable).ok();
-    asked.and_then(|text| text.parse().ok()).unwrap_or(default)
+    let asked = asked.and_then(|text| text.parse().ok());
+    asked.unwrap_or_else(|| quick::scaled(default).max(1))
 }
 
 fn samples() -> u32 {

@@ -5,14 +5,16 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::quick::scaled;
 use super::{figure, medians, samples};
 use crate::fleet::Fleet;
 use crate::{system, wire};
 
 fn measure(fleet: &mut Fleet, kills: bool) -> Value {
     fleet.balanced();
-    let each = json!({ "id": "each", "for_each": "${input.items}", "child_runs": 500, "max_parallel": 20, "tool": "calculator", "input": { "expression": "${item} + 1" } });
-    let body = json!({ "input": { "items": Vec::from_iter(0..100_000) }, "plan": { "steps": [each], "output": "${steps.each.output | sum}" } });
+    let items = scaled(100_000_u32);
+    let each = json!({ "id": "each", "for_each": "${input.items}", "child_runs": scaled(500_u32), "max_parallel": 20, "tool": "calculator", "input": { "expression": "${item} + 1" } });
+    let body = json!({ "input": { "items": Vec::from_iter(0..items) }, "plan": { "steps": [each], "output": "${steps.each.output | sum}" } });
     let (api, begun) = (fleet.nodes[0].api(), Instant::now());
     let get = |path: &str| {
         wire::ask(api, "GET", &format!("/api/v1/runs{path}"), &[], "")
@@ -33,7 +35,8 @@ fn measure(fleet: &mut Fleet, kills: bool) -> Value {
         get("?status=pending,running,waiting&view=summary") == json!([])
     });
     let mut measured = BTreeMap::from([("seconds".to_owned(), begun.elapsed().as_secs_f64())]);
-    assert_eq!(get(&format!("/{id}"))["result"], 5_000_050_000.0);
+    let sum: f64 = (1..=items).map(f64::from).sum();
+    assert_eq!(get(&format!("/{id}"))["result"], sum);
     let pages = [0, 100, 200].map(|offset| {
         get(&format!(
             "?parent={id}&limit=100&offset={offset}&view=summary"

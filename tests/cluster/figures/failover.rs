@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crane_core::Timestamp;
 use serde_json::{Value, json};
 
+use super::quick::scaled;
 use super::{figure, samples, spread};
 use crate::clients::{EndOfClients, Shared};
 use crate::database::PORT;
@@ -21,7 +22,7 @@ use crate::system::{self, Random};
 use crate::wire;
 
 /// Runs that are in progress.
-const RUNS: usize = 60;
+const RUNS: u32 = 60;
 /// How long a step takes.
 const STEP: Duration = Duration::from_millis(50);
 
@@ -38,7 +39,7 @@ fn submit(fleet: &Fleet, lasting: Duration) -> Vec<String> {
                 "input": { "milliseconds": STEP.as_millis() } })
     });
     let body = json!({ "plan": { "steps": steps.collect::<Vec<_>>() } }).to_string();
-    let ids = (0..RUNS).map(|number| {
+    let ids = (0..scaled(RUNS) as usize).map(|number| {
         let node = fleet.nodes[number % fleet.nodes.len()].api();
         let answer = wire::ask(node, "POST", "/api/v1/runs", &[], &body).unwrap();
         assert_eq!(answer.status, 201, "{answer:?}");
