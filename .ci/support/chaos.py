@@ -29,10 +29,13 @@ from fakes.company import Company
 from start import HERE, Node, start
 
 BEGAN = time.monotonic()
+# At least this many tickets are accepted and have not ended at every crash.
+BACKLOG = 200
+OPEN = ("pending", "running", "waiting")
 # The victim, and the call that has had its effect but no response when the victim dies.
 KILLS = [
-    ("tools.py", "/orders"),
     ("node", "/bill"),
+    ("tools.py", "/orders"),
     ("handbook.py", "/handbook"),
     ("provider", "/bill"),
     ("node", "/chat"),
@@ -121,9 +124,23 @@ class Desk:
         self._requests += 1
         return self.nodes[self._requests % len(self.nodes)]
 
+    def open_tickets(self):
+        """Returns the number of tickets whose runs Crane lists as not ended."""
+        count, before = 0, ""
+        while runs := eventually("the runs", lambda: [self.get(f"/runs?view=summary&limit=100{before}")])[0]:
+            count += sum("customer" in run["labels"] and run["status"] in OPEN for run in runs)
+            before = f"&before={runs[-1]['run_id']}"
+        return count
+
+    def check_backlog(self, victim, caught=()):
+        """Comes right before a kill: prints what it will meet, and fails if too few tickets are open."""
+        count = self.open_tickets()
+        state = f"{count} tickets open, {len(self.world.chat)} drafted so far, {len(caught)} calls held"
+        print(f"{sys.argv[1]}: kill -9 {victim} ({time.monotonic() - BEGAN:.0f}s): {state}", flush=True)
+        assert count >= BACKLOG, state
+
     def kill(self, victim):
         """Kills as a crash does. Returns what starts the victim again, unless Crane does that."""
-        print(f"{sys.argv[1]}: kill -9 {victim} ({time.monotonic() - BEGAN:.0f}s)", flush=True)
         if victim == "provider":
             self.provider.kill()
             self.provider.wait()
@@ -203,6 +220,7 @@ def finish_greedy(desk, tickets):
     stopped = [run for run in runs if run["status"] == "failed"]
     assert stopped and all("daily budget" in run["error"] for run in stopped), [run["error"] for run in stopped]
     found = checks.check_days(desk.world, tickets)
+    desk.check_backlog("all nodes")
     for _ in desk.nodes:
         desk.kill("node")
     desk.start(usd_per_day=100)
@@ -218,44 +236,48 @@ def survives(desk):
     desk.start(checks.USD_PER_DAY)
     desk.nodes[0].store(HERE / "ticket.yaml")
     desk.nodes[0].store(desk.variant("report.yaml", r'cron: "[^"]*", timezone: \S+', "every: 2s"))
-    tickets, world = [new_ticket(number) for number in range(200)], desk.world
-    last_crash = threading.Event()
+    tickets, world = [new_ticket(number) for number in range(25 * len(KILLS) + BACKLOG)], desk.world
+    backlog, last_wave = tickets[-BACKLOG:], threading.Event()
 
     def handle(ticket, is_slow):
         desk.deliver(ticket)
         if ticket["email"] == checks.GREEDY:
             return
         if is_slow:
-            last_crash.wait()
+            last_wave.wait()
         desk.approve(ticket)
         desk.deliver(ticket)
 
     people, handled = ThreadPoolExecutor(len(tickets)), []
+    # The first crash interrupts the drafts of the backlog. Its approvals come after the last crash.
+    list(people.map(desk.deliver, backlog))
     for number, (victim, path) in enumerate(KILLS):
-        # Each crash meets 25 new tickets, beside the older ones. Two thirds stay open until the last crash.
+        # Each crash also meets 25 new tickets, whose calls it interrupts. Two thirds are approved with the last wave.
         wave = tickets[25 * number : 25 * (number + 1)]
         with world.holding(path) as caught:
             handled += [people.submit(handle, ticket, n % 3 > 0) for n, ticket in enumerate(wave)]
             if number == len(KILLS) - 1:
-                last_crash.set()
+                last_wave.set()
             # The MCP server takes one call at a time.
             eventually(path, lambda: len(caught) >= (1 if path == "/handbook" else 6))
+            desk.check_backlog(victim, caught)
             start_again = desk.kill(victim)
         start_again()
         # Three lost attempts in a row would fail a step as poisoned, so the desk gets time to recover.
-        for ticket in wave:
+        for ticket in wave if number else backlog + wave:
             desk.drafted_or_failed(ticket)
     for future in handled:
         future.result()
     found = finish_greedy(desk, tickets)
     reports = len(world.reports())
+    list(people.map(partial(handle, is_slow=False), backlog))
     eventually("a report after the last crash", lambda: len(world.reports()) > reports)
 
     found += desk.findings(tickets)
     assert not found, "\n".join(map(str, found))
     cut = len(world.bills) - len({(bill["ticket"], bill["turn"]) for bill in world.bills})
     assert cut and world.repeats, "the crashes have interrupted nothing"
-    return f"200 answers; interrupted: {cut} of {len(world.bills)} model calls, {world.repeats} mails"
+    return f"{len(tickets)} answers; interrupted: {cut} of {len(world.bills)} model calls, {world.repeats} mails"
 
 
 def control(desk):
