@@ -3,10 +3,12 @@
 #![allow(clippy::unwrap_used)]
 
 use crane_core::event::Fact;
-use crane_core::{Attempt, Event, Json, StepIndex, Timestamp};
+use crane_core::{Attempt, Event, Json, Record, Seq, StepIndex, Timestamp};
 use proptest::prelude::*;
 
+use super::events::PREFIX;
 use super::*;
+use crate::Encoded;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000_000);
 
