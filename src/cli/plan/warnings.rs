@@ -1,15 +1,15 @@
 //! Warnings about a valid plan that probably does not do what its author expects. They change neither standard
 //! output nor the exit code.
 
-use std::collections::HashSet;
+mod approvals;
+mod expressions;
 
 use crane_core::limits::FINDINGS;
-use crane_core::plan::{Action, Body, BodyKind, Delivery, Finding, Step, StepKind, WaitFor};
+use crane_core::plan::{Action, Body, BodyKind, Delivery, Finding, Step};
 use crane_core::{Plan, ToolName};
 use serde_json::Value;
 
-/// The names with which expressions begin. Templates of other programs seldom use them.
-const ROOTS: [&str; 6] = ["input", "steps", "item", "output", "signals", "run"];
+use expressions::{braces, needs_output, strings};
 
 /// The warnings about `plan`, which is written as `source`; `once` are the tools that are at most once.
 pub(super) fn of(plan: &Plan, source: &Value, once: &[ToolName]) -> Vec<Finding> {
@@ -59,17 +59,7 @@ impl<'p> Review<'p> {
     fn list(&mut self, list: &'p Body, path: &str, rules: CallRules) {
         for (position, step) in list.steps.iter().enumerate() {
             let path = format!("{path}[{position}]");
-            if step.dependents.is_empty()
-                && self.is_approval(step)
-                && let Some(other) = self.beside(list, step)
-            {
-                let (id, other) = (&step.id, &other.id);
-                let message = format!(
-                    "no step depends on the approval {id}, so {other} runs without it; add \
-                     depends_on: [{id}] to the steps that need it"
-                );
-                self.warn(&path, message);
-            }
+            self.unused_approval(list, step, &path);
             if let Some(undone) = self.repeated_behind(list, step) {
                 let (id, undone) = (&step.id, &undone.id);
                 let message = format!(
@@ -124,64 +114,13 @@ impl<'p> Review<'p> {
         }
     }
 
-    /// Reviews the plans that a step has as tools, if it is an agent.
-    fn plans_of_agent(&mut self, step: &'p Step, path: &str) {
-        let plan = self.plan;
-        let (Some(agent), Some(tools)) = (plan.agent(step), step.written_input["tools"].as_array())
-        else {
-            return;
-        };
-        for (position, entry) in tools.iter().enumerate() {
-            if let Some(name) = entry["plan"].as_str()
-                && let Some(call) = agent.call_of(plan, name)
-            {
-                let path = format!("{path}.input.tools[{position}]");
-                // A plan never counts as destructive, so that value asks nobody.
-                if (entry["approve"].is_null() || entry["approve"] == "destructive")
-                    && let Some(tool) = self.unapproved_tool(call)
-                {
-                    let why = match self.once.contains(tool) {
-                        true => "which is not idempotent",
-                        false => "in a step that is at_most_once",
-                    };
-                    let message = format!(
-                        "the plan {name} calls {tool}, {why}, without an approval; add \
-                         approve: always, or approve: never if that is intended"
-                    );
-                    self.warn(&path, message);
-                }
-                self.inside(call, &path, CallRules::default());
-            }
-        }
-    }
-
-    /// A tool that these steps call at any depth and that is at most once, by its declaration or by `delivery`, unless
-    /// one of them asks for an approval. Agents among them have their own rules.
-    fn unapproved_tool(&self, list: &'p Body) -> Option<&'p ToolName> {
-        let plan = self.plan;
-        let (mut open, mut seen, mut found) = (vec![(list, false)], HashSet::new(), None);
-        while let Some((list, is_inherited)) = open.pop() {
-            for step in &list.steps {
-                let is_once = is_inherited || step.delivery == Delivery::AtMostOnce;
-                let has_effect = !step.is_pure() && !step.is_model_call();
-                match &step.action {
-                    Action::Call(tool) if self.once.contains(tool) || (is_once && has_effect) => {
-                        found = Some(tool);
-                    }
-                    Action::Wait(_) if self.is_approval(step) => return None,
-                    Action::Steps(body) | Action::Child(body, _)
-                        if seen.insert((*body, is_once)) =>
-                    {
-                        open.push((plan.body(*body), is_once));
-                    }
-                    Action::Call(_) | Action::Wait(_) | Action::Steps(_) | Action::Child(..) => {}
-                }
-            }
-        }
-        found
-    }
-
     fn call(&mut self, step: &Step, tool: &ToolName, path: &str, rules: CallRules) {
+        let url = step.written_input["url"].as_str();
+        if tool.as_str() == "http" && url.is_some_and(has_user_info) {
+            let message = "this step will fail, and its run will store the user name or password in this URL; \
+                use an Authorization header with a secret, such as \"Basic secret://NAME\"";
+            self.warn(&format!("{path}.input.url"), message.to_owned());
+        }
         if !rules.retries || step.is_pure() {
             return;
         }
@@ -217,88 +156,13 @@ impl<'p> Review<'p> {
                 before.undo.is_some() && input.contains(&format!("steps.{}.output", before.id))
             })
     }
-
-    /// Whether a step asks for an approval, be it in a loop.
-    fn is_approval(&self, step: &Step) -> bool {
-        match (&step.action, step.body().map(|body| self.plan.body(body))) {
-            (Action::Wait(wait), _) => matches!(wait.on, WaitFor::Approval(_)),
-            (_, Some(body)) if matches!(body.kind, BodyKind::Single) => {
-                body.steps.iter().any(|step| self.is_approval(step))
-            }
-            _ => false,
-        }
-    }
-
-    /// A step that works while `approval` waits. Other waits do not count, nor steps that send its link.
-    fn beside(&self, list: &'p Body, approval: &Step) -> Option<&'p Step> {
-        let mut is_before = vec![false; list.steps.len()];
-        let mut open = approval.depends_on.clone();
-        while let Some(step) = open.pop() {
-            if !std::mem::replace(is_before.get_mut(step.position())?, true) {
-                open.extend(&list.steps.get(step.position())?.depends_on);
-            }
-        }
-        let others = list.steps.iter().zip(is_before);
-        let mut others = others.filter_map(|(step, is_before)| (!is_before).then_some(step));
-        others.find(|step| {
-            self.plan.kind(step) != StepKind::Wait
-                && !self
-                    .plan
-                    .written_input(step)
-                    .to_string()
-                    .contains("signals.")
-        })
-    }
 }
 
-/// Calls `look` with the place and the content of each string in a value.
-fn strings(value: &Value, path: &str, look: &mut dyn FnMut(&str, &str)) {
-    match value {
-        Value::String(text) => look(path.trim_start_matches('.'), text),
-        Value::Array(items) => {
-            for (position, item) in items.iter().enumerate() {
-                strings(item, &format!("{path}[{position}]"), look);
-            }
-        }
-        Value::Object(members) => {
-            for (name, member) in members {
-                strings(member, &format!("{path}.{}", name.escape_debug()), look);
-            }
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
-    }
-}
-
-/// The content of the first `{{ ... }}` that begins like an expression.
-fn braces(text: &str) -> Option<&str> {
-    text.split("{{").skip(1).find_map(|rest| {
-        let inner = rest.split_once("}}")?.0.trim();
-        let root = inner.split(['.', '[', ' ', '|']).next()?;
-        let is_path = root == "item" || inner[root.len()..].starts_with(['.', '[']);
-        (ROOTS.contains(&root) && is_path && !inner.contains(char::is_control)).then_some(inner)
-    })
-}
-
-/// Whether the input of an undo reads the output of its step, and has no value for a missing one.
-fn needs_output(input: &Value, step: &str) -> bool {
-    let own = format!("steps.{step}.output");
-    let is_output = |path: &str| {
-        let mut rests = ["output", &own]
-            .into_iter()
-            .filter_map(|name| path.strip_prefix(name));
-        rests.any(|rest| rest.is_empty() || rest.starts_with('.'))
-    };
-    let mut needs = false;
-    strings(input, "", &mut |_, text| {
-        for rest in text.split("${").skip(1) {
-            let expression = rest.split('}').next().unwrap_or(rest);
-            let words = || expression.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c));
-            let is_guarded =
-                words().any(|word| ["default", "defined", "undefined"].contains(&word));
-            needs |= !is_guarded && words().any(is_output);
-        }
-    });
-    needs
+/// Whether a URL, which may contain expressions, has a user name or password before its host.
+fn has_user_info(url: &str) -> bool {
+    let rest = url.split_once("://").map_or("", |(_, rest)| rest);
+    let authority = rest.split(['/', '?', '#']).next();
+    authority.is_some_and(|authority| authority.contains('@'))
 }
 
 #[cfg(test)]
@@ -397,6 +261,15 @@ mod tests {
         check_plan(&approving("destructive"), &entry);
         check_plan(&approving("always"), &[]);
         check_plan(&approving("never"), &[]);
+    }
+
+    #[test]
+    fn warns_when_a_url_contains_a_password() {
+        let step = |url: &str| json!([{"id": "a", "tool": "http", "input": {"url": url}}]);
+        let url = ["steps[0].input.url"];
+        check(&step("https://ada:s3cret@bank.example"), &url);
+        check(&step("https://ada:${input.word}@bank.example/a"), &url);
+        check(&step("https://bank.example/ada@home"), &[]);
     }
 
     #[test]
