@@ -24,6 +24,7 @@ use crane_core::{Record, Run, StepIndex};
 use crate::output::{self, Paint};
 use bars::Bars;
 use loops::{Shown, Standing};
+pub(crate) use sentence::callee;
 use text::StepText;
 pub use text::harmless;
 

@@ -1,6 +1,7 @@
 //! The typed handle of a node's supervision tree; it hides the actors from callers.
 
 mod changing;
+mod checking;
 mod children;
 mod concurrency;
 mod forking;
@@ -13,6 +14,7 @@ mod schedules;
 mod signal;
 mod submitting;
 mod tools;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
-use crane_core::{Run, RunId, RunStatus, Seq, ShardId, StepIndex, StepStatus, limits};
+use crane_core::{Run, RunId, RunStatus, Seq, ShardId, limits};
 use crane_store::{Filter, Listing, Page, Summary};
 use ractor::Actor;
 use tokio::sync::{oneshot, watch};
@@ -145,36 +147,11 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn load(&self, id: RunId) -> Result<Option<Run>, ReadError> {
-        Ok(self
-            .services
-            .load(id)
-            .await?
-            .map(|run| self.with_waiting_calls(run)))
-    }
-
-    /// Shows the calls that wait for their tools as waiting. Of tasks, the board may know more than the journal.
-    fn with_waiting_calls(&self, mut run: Run) -> Run {
-        if self.services.board.is_used() {
-            let now = self.services.clock.now();
-            self.services.board.lock().show(&mut run, now);
-        }
-        run.show_queued();
-        run
-    }
-
-    /// Whether attempts of a loaded run wait for workers or are held by them. Only its owner knows how they stand now.
-    pub fn has_tasks(&self, run: &Run) -> bool {
-        let is_task = |step: StepIndex| {
-            let tool = run.tool(step);
-            tool.is_some_and(|tool| self.services.board.tool(tool).is_some())
+        let Some(run) = self.services.load(id).await? else {
+            return Ok(None);
         };
-        let mut steps = run.steps.iter().enumerate();
-        !run.status().is_ended()
-            && steps.any(|(position, state)| match state.status {
-                _ if state.is_in_tool_queue => false,
-                StepStatus::Running => is_task(StepIndex::from_position(position)),
-                _ => state.held_up.is_some(),
-            })
+        let run = Box::pin(self.with_check(run)).await;
+        Ok(Some(self.with_waiting_calls(run)))
     }
 
     /// Reads the inputs and outputs of runs that are stored apart; a loaded run has references in their places.

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crane_core::{Event, Record, RunId, StepIndex, Timestamp};
 
 use crate::tool::Origin;
-use crate::tools::entry::{Refused, ToolEntry};
+use crate::tools::entry::{PutOff, Refused, ToolEntry};
 use crate::tools::gates::Endpoint;
 
 type Sleepers = HashMap<RunId, BTreeMap<StepIndex, Sleeper>>;
@@ -40,7 +40,7 @@ impl SleepingCalls {
         now: Timestamp,
     ) {
         let sleep = refused.error.retry_after;
-        let sleep = sleep.filter(|sleep| refused.is_put_off && !sleep.is_zero());
+        let sleep = sleep.filter(|_| refused.put_off == Some(PutOff::Sleep));
         let (Some(attempt), Some(sleep)) = (attempt, sleep) else {
             return;
         };

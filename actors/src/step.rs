@@ -206,6 +206,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
             model: None,
         }),
         needs_durable_permit: false,
+        started_at: None,
         accepted: None,
         followers: Followers::default(),
         scheduled: tokio::time::Instant::now(),

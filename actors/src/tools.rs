@@ -21,6 +21,7 @@ pub(crate) mod registry;
 pub(crate) mod rows;
 pub(crate) mod schema;
 pub(crate) mod supervisor;
+mod throttle;
 mod wait_limit;
 
 pub use gate::{Cause, LastError};

@@ -65,6 +65,7 @@ impl WaitRecorder<'_> {
                     step,
                     attempt,
                     kind,
+                    next_call_at: entry.gates.next_call_at(endpoint, clock.now()),
                 };
                 self.send(input, Reply::None);
             }
@@ -94,7 +95,7 @@ impl WaitRecorder<'_> {
         }
         let message = "the tool was not called because the run has stopped or moved";
         let error = ToolError::new(ErrorKind::Unavailable, message);
-        Err(Refused::for_now(error, Duration::ZERO))
+        Err(Refused::withdrawn(error))
     }
 
     fn send(self, input: Input, reply: Reply) {

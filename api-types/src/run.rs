@@ -94,6 +94,9 @@ pub struct Run {
     /// The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown_outcomes: Vec<String>,
+    /// The record that a person has checked these calls, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcomes_checked: Option<crate::OutcomeCheck>,
     /// Any JSON, once the run has completed.
     #[schema(value_type = Value)]
     pub result: Option<Json>,
@@ -155,7 +158,7 @@ pub struct RunSummary {
     /// Steps that have had a failed attempt and have not ended.
     #[serde(default)]
     pub retrying: usize,
-    /// The number of calls whose outcome is unknown, if there are any. A completed run can have some.
+    /// The number of calls whose outcome is unknown, unless they are marked as checked. A completed run can have some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown_outcome_count: Option<usize>,
     /// What it waits for, while it waits; of several things the one that matters first.

@@ -31,6 +31,18 @@ pub struct Waiting {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String)]
     pub tool: Option<String>,
+    /// The model of the step's last attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String)]
+    pub model: Option<String>,
+    /// Scheme, host and port of an `http` call.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String)]
+    pub origin: Option<String>,
+    /// When the rate that the call waits for allows the next call. Calls that have waited longer go first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String, format = DateTime)]
+    pub next_call_at: Option<Timestamp>,
 }
 
 /// What goes with a person's yes or no.

@@ -1,7 +1,10 @@
 //! A run of a server, folded here from its events: the same run as on the node, and so the same live
 //! view, tables and reports.
 
+use std::sync::Arc;
+
 use crane_core::payload::is_left_out;
+use crane_core::run::OutcomeCheck;
 use crane_core::run::read::{Unreadable, record_of};
 use crane_core::{Event, Record, Run, RunId, StepIndex};
 
@@ -24,7 +27,7 @@ impl Client {
         }
     }
 
-    /// The run as its events so far make it.
+    /// The run as its events so far make it, with the check of its unknown outcomes.
     ///
     /// # Errors
     /// As [`Client::run`], or when the events do not make a run.
@@ -33,6 +36,18 @@ impl Client {
         for event in self.events_so_far(id).await? {
             let json = serde_json::to_string(&event).map_err(|error| self.invalid(&error))?;
             self.fold(&mut run, &json).await?;
+        }
+        if run.has_ended_with_unknown_calls() {
+            let shown = Box::pin(self.run(id)).await?;
+            // The run may have been retried between the two requests.
+            let check = shown.outcomes_checked.filter(|_| shown.seq == run.seq);
+            run.outcomes_checked = check.map(|check| {
+                Arc::new(OutcomeCheck {
+                    by: check.by.map(Arc::from),
+                    at: check.at,
+                    comment: check.comment,
+                })
+            });
         }
         Ok(run)
     }

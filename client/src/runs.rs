@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crane_api_types::NewOutcomeCheck;
 use crane_core::event::WaitKind;
 use crane_core::run::RetryOptions;
 use crane_core::{RunId, RunStatus, Seq, Timestamp};
@@ -249,6 +250,16 @@ impl Client {
     pub async fn try_now(&self, id: RunId, step: &str) -> Result<Run, Error> {
         let url = self.route(&["runs", &id.to_string(), "steps", step, "try-now"]);
         self.read(&self.once(self.0.http.post(url)).await?.body)
+    }
+
+    /// Marks the unknown outcomes of an ended run as checked. The first mark counts.
+    ///
+    /// # Errors
+    /// As [`Client::run`]; `conflict` for a run that has not ended, or has no unknown outcome.
+    pub async fn mark_checked(&self, id: RunId, comment: Option<String>) -> Result<Run, Error> {
+        let url = self.route(&["runs", &id.to_string(), "mark-checked"]);
+        let request = self.0.http.post(url).json(&NewOutcomeCheck { comment });
+        self.read(&self.repeat(request).await?.body)
     }
 
     /// Repeats the failed undos of a failed or cancelled run. The request is sent once.

@@ -63,8 +63,8 @@ export const json = (value) => undisguised(JSON.stringify(value ?? null, null, 2
 export const asText = (value) => (typeof value === "object" ? json(value) : String(value));
 
 /** What a run or step waits for. */
-export function waiting({ kind, text, tool, until }) {
-  const name = tool ?? "the tool";
+export function waiting({ kind, text, tool, model, origin, until, next_call_at: nextCall }) {
+  const name = model ? `the model ${model}` : (origin ?? tool ?? "the tool");
   const reasons = {
     time: "Waits for a time",
     signal: `Waits for the signal ${text}`,
@@ -81,5 +81,6 @@ export function waiting({ kind, text, tool, until }) {
     budget: text ?? "Waits for room in the budget",
   };
   const next = { breaker: "next check", retry: "due" }[kind] ?? "ends";
-  return undisguised(line(reasons[kind] ?? `Waits for: ${words(kind)}`, until && `${next} ${relative(until)}`));
+  const end = nextCall ? `next call ${relative(nextCall)}` : until && `${next} ${relative(until)}`;
+  return undisguised(line(reasons[kind] ?? `Waits for: ${words(kind)}`, end));
 }

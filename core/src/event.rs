@@ -224,7 +224,7 @@ pub enum Event {
         kind: WaitKind,
         /// The question, the name of the signal, or the tool of the node in whose queue the call waits.
         text: Option<Arc<str>>,
-        /// When the time is over.
+        /// When the time is over; for a rate, when it allows the next call.
         until: Option<Timestamp>,
     },
     /// A call or a turn has shown that the step is not done; the next one begins at this time.

@@ -146,6 +146,8 @@ pub const TEXT_POLL_PAUSE: Duration = Duration::from_millis(20);
 pub const STREAM_PIECE_BYTES: usize = 256 << 10;
 /// Longest `?wait=` of a request.
 pub const LONGEST_WAIT: Duration = Duration::from_secs(60);
+/// Longest comment on the unknown outcomes of a run, in characters.
+pub const CHECK_COMMENT_CHARS: usize = 1_000;
 /// Longest idempotency key of a request, in bytes.
 pub const REQUEST_KEY_BYTES: usize = 255;
 /// Connections that the kernel holds for a listener before they are accepted.

@@ -65,6 +65,7 @@ mod tool_queue;
 mod try_now;
 mod turn;
 mod undo;
+mod unknown;
 pub mod view;
 mod workers;
 
@@ -90,6 +91,7 @@ pub use rest::Rest;
 pub use status::{Phase, RunStatus};
 pub use step::{StepState, StepStatus};
 pub use undo::state::UndoCounts;
+pub use unknown::OutcomeCheck;
 
 use crate::event::{Accepted, FailureReason, WaitKind};
 use crate::ids::{Address, PartIndex, Round, RunId, Seq, StepIndex, ToolName};
@@ -136,6 +138,10 @@ pub struct Run {
     pub started_at: Option<Timestamp>,
     /// When it ended.
     pub completed_at: Option<Timestamp>,
+    /// The check of its unknown outcomes in this round. It is not in the events: only readers add it.
+    pub outcomes_checked: Option<Arc<OutcomeCheck>>,
+    /// Whether a step has ever ended without an answer. Otherwise no step needs to be searched for an unknown outcome.
+    had_unanswered: bool,
     /// How many of its claims have no place yet in this round.
     open_claims: usize,
     /// When its last retry began.
@@ -161,6 +167,8 @@ pub struct Run {
     asking: BTreeMap<StepIndex, WaitKind>,
     /// Calls that wait for a person or a budget before they start.
     held: BTreeMap<StepIndex, Hold>,
+    /// For calls that wait for a rate, when it allows the next call. Only for readers.
+    next_calls: BTreeMap<StepIndex, Timestamp>,
     /// What it remembers of its source, if it is a fork.
     memory: Option<Box<fork::Memory>>,
     /// Since when it is paused.
@@ -223,6 +231,8 @@ impl Run {
             created_at: Timestamp(0),
             started_at: None,
             completed_at: None,
+            outcomes_checked: None,
+            had_unanswered: false,
             open_claims: 0,
             reopened_at: None,
             makes_spans: false,
@@ -234,6 +244,7 @@ impl Run {
             deadlines: BTreeSet::new(),
             unsettled: BTreeSet::new(),
             asking: BTreeMap::new(),
+            next_calls: BTreeMap::new(),
             held: BTreeMap::new(),
             memory: None,
             paused_at: None,

@@ -162,7 +162,7 @@ impl Local {
                 text: text.into(),
                 status: run.status(),
                 created,
-                has_tasks: self.runtime.has_tasks(run),
+                needs_owner: self.runtime.needs_owner(run),
             }),
             Err(error) => Response::Refused(RouteError::internal(error)),
         }

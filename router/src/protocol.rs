@@ -210,8 +210,8 @@ pub(crate) struct RenderedRun {
     pub(crate) status: RunStatus,
     /// Whether this very request created it.
     pub(crate) created: bool,
-    /// Whether a read has found tasks of workers, of which its owner may know more. It is not sent to other nodes.
-    pub(crate) has_tasks: bool,
+    /// Whether a read has found calls of which its owner may know more. It is not sent to other nodes.
+    pub(crate) needs_owner: bool,
 }
 
 /// Some events that follow on each other.

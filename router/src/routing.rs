@@ -239,7 +239,12 @@ impl Routing {
         }
     }
 
-    async fn stored(&self, run: RunId, request: &Request) -> Result<Response, RouteError> {
+    /// The response that this node makes from the store, without the run's owner.
+    pub(crate) async fn stored(
+        &self,
+        run: RunId,
+        request: &Request,
+    ) -> Result<Response, RouteError> {
         let owner = self.owner(run);
         let response = self.local.respond(run, request, &owner).await;
         // Reading needs no owner, so that this node can answer.
@@ -248,7 +253,7 @@ impl Routing {
     }
 
     /// The node that is named as the owner of a run, alive or not; this node when the shard has no owner.
-    fn owner(&self, run: RunId) -> NodeName {
+    pub(crate) fn owner(&self, run: RunId) -> NodeName {
         let (owner, _) = self.cluster().owner(run.shard());
         owner.map_or_else(|| self.cluster().me().clone(), |owner| owner.node)
     }

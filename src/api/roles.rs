@@ -55,6 +55,7 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("DELETE", "/runs/{id}", OPERATE),
     ("POST", "/runs/{id}/retry", OPERATE),
     ("POST", "/runs/{id}/undo", OPERATE),
+    ("POST", "/runs/{id}/mark-checked", OPERATE),
     ("POST", "/runs/{id}/pause", OPERATE),
     ("POST", "/runs/{id}/resume", OPERATE),
     ("POST", "/runs/{id}/steps/{address}/approve", OPERATE),

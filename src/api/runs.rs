@@ -2,6 +2,7 @@
 
 mod bulk;
 mod change;
+mod check;
 mod feed;
 mod fork;
 mod list;
@@ -31,6 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(under_base(routes!(change::post_resume)))
         .routes(under_base(routes!(change::post_undo)))
         .routes(under_base(routes!(change::post_try_now)))
+        .routes(under_base(routes!(check::post_mark_checked)))
         .routes(under_base(routes!(feed::get_feed)))
         .routes(under_base(routes!(read::get_graph)))
         .routes(under_base(routes!(read::get_step)))

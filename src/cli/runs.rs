@@ -18,7 +18,6 @@ mod show;
 mod waiting;
 
 use clap::{Args, Subcommand};
-use crane_core::event::WaitKind;
 use crane_core::{RunId, RunStatus, Timestamp};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -81,6 +80,10 @@ pub(super) enum Command {
     /// A call that got no answer may have had its effect. It is repeated with the same idempotency key.
     /// An at_most_once step is not repeated on its own: name it with --assume or --repeat.
     Retry(Retry),
+    /// Mark the unknown outcomes of an ended run as checked
+    ///
+    /// The run leaves the list of `--unknown-outcomes`. Its status and result stay the same, and the first mark counts.
+    MarkChecked(control::MarkChecked),
     /// Start a new run that takes over what this one has done, with another input or plan
     ///
     /// A step that gets the same input as in the source takes its output without a call.
@@ -177,11 +180,6 @@ fn status(text: &str) -> Result<RunStatus, String> {
         })
 }
 
-fn wait_kind(text: &str) -> Result<WaitKind, String> {
-    let names = WaitKind::ALL.map(WaitKind::as_str).join(", ");
-    serde_json::from_value(text.into()).map_err(|_| format!("use one of {names}"))
-}
-
 /// Executes one of the commands.
 pub(super) async fn run(command: Command) -> Result<u8, Failure> {
     match command {
@@ -205,6 +203,7 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
         Command::Pause(one) => Box::pin(control::set_paused(one, true)).await,
         Command::Resume(one) => Box::pin(control::set_paused(one, false)).await,
         Command::TryNow(arguments) => Box::pin(arguments.send()).await,
+        Command::MarkChecked(arguments) => Box::pin(arguments.send()).await,
         Command::Undo(arguments) => Box::pin(arguments.undo()).await,
         Command::Retry(arguments) => match arguments.place.clone().find()? {
             Found::Data(data) => local::retry(&arguments, &data).await,

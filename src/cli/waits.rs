@@ -19,6 +19,8 @@ use crate::output::{self, Table, one_line, seconds};
 
 /// Longest question in a table, in characters.
 const TEXT_CHARS: usize = 100;
+/// Longest [`reason`] in a list of runs, in characters.
+pub(super) const REASON_CHARS: usize = 40;
 
 /// List the steps that wait for an approval, an answer or a signal
 #[derive(Debug, Args)]
@@ -159,7 +161,11 @@ pub(super) async fn local_page(node: &Node, query: LocalQuery) -> Result<WaitPag
 
 /// What a run waits for: the kind, with the question, key or tool if it has one.
 pub(super) fn reason(wait: &Waiting) -> String {
-    match wait.text.as_ref().or(wait.tool.as_ref()) {
+    let model = wait.model.as_ref().map(|model| format!("model {model}"));
+    let origin = wait.origin.as_deref();
+    let host = origin.and_then(|origin| Some(origin.split_once("://")?.1));
+    let callee = model.as_deref().or(host).or(wait.tool.as_deref());
+    match wait.text.as_deref().or(callee) {
         Some(subject) => format!("{}: {subject}", wait.kind),
         None => wait.kind.clone(),
     }

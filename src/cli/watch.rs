@@ -129,6 +129,11 @@ pub(super) fn advise(run: &Run, option: &str) {
     print_unknown_calls(run, can_retry);
     if can_retry {
         advice::print(run, option);
+    } else if run.status().is_ended() && run.unchecked_calls().next().is_some() {
+        output::note(&format!(
+            "When you have checked: crane runs mark-checked {}{option} --comment TEXT",
+            run.id
+        ));
     }
 }
 

@@ -47,6 +47,11 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         }
         // The steps that come into the run have lines of their own.
         Event::StepsAdded { .. } => return None,
+        Event::StepWaiting {
+            kind: WaitKind::Rate,
+            until,
+            ..
+        } => rate(run, step, until.map(|until| until.since(record.at)), paint),
         Event::StepWaiting { kind, text, until } => waiting(
             *kind,
             text.as_deref(),
@@ -158,6 +163,23 @@ fn attempt_failed(
                      {error}"
         )
     }
+}
+
+/// The model or the tool that a step calls.
+pub(crate) fn callee(run: &Run, step: StepIndex) -> String {
+    let name = match (run.model_use(step), run.tool(step)) {
+        (Some(used), _) => format!("model {}", used.model),
+        (None, Some(tool)) => tool.to_string(),
+        (None, None) => "its tool".to_owned(),
+    };
+    one_line(&name, CALL_CHARS)
+}
+
+fn rate(run: &Run, step: StepIndex, next: Option<Duration>, paint: Paint) -> String {
+    let (status, callee) = (paint.step(StepStatus::Waiting), callee(run, step));
+    let next = next.map(|next| format!(", next call in {}", duration(next)));
+    let next = next.unwrap_or_default();
+    format!("{status} for the rate limit of {callee}{next}")
 }
 
 fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: Paint) -> String {

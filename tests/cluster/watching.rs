@@ -1,8 +1,9 @@
 //! What one node shows of the others, before and after one of them is killed.
 
+use std::thread;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::fleet::{Fleet, Shape};
 use crate::node::Node;
@@ -56,4 +57,61 @@ fn a_node_reports_on_another_and_on_its_takeover() {
         get(first, &format!("/supervision?node={name}"))["error_type"],
         "unavailable"
     );
+}
+
+#[test]
+fn selects_by_a_wait_that_only_the_owner_knows() {
+    let Some(_turn) = system::turn() else { return };
+    let fleet = Fleet::start(Shape {
+        nodes: 2,
+        // No shard may move, also while its node is paused.
+        lease: Duration::from_secs(40),
+        ..Shape::default()
+    });
+    fleet.balanced();
+    let post = |node: &Node, path: &str, body: Value| {
+        let (path, body) = (format!("/api/v1{path}"), body.to_string());
+        let answer = wire::ask(node.api(), "POST", &path, &[], &body);
+        answer.unwrap().json()
+    };
+    let retry = json!({"max_attempts": 2, "initial": "24h", "max": "24h"});
+    let plan = json!({"steps": [{"id": "a", "tool": "fail", "input": {}, "retry": retry}]});
+    let run = post(&fleet.nodes[0], "/runs", json!({ "plan": plan }));
+    let with_name = |is_owner: bool| {
+        let mut nodes = fleet.nodes.iter();
+        nodes.find(|node| (run["node"] == node.name) == is_owner)
+    };
+    let (owner, other) = (with_name(true).unwrap(), with_name(false).unwrap());
+    let is_listed =
+        |kind: &str| get(other, &format!("/runs?waiting_for={kind}"))[0]["run_id"] == run["run_id"];
+    let preview = |kind: &str| {
+        let order = json!({"action": "cancel", "filter": {"waiting_for": kind}});
+        post(other, "/runs/bulk?preview", order)
+    };
+    until("the first attempt fails", PATIENCE, || is_listed("retry"));
+
+    post(owner, "/tools/fail/breaker", json!({"state": "open"}));
+    until("the other node has the owner's view", PATIENCE, || {
+        let cluster = get(other, "/cluster?reports=true");
+        let mut members = cluster["members"].as_array().into_iter().flatten();
+        let member = members.find(|member| member["node"] == owner.name);
+        member.is_some_and(|member| member["report"]["degraded"].to_string().contains("tools"))
+            && is_listed("breaker")
+            && preview("breaker")["count"] == 1
+    });
+
+    // The store has only `retry`. A list shows that, and a bulk action does not rely on it.
+    owner.pause();
+    until("the owner has stopped", PATIENCE, || owner.is_paused());
+    let has_guess = is_listed("retry");
+    // Each waits 15 seconds for the owner.
+    let refusals = thread::scope(|scope| {
+        let of_breaker = scope.spawn(|| preview("breaker"));
+        [preview("retry"), of_breaker.join().unwrap()]
+    });
+    owner.resume();
+    assert!(has_guess);
+    for refusal in refusals {
+        assert_eq!(refusal["error_type"], "unavailable", "{refusal}");
+    }
 }

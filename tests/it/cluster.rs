@@ -213,6 +213,22 @@ fn alike(
     first.1
 }
 
+/// Marks an unknown outcome as checked on one node; all nodes then return that first mark.
+fn the_first_check_counts_on_every_node(nodes: &[Node]) {
+    let step = json!({ "id": "pay", "tool": "sleep", "input": { "milliseconds": 600_000 },
+        "timeout": "1s", "delivery": "at_most_once" });
+    let (first, body) = (&nodes[0].serving, json!({ "plan": { "steps": [step] } }));
+    let path = format!("/runs/{}", first.submit(&body));
+    eventually(&path, || first.get(&path).json()["status"] == "failed");
+    for node in nodes {
+        let body = json!({ "comment": node.name });
+        let marked = node.serving.post(&format!("{path}/mark-checked"), &body);
+        for run in [marked.json(), node.serving.get(&path).json()] {
+            assert_eq!(run["outcomes_checked"]["comment"], nodes[0].name, "{run}");
+        }
+    }
+}
+
 /// Waits until all nodes return the same: a run in progress may be moving to another node.
 #[track_caller]
 fn alike_in_the_end(nodes: &[Node], path: &str) {

@@ -5,6 +5,7 @@ use crane_models::testing::{FakeProvider, ProviderFault, Scripted};
 use serde_json::json;
 
 use crate::program::Home;
+use crate::program::process::eventually;
 use crate::program::serving::Serving;
 
 fn configured() -> (Home, FakeProvider) {
@@ -112,4 +113,24 @@ fn explains_mistakes_in_models_without_repeating_a_key() {
             "{ended:?}"
         );
     }
+}
+
+#[test]
+fn names_the_model_and_the_next_call_in_a_wait_for_a_rate() {
+    let provider = FakeProvider::start(|_| Scripted::text("Hello!"));
+    let home = Home::new();
+    let config = provider.toml("fast", Wire::Anthropic) + "requests_per_minute = 1\n";
+    home.file("crane.toml", config);
+    let node = Serving::start(&home);
+    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
+    let steps = ["a", "b", "c"].map(|id| json!({"id": id, "tool": "llm", "input": {"prompt": id}}));
+    let id = node.submit(&json!({"plan": {"steps": steps}}));
+    eventually("the wait for the rate", || {
+        let run = node.get(&format!("/runs/{id}")).json();
+        let (wait, shown) = (&run["waiting_for"], crane("runs show last").stdout);
+        wait["model"] == "fast"
+            && wait["next_call_at"].is_string()
+            && shown.contains("rate: model fast is at its limit, next call at 2")
+            && crane("runs list").stdout.contains("rate: model fast")
+    });
 }

@@ -17,7 +17,7 @@ use crate::services::Services;
 use crate::term::ShardTerm;
 use crate::tool::Origin;
 use crate::tools::call::{admit, verdict_of};
-use crate::tools::entry::{CallPermit, Refused, WaitLimit};
+use crate::tools::entry::{CallPermit, PutOff, Refused, WaitLimit};
 use crate::tools::gates::Endpoint;
 use crate::waiting::WaitRecorder;
 
@@ -42,8 +42,8 @@ pub(crate) struct ModelCalled {
     pub(crate) result: Result<Completion, ModelFailure>,
     /// Time of the request; zero when it was not sent.
     pub(crate) took: Duration,
-    /// Whether the caller is to try again later, since it may still wait.
-    pub(crate) is_put_off: bool,
+    /// Set if the caller is to try again later, since it may still wait.
+    pub(crate) put_off: Option<PutOff>,
 }
 
 /// Waits until the model may be called, sends one request and reports its outcome.
@@ -62,7 +62,7 @@ pub(crate) async fn call(
             is_billed: false,
         }),
         took: Duration::ZERO,
-        is_put_off: refused.is_put_off,
+        put_off: refused.put_off,
     })
 }
 
@@ -106,7 +106,7 @@ async fn admit_and_send(
     Ok(ModelCalled {
         result,
         took,
-        is_put_off: false,
+        put_off: None,
     })
 }
 

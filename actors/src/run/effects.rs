@@ -75,7 +75,7 @@ impl RunState {
         let is_once = tool.as_ref().is_some_and(|tool| tool.spec().at_most_once);
         if is_once && self.run.lacks_delivery(step) {
             // The tool has come since the turn. The next start records its delivery first.
-            let outcome = Outcome::Refused(ToolError::new(
+            let outcome = Outcome::Withdrawn(ToolError::new(
                 ErrorKind::Unavailable,
                 "the tool has just changed",
             ));
@@ -94,6 +94,7 @@ impl RunState {
             run: self.run.id,
             start,
             needs_durable_permit: self.run.needs_durable_permit(step),
+            started_at: self.run.step(step).and_then(|state| state.started_at),
             accepted: self.run.accepted.clone(),
             followers: Followers::behind(&self.audience, self.run.seq),
             scheduled: since,

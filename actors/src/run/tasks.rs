@@ -74,7 +74,7 @@ impl RunState {
             self.queue.push_back(Queued::silent(Input::StepReported {
                 step: id.step,
                 attempt: id.attempt,
-                outcome: Outcome::Refused(error),
+                outcome: Outcome::Withdrawn(error),
                 duration_us: 0,
             }));
         }

@@ -55,6 +55,7 @@ impl Runtime {
         };
         let records = codec::decode(&image.events)?;
         let run = self.services.fold_records(id, &records)?;
+        let run = Box::pin(self.with_check(run)).await;
         Ok(Some((self.with_waiting_calls(run), records)))
     }
 

@@ -243,10 +243,11 @@ impl Runtime {
                 let EndpointView {
                     breaker,
                     last_error,
+                    throttle,
                     ..
                 } = view;
                 if breaker.changes > 0 || breaker.failures_in_a_row > 0 {
-                    let write = rows::write(fence, name, &endpoint, breaker, last_error);
+                    let write = rows::write(fence, name, &endpoint, breaker, last_error, throttle);
                     match crane_store::commit(self.services.store.as_ref(), write).await {
                         // The shard has another owner, which stores its own.
                         Err(error) if is_loss(&error) => break,
@@ -259,8 +260,14 @@ impl Runtime {
     }
 }
 
-/// Puts the breakers back to where they were when the node last ran.
+/// Puts the breakers and their throttles back to where they were when the node last ran.
 pub(super) async fn restore_breakers(services: &Services) -> Result<(), crane_store::Error> {
+    if services.lease.is_some() {
+        // In a cluster the row may be that of another node, and each node has its own quota.
+        for tool in services.tools.current().guarded() {
+            tool.gates.keep_quota_in_memory();
+        }
+    }
     let now = services.clock.now();
     let shards = (0..SHARD_COUNT).map(ShardId).collect();
     let stored = RowQuery::of(shards, rows::TABLE);
@@ -270,9 +277,9 @@ pub(super) async fn restore_breakers(services: &Services) -> Result<(), crane_st
             continue;
         };
         match rows::read(&value) {
-            Some((breaker, last_error)) => {
-                let endpoint = endpoint.map(Arc::from);
-                tool.gates.restore(&endpoint, &breaker, last_error, now);
+            Some((breaker, last_error, throttle)) => {
+                let (gates, endpoint) = (&tool.gates, endpoint.map(Arc::from));
+                gates.restore(&endpoint, &breaker, last_error, throttle, now);
             }
             None => tracing::warn!(
                 breaker = key,

@@ -31,6 +31,8 @@ pub(crate) struct Work {
     pub(crate) start: Box<StartStep>,
     /// Whether the call, if it has to wait, begins only when the end of its wait is durable.
     pub(crate) needs_durable_permit: bool,
+    /// When the first attempt of the step started.
+    pub(crate) started_at: Option<Timestamp>,
     /// The labels and the trace of the run.
     pub(crate) accepted: Option<Arc<Accepted>>,
     pub(crate) followers: Followers,
@@ -106,7 +108,10 @@ impl Work {
             .start
             .refused_since
             .map_or(Duration::ZERO, |at| services.clock.now().since(at));
-        WaitLimit::of_step(self.start.start_within).after(waited)
+        // A call that a restart or a long pause has taken out of the queue goes ahead of younger ones.
+        let since = self.start.refused_since.and(self.started_at);
+        let limit = WaitLimit::of_step(self.start.start_within);
+        limit.after(waited).queued_since(since)
     }
 
     /// Sends one request to a model, and its text to those who follow the run.
@@ -136,8 +141,10 @@ impl Work {
         Report {
             outcome: match called.result {
                 Ok(completion) => Outcome::Answered(Arc::new(completion)),
-                Err(failure) if called.is_put_off => Outcome::Refused(failure.error),
-                Err(failure) => Outcome::Unanswered(failure),
+                Err(failure) => match called.put_off {
+                    Some(put_off) => put_off.outcome(failure.error),
+                    None => Outcome::Unanswered(failure),
+                },
             },
             duration_us: u64::try_from(called.took.as_micros()).unwrap_or(u64::MAX),
             taken_until: None,
@@ -200,11 +207,13 @@ impl Work {
                     Outcome::Completed(Json::from_value(&output))
                 }
                 Ok(tool::Outcome::Later) => Outcome::Aborted,
-                Err(error) if called.is_put_off => Outcome::Refused(error),
-                Err(error) if called.reached => {
-                    outage::failed(tool, error, start, services.clock.now())
-                }
-                Err(error) => Outcome::Failed(error),
+                Err(error) => match called.put_off {
+                    Some(put_off) => put_off.outcome(error),
+                    None if called.reached => {
+                        outage::failed(tool, error, start, services.clock.now())
+                    }
+                    None => Outcome::Failed(error),
+                },
             },
             duration_us: u64::try_from(called.took.as_micros()).unwrap_or(u64::MAX),
         }

@@ -10,8 +10,11 @@ use crane_core::tool::ErrorKind;
 use crane_core::{RunId, RunStatus};
 use serde_json::{Value, json};
 
-use super::Node;
+use super::{Node, START};
 use crate::runtime::ToolView;
+use crate::tool::Followers;
+use crate::tools::call::Call;
+use crate::tools::entry::WaitLimit;
 
 fn call(host: &str) -> Value {
     json!({ "steps": [{ "id": "a", "tool": "web", "input": { "host": host } }] })
@@ -67,7 +70,7 @@ async fn records_the_wait_and_its_end_when_a_call_is_queued() {
     let stored = node.runtime.summary(id).await.unwrap().unwrap();
     assert_eq!(stored.status, RunStatus::Waiting);
     let run = node.runtime.load(id).await.unwrap().unwrap();
-    assert!(!node.runtime.has_tasks(&run));
+    assert!(!node.runtime.needs_owner(&run));
     node.runtime.force_breaker("web", Mode::Auto);
     assert_eq!(node.ended(id).await.status(), RunStatus::Completed);
     let names = node.names(id).await;
@@ -139,6 +142,70 @@ async fn an_endpoint_that_asks_for_pauses_sets_the_pace() {
     assert_eq!(run.steps[0].attempt.0, 1, "a refusal is no attempt");
     assert_eq!(begun.elapsed().as_secs(), 15, "5 pauses of 3 seconds");
     assert_eq!(web(&node).breaker.state, State::Closed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn puts_a_call_at_the_end_when_it_gets_a_pause() {
+    let node = Node::start().await;
+    node.world.refusals.store(2, Ordering::SeqCst);
+    let services = node.runtime.services();
+    let web = services.tools.get("web").unwrap();
+    let limited = |since| Call {
+        input: json!({ "host": "limited" }),
+        secrets: Vec::new(),
+        links: Vec::new(),
+        origin: None,
+        trace: None,
+        followers: Followers::default(),
+        timeout: None,
+        wait_limit: WaitLimit::of_step(None).queued_since(since),
+        recorder: None,
+    };
+    let since = Some(START.before(Duration::from_secs(1)));
+    let old = crate::tools::call::call(services, None, &web, limited(since));
+    let young = crate::tools::call::call(services, None, &web, limited(None));
+    tokio::select! {
+        biased;
+        called = old => panic!("{called:?}"),
+        called = young => assert!(called.result.is_ok(), "{called:?}"),
+    }
+}
+
+// In real time, with two jumps: a paused clock would reach the timeouts of the calls that hold the places.
+#[tokio::test]
+async fn puts_a_step_that_has_slept_ahead_of_a_younger_one() {
+    let node = Node::start().await;
+    let block = |id: &str| json!({ "steps": [{ "id": id, "tool": "block", "input": {} }] });
+    let jump = async |seconds: u64| {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(seconds)).await;
+        tokio::time::resume();
+    };
+    for _ in 0..2 {
+        node.submit(block("holder")).await;
+        node.world.wait_begun().await;
+    }
+    node.runtime.force_breaker("block", Mode::ForcedOpen);
+    let old = node.submit(block("old")).await;
+    node.wait_for(old, |event| event.name() == "step_waiting")
+        .await;
+    jump(6).await;
+    node.wait_for(old, |event| event.name() == "step_attempt_failed")
+        .await;
+    node.runtime.force_breaker("block", Mode::Auto);
+    let young = node.submit(block("young")).await;
+    node.wait_for(young, |event| event.name() == "step_waiting")
+        .await;
+    jump(60).await;
+    let entry = node.runtime.services().tools.get("block").unwrap();
+    let begun = std::time::Instant::now();
+    while entry.gates.load(START).waiting < 2 {
+        assert!(begun.elapsed().as_secs() < 90, "the step is not queued");
+        tokio::task::yield_now().await;
+    }
+    node.world.open.add_permits(1);
+    node.world.wait_begun().await;
+    assert_eq!(node.world.called(), ["holder", "holder", "old"]);
 }
 
 #[tokio::test(start_paused = true)]

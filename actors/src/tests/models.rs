@@ -1,6 +1,7 @@
 //! Calls of models in paused time: gates, rates and keys. `budgets` has the budgets of labels.
 
 mod budgets;
+mod restarts;
 
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
@@ -256,7 +257,7 @@ async fn a_call_waits_for_a_pause_unless_it_has_a_fallback() {
     let rig = Rig::with(|_| {}).await;
     rig.call(asking("rate_limited", false), &[]).await;
     let refused = rig.call(asking("", true), &[]).await;
-    assert!(!refused.is_put_off);
+    assert_eq!(refused.put_off, None);
     let error = refused.result.unwrap_err().error;
     assert_eq!(
         (error.kind, error.retry_after),

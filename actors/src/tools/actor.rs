@@ -1,7 +1,7 @@
-//! Guards one tool: queues calls that have to wait, by endpoint and in the order of arrival; keeps the
+//! Guards one tool: queues calls that have to wait, by endpoint and the oldest first; keeps the
 //! breakers' state durable and visible; wakes up when time alone changes something.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use crane_core::breaker::Transition;
@@ -33,7 +33,11 @@ pub(crate) struct ToolArgs {
 /// Calls that wait for one endpoint.
 #[derive(Debug, Default)]
 struct Queue {
-    waiters: VecDeque<Waiter>,
+    /// By their time, and then by the number of their arrival.
+    waiters: BTreeMap<(Timestamp, u64), Waiter>,
+    arrivals: u64,
+    /// Whether one of them may be impatient.
+    has_impatient: bool,
     /// When the first of them can be tried again, if time alone decides that.
     until: Option<Timestamp>,
 }
@@ -55,19 +59,21 @@ impl ToolState {
         let endpoint = waiter.endpoint.clone();
         let queue = self.queues.entry(endpoint.clone()).or_default();
         if queue.waiters.len() >= limits::TOOL_QUEUE {
-            queue.waiters.retain(|waiter| !waiter.answer.is_closed());
+            queue.waiters.retain(|_, waiter| !waiter.answer.is_closed());
         }
-        queue.waiters.push_back(waiter);
+        queue.arrivals += 1;
+        queue.has_impatient |= !waiter.is_patient;
+        queue.waiters.insert((waiter.since, queue.arrivals), waiter);
         self.grant(&endpoint);
     }
 
-    /// Hands out what can be handed out for an endpoint, in the order of arrival.
+    /// Hands out what can be handed out for an endpoint, the oldest call first.
     fn grant(&mut self, endpoint: &Endpoint) {
         let Some(queue) = self.queues.get_mut(endpoint) else {
             return;
         };
         let (entry, clock) = (&self.entry, &self.services.clock);
-        while let Some(waiter) = queue.waiters.pop_front() {
+        while let Some((place, waiter)) = queue.waiters.pop_first() {
             if waiter.answer.is_closed() {
                 continue;
             }
@@ -75,9 +81,9 @@ impl ToolState {
                 // A waiter that has gone meanwhile drops the permit, which gives it back.
                 Ok(permit) => drop(waiter.answer.send(Ok(permit))),
                 Err(wait) => {
-                    queue.waiters.push_front(waiter);
+                    queue.waiters.insert(place, waiter);
                     queue.until = wait.until;
-                    if is_cut_off(wait.cause) {
+                    if is_cut_off(wait.cause) && queue.has_impatient {
                         refuse_impatient(queue, entry, wait, &self.services);
                     }
                     break;
@@ -114,7 +120,7 @@ impl ToolState {
         }
     }
 
-    /// Shows the state of the breakers, and makes those durable that have changed.
+    /// Shows the state of the breakers, and makes breakers and throttles durable that have changed.
     fn publish(&mut self) {
         let now = self.services.clock.now();
         let tool = self.entry.spec().name.as_str();
@@ -135,9 +141,11 @@ impl ToolState {
                     endpoint,
                     breaker,
                     last_error,
+                    throttle,
                     ..
                 } = change;
-                self.store(rows::write(fence, tool, &endpoint, breaker, last_error));
+                let write = rows::write(fence, tool, &endpoint, breaker, last_error, throttle);
+                self.store(write);
             }
         }
         for endpoint in self.entry.gates.take_forgotten() {
@@ -168,14 +176,10 @@ impl ToolState {
 
 /// Answers the calls that do not wait for a breaker or a pause.
 fn refuse_impatient(queue: &mut Queue, entry: &ToolEntry, wait: Wait, services: &Services) {
-    let waiters = std::mem::take(&mut queue.waiters);
-    for waiter in waiters {
-        if waiter.is_patient {
-            queue.waiters.push_back(waiter);
-        } else {
-            let error = entry.unavailable(&waiter.endpoint, wait, &services.clock);
-            drop(waiter.answer.send(Err(error)));
-        }
+    queue.has_impatient = false;
+    for (_, waiter) in queue.waiters.extract_if(.., |_, waiter| !waiter.is_patient) {
+        let error = entry.unavailable(&waiter.endpoint, wait, &services.clock);
+        drop(waiter.answer.send(Err(error)));
     }
 }
 
@@ -187,7 +191,8 @@ fn audit_note(tool: &str, change: &Change, transition: &Transition) -> AuditNote
 }
 
 fn log(tool: &str, change: &Change) {
-    let Some(last) = change.breaker.transitions.last() else {
+    let is_new = change.breaker.changes != change.known;
+    let Some(last) = change.breaker.transitions.last().filter(|_| is_new) else {
         return;
     };
     tracing::warn!(
@@ -249,6 +254,9 @@ impl Actor for ToolActor {
                 state.grant_all();
             }
             ToolMsg::Wait(waiter) => state.wait(waiter),
+        }
+        if state.entry.gates.has_new_throttle() {
+            state.publish();
         }
         state.set_alarm(&myself);
         Ok(())

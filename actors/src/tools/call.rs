@@ -11,7 +11,7 @@ use crane_core::trace::TraceContext;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::entry::{CallPermit, Refused, ToolEntry, WaitLimit};
+use super::entry::{CallPermit, PutOff, Refused, ToolEntry, WaitLimit};
 use super::gate::Verdict;
 use super::gates::Endpoint;
 use crate::metrics::{CallEnd, Refusal};
@@ -48,8 +48,8 @@ pub(crate) struct Called {
     pub(crate) took: Duration,
     /// Whether it was called.
     pub(crate) reached: bool,
-    /// Whether the caller is to try again later, since it may still wait.
-    pub(crate) is_put_off: bool,
+    /// Set if the caller is to try again later, since it may still wait.
+    pub(crate) put_off: Option<PutOff>,
 }
 
 impl Called {
@@ -58,7 +58,7 @@ impl Called {
             result: Err(error),
             took: Duration::ZERO,
             reached: false,
-            is_put_off: false,
+            put_off: None,
         }
     }
 }
@@ -116,7 +116,7 @@ pub(crate) async fn call(
                 let now = services.clock.now();
                 services.sleeping.add(origin, gate, &refusal, now);
                 return Called {
-                    is_put_off: refusal.is_put_off,
+                    put_off: refusal.put_off,
                     ..Called::refused(refusal.error)
                 };
             }
@@ -135,6 +135,8 @@ pub(crate) async fn call(
                         None => called,
                     };
                 }
+                // It has had its turn. At the head of the queue it could keep all others from theirs.
+                call.wait_limit = call.wait_limit.queued_since(None);
             }
             Ok(_) | Err(_) => return called,
         }
@@ -148,10 +150,7 @@ async fn closing(term: Option<&ShardTerm>) -> Refused {
         None => std::future::pending().await,
     }
     let message = "the tool was not called before the node stopped or handed the run over";
-    Refused::for_now(
-        ToolError::new(ErrorKind::Unavailable, message),
-        Duration::ZERO,
-    )
+    Refused::withdrawn(ToolError::new(ErrorKind::Unavailable, message))
 }
 
 /// Calls the tool with the permit.
@@ -200,7 +199,7 @@ async fn once(
         result,
         took,
         reached: true,
-        is_put_off: false,
+        put_off: None,
     }
 }
 

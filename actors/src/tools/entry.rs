@@ -10,10 +10,10 @@
 //! neither the window of a breaker nor a permit.
 
 mod permit;
+mod refused;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
 
 use crane_core::breaker::Mode;
 use crane_core::event::WaitKind;
@@ -34,6 +34,7 @@ use crate::metrics::{Refusal, ToolMetrics};
 use crate::models::entry::GATE_PREFIX;
 use crate::tool::Tool;
 pub(crate) use permit::CallPermit;
+pub(crate) use refused::{PutOff, Refused};
 
 /// A tool with all that belongs to it: its declaration, its schema, and what decides when it may be
 /// called.
@@ -69,38 +70,9 @@ pub(crate) struct Waiter {
     pub(super) tokens: u64,
     /// Whether it also waits for an open breaker or a pause.
     pub(super) is_patient: bool,
+    /// Decides its place in the queue.
+    pub(super) since: Timestamp,
     pub(super) answer: oneshot::Sender<Result<CallPermit, ToolError>>,
-}
-
-/// Why a call gets no permit.
-#[derive(Debug)]
-pub(crate) struct Refused {
-    pub(crate) error: ToolError,
-    /// The call may still wait, but for so long that its step should sleep until then.
-    pub(crate) is_put_off: bool,
-}
-
-impl Refused {
-    /// The step is to come back after this time.
-    pub(crate) fn for_now(error: ToolError, sleep: Duration) -> Self {
-        Self {
-            error: ToolError {
-                retry_after: Some(sleep),
-                ..error
-            },
-            is_put_off: true,
-        }
-    }
-}
-
-impl From<ToolError> for Refused {
-    /// For good.
-    fn from(error: ToolError) -> Self {
-        Self {
-            error,
-            is_put_off: false,
-        }
-    }
 }
 
 impl ToolEntry {
@@ -182,8 +154,10 @@ impl ToolEntry {
             Err(_) => {}
         }
         let _place = self.queue(endpoint, clock)?;
+        let is_patient = wait_limit.waits_for(Cause::Breaker);
+        let since = wait_limit.since.unwrap_or_else(|| clock.now());
         tokio::select! {
-            granted = self.granted(endpoint, tokens, wait_limit.waits_for(Cause::Breaker)) => granted,
+            granted = self.granted(endpoint, tokens, is_patient, since) => granted,
             refused = self.overdue(endpoint, wait_limit, clock) => Err(refused),
         }
     }
@@ -194,6 +168,7 @@ impl ToolEntry {
         endpoint: &Endpoint,
         tokens: u64,
         is_patient: bool,
+        since: Timestamp,
     ) -> Result<CallPermit, Refused> {
         loop {
             let (answer, granted) = oneshot::channel();
@@ -201,6 +176,7 @@ impl ToolEntry {
                 endpoint: endpoint.clone(),
                 tokens,
                 is_patient,
+                since,
                 answer,
             }));
             match granted.await {
@@ -209,7 +185,7 @@ impl ToolEntry {
                 Err(_) if self.retired.load(Ordering::Acquire) => {
                     let message = format!("the tool {} was replaced or removed", self.spec.name);
                     let error = ToolError::new(ErrorKind::Unavailable, message);
-                    return Err(Refused::for_now(error, Duration::ZERO));
+                    return Err(Refused::withdrawn(error));
                 }
                 // The tool actor died and its queue with it; the next one queues the call again.
                 Err(_) => tokio::time::sleep(limits::LAZY_DELAY).await,

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::gates::EndpointView;
 use super::quota::Quota;
+use super::throttle::{Throttle, round_up};
 
 /// Why a call has to wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +85,8 @@ pub(super) struct Gate {
     seed: u64,
     /// Transitions of the breaker that were made known.
     known_changes: u64,
+    /// The throttle that was last passed on to be stored.
+    known_throttle: Throttle,
     /// Calls that may run at once.
     permits: usize,
     running: usize,
@@ -114,6 +117,7 @@ impl Gate {
             breaker: Breaker::new(spec.breaker.clone(), seed),
             seed,
             known_changes: 0,
+            known_throttle: Throttle::default(),
             permits: spec.concurrency,
             running: 0,
             waiting: 0,
@@ -198,7 +202,7 @@ impl Gate {
         }
     }
 
-    /// Takes a permit back. Returns whether the state of the breaker has changed.
+    /// Takes a permit back. Returns whether the state of the breaker or the throttle has changed.
     pub(super) fn report(
         &mut self,
         permit: Permit,
@@ -223,15 +227,37 @@ impl Gate {
         if let Some(message) = verdict.error {
             self.last_error = Some(LastError { at: now, message });
         }
-        before != after
+        before != after || (verdict.pause.is_some() && self.has_new_throttle())
     }
 
-    /// How many transitions were known, if there are others by now.
+    /// Forces the breaker, or gives it back to its own rules; that also ends a pause.
+    pub(super) fn force(&mut self, mode: Mode, now: Timestamp) {
+        self.breaker.force(mode, now);
+        if mode == Mode::Auto {
+            self.paused_until = self.paused_until.map(|until| until.min(now));
+        }
+    }
+
+    fn throttle(&self) -> Throttle {
+        Throttle {
+            paused_until: self.paused_until.map(round_up),
+            quota: self.quota.as_ref().and_then(|quota| quota.used_up()),
+        }
+    }
+
+    /// Whether the throttle has changed since [`Self::take_change`].
+    pub(super) fn has_new_throttle(&self) -> bool {
+        self.throttle() != self.known_throttle
+    }
+
+    /// How many transitions were known, if there are others by now or the throttle has changed.
     pub(super) fn take_change(&mut self, now: Timestamp) -> Option<u64> {
         self.breaker.advance(now);
         let changes = self.breaker.changes();
         let known = std::mem::replace(&mut self.known_changes, changes);
-        (known != changes).then_some(known)
+        let is_new = known != changes || self.has_new_throttle();
+        self.known_throttle = self.throttle();
+        is_new.then_some(known)
     }
 
     /// Whether nothing would be lost if the gate was forgotten.
@@ -258,6 +284,7 @@ impl Gate {
                 _ => now.since(self.moved_at),
             },
             last_error: self.last_error.clone(),
+            throttle: self.throttle(),
         }
     }
 
@@ -276,17 +303,35 @@ impl Gate {
         }
     }
 
-    /// Puts back a breaker that was stored.
+    /// Puts back a breaker and a throttle that were stored.
     pub(super) fn restore(
         &mut self,
         spec: &ToolSpec,
         breaker: &Snapshot,
         last_error: Option<LastError>,
+        throttle: Throttle,
         now: Timestamp,
     ) {
         self.breaker = Breaker::restore(spec.breaker.clone(), self.seed, breaker, now);
         self.known_changes = self.breaker.changes();
-        self.last_error = last_error;
+        let paused_until = throttle.paused_until.filter(|until| *until > now);
+        // The clock may have been set back: a pause lasts no longer than it did from the last error on.
+        let failed_at = last_error.as_ref().map_or(now, |error| error.at);
+        self.paused_until = paused_until
+            .map(|until| until.min(now.after(until.since(failed_at))))
+            .filter(|until| *until > now);
+        self.last_error = last_error.map(|error| LastError {
+            at: error.at.min(now),
+            ..error
+        });
+        if let (Some(quota), Some(used)) = (&mut self.quota, throttle.quota) {
+            quota.restore(used, now);
+        }
+        // A time that was cut short differs from this one, so it is stored again.
+        self.known_throttle = Throttle {
+            paused_until,
+            ..throttle
+        };
         self.used_at = now;
     }
 }

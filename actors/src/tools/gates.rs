@@ -5,6 +5,8 @@
 //! gate of its own, so that one that is down or slow stops no call to another. Their number is bounded:
 //! the gate that was idle for the longest time makes room for a new one.
 
+mod holdups;
+
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -16,6 +18,8 @@ use crane_core::{Timestamp, limits};
 use super::calls::Calls;
 use super::gate::{Cause, Gate, LastError, Verdict, Wait};
 use super::quota::Quota;
+use super::throttle::Throttle;
+pub(crate) use holdups::{Holdup, Holdups};
 
 /// Which endpoint a call reaches; `None` is the tool itself.
 pub(crate) type Endpoint = Option<Arc<str>>;
@@ -47,6 +51,7 @@ pub struct EndpointView {
     pub standstill: Duration,
     /// Its last failure.
     pub last_error: Option<LastError>,
+    pub(crate) throttle: Throttle,
 }
 
 /// A call that may start.
@@ -59,12 +64,13 @@ pub(super) struct Admitted {
     number: Option<usize>,
 }
 
-/// A breaker that has changed since it was looked at last.
+/// A breaker or a throttle that has changed since it was looked at last.
 #[derive(Debug)]
 pub(crate) struct Change {
     pub(crate) endpoint: Endpoint,
     pub(crate) breaker: Snapshot,
     pub(crate) last_error: Option<LastError>,
+    pub(crate) throttle: Throttle,
     /// How many of its transitions were known.
     pub(crate) known: u64,
 }
@@ -81,7 +87,7 @@ pub(crate) struct Load {
 /// What has become possible when a permit came back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Freed {
-    /// The breaker has changed.
+    /// The breaker or the throttle has changed.
     pub(crate) changed: bool,
     /// A call to the same endpoint may start.
     pub(crate) same: bool,
@@ -148,6 +154,13 @@ impl Gates {
         self.lock().own.quota = Quota::new(requests, tokens);
     }
 
+    /// Neither stores nor restores the quota from now on.
+    pub(crate) fn keep_quota_in_memory(&self) {
+        if let Some(quota) = &mut self.lock().own.quota {
+            quota.is_stored = false;
+        }
+    }
+
     /// Counts the tokens that a call has used, in place of those that it was admitted with; `None` if it was not made.
     pub(super) fn used(&self, admitted: &Admitted, tokens: Option<u64>) {
         if let Some(number) = admitted.number
@@ -205,7 +218,7 @@ impl Gates {
     /// Forces the breakers of all endpoints, or gives them back to their own rules.
     pub(crate) fn force(&self, mode: Mode, now: Timestamp) {
         for (_, gate) in self.lock().gates() {
-            gate.breaker.force(mode, now);
+            gate.force(mode, now);
         }
     }
 
@@ -236,7 +249,12 @@ impl Gates {
         views
     }
 
-    /// The breakers that have changed since this was called last.
+    /// Whether the throttle of the tool's own gate has to be stored. No other gate has a quota.
+    pub(super) fn has_new_throttle(&self) -> bool {
+        self.lock().own.has_new_throttle()
+    }
+
+    /// The breakers and throttles that have changed since this was called last.
     pub(super) fn take_changes(&self, now: Timestamp) -> Vec<Change> {
         let mut inner = self.lock();
         let changes = inner.gates().filter_map(|(endpoint, gate)| {
@@ -246,6 +264,7 @@ impl Gates {
                 endpoint,
                 breaker: view.breaker,
                 last_error: view.last_error,
+                throttle: view.throttle,
                 known,
             })
         });
@@ -275,18 +294,19 @@ impl Gates {
         }
     }
 
-    /// Puts back a breaker that was stored.
+    /// Puts back a breaker and a throttle that were stored.
     pub(crate) fn restore(
         &self,
         endpoint: &Endpoint,
         breaker: &Snapshot,
         last_error: Option<LastError>,
+        throttle: Throttle,
         now: Timestamp,
     ) {
         let mut inner = self.lock();
         let spec = inner.spec.clone();
         let gate = inner.gate(endpoint, now);
-        gate.restore(&spec, breaker, last_error, now);
+        gate.restore(&spec, breaker, last_error, throttle, now);
     }
 
     /// Takes over what is left of the rate of the tool that this one replaces.
@@ -322,6 +342,14 @@ impl Inner {
             }
             gate
         })
+    }
+
+    /// The gate of an endpoint if it has one: readers must not add any.
+    fn existing(&mut self, endpoint: &Endpoint) -> Option<&mut Gate> {
+        match endpoint {
+            Some(endpoint) => self.endpoints.get_mut(endpoint),
+            None => Some(&mut self.own),
+        }
     }
 
     fn gates(&mut self) -> impl Iterator<Item = (Endpoint, &mut Gate)> {

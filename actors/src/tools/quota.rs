@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use crane_core::Timestamp;
 
+use super::throttle::{UsedQuota, round_up};
+
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// The requests of the last minute.
@@ -19,6 +21,12 @@ pub(super) struct Quota {
     used_tokens: u128,
     /// When the request that was last refused can be tried again.
     pub(super) full_until: Option<Timestamp>,
+    /// Until when the requests from before a restart use it up.
+    closed_until: Option<Timestamp>,
+    /// When all requests before the latest refusal are a minute old.
+    used_until: Option<Timestamp>,
+    /// Whether it survives a restart.
+    pub(super) is_stored: bool,
 }
 
 impl Quota {
@@ -33,6 +41,9 @@ impl Quota {
             used_requests: 0,
             used_tokens: 0,
             full_until: None,
+            closed_until: None,
+            used_until: None,
+            is_stored: true,
         }))
     }
 
@@ -44,12 +55,34 @@ impl Quota {
         }
         let fits = self.used_requests < self.requests
             && self.used_tokens + u128::from(tokens.min(self.tokens)) <= u128::from(self.tokens);
+        if let Some((newest, _)) = self.window.back().filter(|_| !fits) {
+            self.used_until = Some(*newest);
+        }
         self.full_until = self
             .window
             .front()
             .filter(|_| !fits)
-            .map(|(until, _)| *until);
+            .map(|(until, _)| *until)
+            .or(self.closed_until.filter(|until| *until > now));
         self.full_until
+    }
+
+    /// What to store if a request was refused.
+    pub(super) fn used_up(&self) -> Option<UsedQuota> {
+        let until = self.used_until.filter(|_| self.is_stored)?;
+        Some(UsedQuota {
+            until: round_up(until),
+            limits: (self.requests, self.tokens),
+        })
+    }
+
+    /// Refuses all requests until the stored time, unless the limits have changed.
+    pub(super) fn restore(&mut self, used: UsedQuota, now: Timestamp) {
+        if self.is_stored && used.limits == (self.requests, self.tokens) {
+            // The clock may have been set back.
+            self.closed_until = Some(used.until.min(now.after(MINUTE)));
+            self.used_until = self.closed_until;
+        }
     }
 
     /// Counts a request, and returns its number.

@@ -1,4 +1,4 @@
-//! How a breaker is stored: one JSON row for each endpoint of a tool, with a version.
+//! How a breaker and its throttle are stored: one JSON row for each endpoint of a tool, with a version.
 //!
 //! In a cluster each node has its own breakers. The owner of the tool's shard stores those that it has,
 //! and every node that starts continues with them.
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::gate::LastError;
 use super::gates::Endpoint;
+use super::throttle::Throttle;
 
 /// The name of the tables that the rows are in.
 pub(crate) const TABLE: &str = "crane.breakers";
@@ -24,6 +25,9 @@ struct Row {
     version: u32,
     breaker: Snapshot,
     last_error: Option<LastError>,
+    /// Missing in the rows of earlier versions.
+    #[serde(default)]
+    throttle: Throttle,
 }
 
 /// The name of a breaker: the tool, and behind a blank the endpoint.
@@ -54,11 +58,13 @@ pub(crate) fn write(
     endpoint: &Endpoint,
     breaker: Snapshot,
     last_error: Option<LastError>,
+    throttle: Throttle,
 ) -> Write {
     let row = Row {
         version: VERSION,
         breaker,
         last_error,
+        throttle,
     };
     let row =
         serde_json::to_value(&row).map_or_else(|_| Json::null(), |row| Json::from_value(&row));
@@ -79,7 +85,7 @@ fn change(fence: Fence, tool: &str, endpoint: &Endpoint, row: Option<Json>) -> W
 }
 
 /// The breaker of a row; `None` when the row was written by something else.
-pub(crate) fn read(row: &Json) -> Option<(Snapshot, Option<LastError>)> {
+pub(crate) fn read(row: &Json) -> Option<(Snapshot, Option<LastError>, Throttle)> {
     let row: Row = serde_json::from_str(row.as_str()).ok()?;
-    (row.version == VERSION).then_some((row.breaker, row.last_error))
+    (row.version == VERSION).then_some((row.breaker, row.last_error, row.throttle))
 }

@@ -1,8 +1,8 @@
-//! How long a call may wait for its permit, and for which causes.
+//! How long a call may wait for its permit, for which causes, and where in the queue.
 
 use std::time::Duration;
 
-use crane_core::limits;
+use crane_core::{Timestamp, limits};
 
 use super::gate::Cause;
 use super::gates::is_cut_off;
@@ -15,6 +15,8 @@ pub(crate) struct WaitLimit {
     for_all: bool,
     /// Whether another model can take the call, so that it waits for neither a breaker nor a pause.
     has_fallback: bool,
+    /// Puts a call that returns to the queue ahead of those that have come after this time.
+    pub(super) since: Option<Timestamp>,
 }
 
 impl WaitLimit {
@@ -23,6 +25,7 @@ impl WaitLimit {
         limit: Duration::ZERO,
         for_all: false,
         has_fallback: false,
+        since: None,
     };
 
     /// That of a step with this `start_within`.
@@ -31,7 +34,14 @@ impl WaitLimit {
             limit: start_within.unwrap_or(limits::BREAKER_WAIT),
             for_all: start_within.is_some(),
             has_fallback: false,
+            since: None,
         }
+    }
+
+    /// Sets the place in the queue; with `None` the call joins at the end.
+    #[must_use]
+    pub(crate) fn queued_since(self, since: Option<Timestamp>) -> Self {
+        Self { since, ..self }
     }
 
     /// What is left of it after a time.

@@ -238,7 +238,7 @@ fn install(services: &Services, record: ToolRecord) {
         let view = old.entry.gates.view(&None, now);
         entry
             .gates
-            .restore(&None, &view.breaker, view.last_error, now);
+            .restore(&None, &view.breaker, view.last_error, view.throttle, now);
         entry.gates.inherit_rate(&old.entry.gates, now);
     }
     match record.is_deleted {

@@ -1,5 +1,7 @@
 //! The kinds of waits.
 
+use std::str::FromStr;
+
 use crate::names::named;
 
 /// What a step waits for.
@@ -77,6 +79,15 @@ impl WaitKind {
             Self::Paused => "paused",
             Self::Concurrency => "concurrency",
         }
+    }
+}
+
+impl FromStr for WaitKind {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let known = Self::ALL.into_iter().find(|kind| kind.as_str() == name);
+        known.ok_or_else(|| format!("must be one of {}", Self::ALL.map(Self::as_str).join(", ")))
     }
 }
 

@@ -32,6 +32,8 @@ pub const HELD_UP_RUNS: usize = 5_000;
 pub const OWNER_VIEW_WAIT: Duration = Duration::from_secs(1);
 /// For how long reads then leave that owner out, so that a list does not wait for each of its runs.
 pub const OWNER_VIEW_PAUSE: Duration = Duration::from_secs(10);
+/// How long a page of whole runs is read with their owners' views. The rest of it is returned as it is stored.
+pub const OWNER_VIEW_PAGE: Duration = Duration::from_secs(5);
 /// Characters of a question in the views without payloads.
 pub const BRIEF_QUESTION_CHARS: usize = 500;
 /// Runs that a search lists at a time.

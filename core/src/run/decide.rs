@@ -58,7 +58,7 @@ impl Run {
                 self.moved(input, decision)?
             }
             (_, input @ (Input::CallQueued { .. } | Input::CallAdmitted { .. })) => {
-                self.call_moved(&input, decision)?
+                self.moved(input, decision)?
             }
 
             // These look at each phase.

@@ -144,7 +144,7 @@ impl Run {
                 if self.memory.is_some() {
                     self.note_fresh(step, event);
                 }
-                let has_not_begun = self.has_not_begun(step);
+                let has_not_begun = self.is_in_tool_queue(step);
                 self.forfeit(step, at);
                 self.leave(step);
                 self.move_step((step, attempt), event, has_not_begun, at);

@@ -83,6 +83,8 @@ pub enum Input {
         attempt: Attempt,
         /// Why.
         kind: WaitKind,
+        /// When its rate allows the next call, if it waits for that.
+        next_call_at: Option<Timestamp>,
     },
     /// Such a call has got its permit. If it [needs that](super::Run::needs_durable_permit), it begins only once this
     /// is accepted and durable.
@@ -235,6 +237,9 @@ pub enum Outcome {
     /// The tool was not called: it is cut off for a while. The step tries again after the error's
     /// `retry_after`, and this attempt does not count.
     Refused(ToolError),
+    /// The tool was not called, for a reason of the node, such as a shutdown. The step tries again at once, and this
+    /// attempt does not count.
+    Withdrawn(ToolError),
     /// Aborted on request, without an outcome.
     Aborted,
     /// Cut off, without an outcome, because its node is being stopped.

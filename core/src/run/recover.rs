@@ -76,8 +76,7 @@ impl Run {
     fn lose_running(&self, alone: bool, now: Timestamp, limits: &Limits, decision: &mut Decision) {
         let lost: Vec<(StepIndex, &Step, &StepState)> = self
             .running_calls()
-            .filter(|(_, state)| state.queued.is_none() || state.is_in_tool_queue)
-            .filter(|(step, state)| state.until.is_none() && !self.has_not_begun(*step))
+            .filter(|(_, state)| state.until.is_none() && state.queued.is_none())
             .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
             .collect();
         let once = |step: StepIndex| self.delivery(step) == Delivery::AtMostOnce;

@@ -30,26 +30,6 @@ impl Run {
             .filter_map(|(step, _)| self.address(step))
     }
 
-    /// Whether the step is a call that has ended with an unknown outcome: it is `at_most_once` and got no answer, or
-    /// it has failed with `outcome_unknown`. Unlike [`Self::unknown_outcomes`], this includes the calls inside of
-    /// completed steps.
-    pub fn is_outcome_unknown(&self, step: StepIndex) -> bool {
-        self.step(step).is_some_and(|state| {
-            let kind = state.error.as_ref().map(|error| error.kind);
-            state.is_unanswered
-                && matches!(state.status, StepStatus::Failed | StepStatus::Cancelled)
-                && self.definition(step).is_some_and(Step::is_call)
-                && (kind == Some(ErrorKind::OutcomeUnknown)
-                    || self.delivery(step) == Delivery::AtMostOnce)
-        })
-    }
-
-    /// All steps for which [`Self::is_outcome_unknown`] holds. A run can complete with such calls.
-    pub fn unknown_calls(&self) -> impl Iterator<Item = StepIndex> {
-        let steps = (0..self.steps.len()).map(StepIndex::from_position);
-        steps.filter(|step| self.is_outcome_unknown(*step))
-    }
-
     /// The failed and cancelled steps whose last call may have had its effect.
     pub fn unanswered(&self) -> impl Iterator<Item = Address> {
         self.calls_without_answer()

@@ -71,10 +71,12 @@ impl Run {
                 };
                 decision.note(event.of(step, attempt));
             }
-            Outcome::Refused(error) => decision.note(match self.part_of(step).is_stopped {
-                false => self.refused(step, definition, state, error, now),
-                true => cancelled(step, attempt),
-            }),
+            Outcome::Refused(error) | Outcome::Withdrawn(error) => {
+                decision.note(match self.part_of(step).is_stopped {
+                    false => self.refused(step, definition, state, error, now),
+                    true => cancelled(step, attempt),
+                })
+            }
             // Only steps without a model get here with the outcome of one.
             Outcome::Aborted | Outcome::Answered(_) | Outcome::Unanswered(_) => {
                 self.lost(step, CRASHED, state, limits, decision)
@@ -275,6 +277,7 @@ impl Run {
                 ))
             }
             Outcome::Refused(_)
+            | Outcome::Withdrawn(_)
             | Outcome::Aborted
             | Outcome::Interrupted
             | Outcome::Lost

@@ -9,9 +9,9 @@
 //! its step actor and ends with it. It begins only when `step_taken` is durable, so a call without that event has had no
 //! effect and costs nothing when a crash or a cancellation ends it. Pure calls of tools do not wait for the sync.
 
-use super::messages::{Decision, Input, Outcome, Rejected};
-use super::{Phase, Run, StepState, StepStatus};
-use crate::event::{Event, WaitKind};
+use super::messages::{Decision, Outcome};
+use super::{Run, StepState, StepStatus};
+use crate::event::WaitKind;
 use crate::ids::StepIndex;
 use crate::limits::{BREAKER_WAIT, Limits};
 use crate::plan::{Delivery, Step};
@@ -19,53 +19,8 @@ use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// A call waits in the queue of its tool, or has got its permit. What is known already has no event.
-    pub(super) fn call_moved(
-        &self,
-        input: &Input,
-        decision: &mut Decision,
-    ) -> Result<(), Rejected> {
-        let (step, attempt, event) = match *input {
-            Input::CallQueued {
-                step,
-                attempt,
-                kind,
-            } => {
-                let is_new = self.step(step).and_then(|state| state.queued) != Some(kind);
-                let tool = self.tool(step).filter(|_| is_new);
-                let event = tool.map(|tool| Event::StepWaiting {
-                    kind,
-                    text: Some(tool.as_str().into()),
-                    until: None,
-                });
-                (step, attempt, event)
-            }
-            Input::CallAdmitted {
-                step,
-                attempt,
-                until,
-            } => {
-                let event = Event::StepTaken {
-                    until,
-                    worker: None,
-                    lease: None,
-                };
-                (step, attempt, self.is_in_tool_queue(step).then_some(event))
-            }
-            _ => return Ok(()),
-        };
-        self.check_current(step, attempt)?;
-        if self.phase == Phase::Cancelling {
-            // Its actor is being killed, and that cancels the step.
-            return Err(Rejected::Stale { step, attempt });
-        }
-        if let Some(event) = event {
-            decision.note(event.of(step, attempt));
-        }
-        Ok(())
-    }
-
-    /// Whether the running attempt of a step is recorded as waiting in the queue of its tool.
+    /// Whether the running attempt of a step is recorded as waiting in the queue of its tool. Such a call counts as not
+    /// made if it ends now. A pure one may just have begun, but the fold cannot depend on what tools declare.
     pub fn is_in_tool_queue(&self, step: StepIndex) -> bool {
         self.step(step).is_some_and(|state| state.is_in_tool_queue)
     }
@@ -100,22 +55,42 @@ impl Run {
         })
     }
 
-    /// Whether a call counts as not made if it ends now. A pure one does, although it may just have begun: the fold cannot
-    /// depend on what tools declare.
-    pub(super) fn has_not_begun(&self, step: StepIndex) -> bool {
-        self.is_in_tool_queue(step)
-    }
-
     /// After a crash, lets the calls that had not begun start again as the same attempt.
     pub(super) fn requeue(&self, now: Timestamp, limits: &Limits, decision: &mut Decision) {
         let calls = self.running_calls();
-        for (step, _) in calls.filter(|(step, _)| self.has_not_begun(*step)) {
+        for (step, _) in calls.filter(|(step, _)| self.is_in_tool_queue(*step)) {
             let error = ToolError::new(
                 ErrorKind::Unavailable,
                 "the tool was not called before the crash",
             );
-            self.reported(step, Outcome::Refused(error), 0, now, limits, decision);
+            self.reported(step, Outcome::Withdrawn(error), 0, now, limits, decision);
         }
+    }
+
+    /// The calls of which the owner's gates know more than the journal, each with its wait: `Retry` or `Rate`.
+    pub fn gated_calls(&self) -> impl Iterator<Item = (StepIndex, WaitKind)> {
+        let waiting = self.steps_that_are(StepStatus::Waiting);
+        waiting.filter_map(|(step, state)| {
+            let kind = state.waits_for();
+            let is_retry = kind == WaitKind::Retry && state.retry_at.is_some();
+            let is_gated = is_retry || state.held_up == Some(WaitKind::Rate);
+            (is_gated && self.tool(step).is_some()).then_some((step, kind))
+        })
+    }
+
+    /// Shows a call that waits for its next attempt as waiting for a breaker. Only for readers.
+    pub fn show_behind_breaker(&mut self, step: StepIndex) {
+        self.change(step, |state| state.held_up = Some(WaitKind::Breaker));
+    }
+
+    /// Shows when the rate that a call waits for allows the next call. Only for readers.
+    pub fn show_next_call(&mut self, step: StepIndex, at: Timestamp) {
+        self.next_calls.insert(step, at);
+    }
+
+    /// The time that [`Run::show_next_call`] has set.
+    pub fn next_call_at(&self, step: StepIndex) -> Option<Timestamp> {
+        self.next_calls.get(&step).copied()
     }
 
     /// When a step that readers see as waiting for its tool fails if the tool still refuses it; `None` without a limit.
@@ -123,7 +98,9 @@ impl Run {
         let is_waiting = |state: &&StepState| state.status == StepStatus::Waiting;
         let state = self.step(step).filter(is_waiting)?;
         let kind = state.waits_for();
-        if kind == WaitKind::Retry || self.hold(step).is_some() || self.is_paused() {
+        // A wait for the next attempt has no limit, also if it is shown as one for a breaker.
+        let is_retry = kind == WaitKind::Retry || state.held_up.and(state.retry_at).is_some();
+        if is_retry || self.hold(step).is_some() || self.is_paused() {
             return None;
         }
         // A step sleeps only for a breaker, or for a pause that its endpoint has asked for.

@@ -22,7 +22,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::graph::Graph;
-use super::{Run, RunStatus, Spent, UndoCounts, hide};
+use super::{OutcomeCheck, Run, RunStatus, Spent, UndoCounts, hide};
 use crate::budget::Budget;
 use crate::event::{AgentCall, Event, FailureReason, Labels, Numbers, Record};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepId, StepIndex, ToolName};
@@ -37,7 +37,8 @@ pub use origin::{http_origin, input_for_logs};
 pub use outline::outline_view;
 pub use search::{Lineage, Search};
 pub use step::{
-    LoopProgress, StepView, Waiting, any_step_view, step_view, waiting_for, without_credentials,
+    LoopProgress, StepView, Waiting, any_step_view, run_waits_for, step_view, waiting_for,
+    without_credentials,
 };
 pub use summary::{SummaryView, goal, summary_view};
 pub use values::ValueBudget;
@@ -68,6 +69,8 @@ pub struct RunView<'a> {
     unused_signals: BTreeMap<&'a str, usize>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unknown_outcomes: Vec<Address>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outcomes_checked: Option<&'a OutcomeCheck>,
     result: Option<&'a Json>,
     error: Option<&'a str>,
     reason: Option<FailureReason>,
@@ -99,9 +102,10 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         plan: run.plan.as_deref().map(PlanView),
         input: accepted.map(|accepted| &accepted.input),
         execution_log: ExecutionLog(run),
-        waiting_for: step::run_waits_for(run, status),
+        waiting_for: run_waits_for(run, status),
         unused_signals: run.unused_signals(),
         unknown_outcomes: Vec::from_iter(run.unknown_calls().filter_map(|step| run.address(step))),
+        outcomes_checked: run.outcomes_checked.as_deref(),
         result: run.result.as_ref(),
         error: run.error.as_deref(),
         parent: run.parent().map(|order| order.parent),

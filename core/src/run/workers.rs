@@ -14,17 +14,64 @@ use super::messages::{Decision, Input, Rejected, StartStep};
 use super::report::cancelled;
 use super::{Phase, Rest, Run, StepStatus};
 use crate::event::{Event, TaskLease, WaitKind};
-use crate::ids::StepIndex;
+use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::payload::Payload;
 use crate::time::Timestamp;
 
 impl Run {
-    /// An attempt waits for a worker, or continues outside the node. What is known already has no event, and neither has
-    /// a new reason for a wait: that would wake every run that waits. Readers get the current one from the board.
+    /// An attempt waits for a worker or in the queue of its tool, has got its permit, or continues outside the node.
     pub(super) fn moved(&self, input: Input, decision: &mut Decision) -> Result<(), Rejected> {
-        let (step, attempt, is_known, event) = match input {
+        let has_actor = matches!(input, Input::CallQueued { .. } | Input::CallAdmitted { .. });
+        let Some((step, attempt, event)) = self.event_of_move(input) else {
+            return Ok(());
+        };
+        self.check_current(step, attempt)?;
+        match (self.phase, event) {
+            // Its actor is being killed, and that cancels the step.
+            (Phase::Cancelling, _) if has_actor => return Err(Rejected::Stale { step, attempt }),
+            // It was to be aborted, and its report would come to nothing.
+            (Phase::Cancelling, _) => decision.note(cancelled(step, attempt)),
+            (_, None) => {}
+            (_, Some(event)) => {
+                let is_later = !has_actor && matches!(event, Event::StepTaken { lease: None, .. });
+                if is_later && self.is_in_tool_queue(step) {
+                    // The end of its actor has overtaken `CallAdmitted`. The first such event only ends the wait.
+                    decision.note(event.clone().of(step, attempt));
+                }
+                decision.note(event.of(step, attempt));
+            }
+        }
+        Ok(())
+    }
+
+    /// The attempt that an input moves, and its event. What is known already has no event, and neither has a new reason
+    /// to wait for a worker: that would wake every run that waits. Readers get the current one from the board.
+    fn event_of_move(&self, input: Input) -> Option<(StepIndex, Attempt, Option<Event>)> {
+        let queued = |step: StepIndex| self.step(step).and_then(|state| state.queued);
+        let waiting =
+            |kind, text: Option<Arc<str>>, until| Event::StepWaiting { kind, text, until };
+        Some(match input {
+            Input::StepQueued {
+                step,
+                attempt,
+                kind,
+            } => {
+                let event = queued(step).is_none().then(|| waiting(kind, None, None));
+                (step, attempt, event)
+            }
+            Input::CallQueued {
+                step,
+                attempt,
+                kind,
+                next_call_at,
+            } => {
+                let tool = self.tool(step).filter(|_| queued(step) != Some(kind));
+                let event =
+                    tool.map(|tool| waiting(kind, Some(tool.as_str().into()), next_call_at));
+                (step, attempt, event)
+            }
             Input::StepTaken {
                 step,
                 attempt,
@@ -34,48 +81,27 @@ impl Run {
             } => {
                 let is_known =
                     lease.is_some() && self.step(step).is_some_and(|state| state.lease == lease);
-                (
-                    step,
-                    attempt,
-                    is_known,
-                    Event::StepTaken {
-                        until,
-                        worker,
-                        lease,
-                    },
-                )
+                let event = Event::StepTaken {
+                    until,
+                    worker,
+                    lease,
+                };
+                (step, attempt, (!is_known).then_some(event))
             }
-            Input::StepQueued {
+            Input::CallAdmitted {
                 step,
                 attempt,
-                kind,
+                until,
             } => {
-                let is_known = self.step(step).is_some_and(|state| state.queued.is_some());
-                let (text, until) = (None, None);
-                (
-                    step,
-                    attempt,
-                    is_known,
-                    Event::StepWaiting { kind, text, until },
-                )
+                let event = Event::StepTaken {
+                    until,
+                    worker: None,
+                    lease: None,
+                };
+                (step, attempt, self.is_in_tool_queue(step).then_some(event))
             }
-            _ => return Ok(()),
-        };
-        self.check_current(step, attempt)?;
-        match self.phase {
-            // It was to be aborted, and its report would come to nothing.
-            Phase::Cancelling => decision.note(cancelled(step, attempt)),
-            _ if is_known => {}
-            _ => {
-                let is_later = matches!(event, Event::StepTaken { lease: None, .. });
-                if is_later && self.is_in_tool_queue(step) {
-                    // The end of its actor has overtaken `CallAdmitted`. The first such event only ends the wait.
-                    decision.note(event.clone().of(step, attempt));
-                }
-                decision.note(event.of(step, attempt));
-            }
-        }
-        Ok(())
+            _ => return None,
+        })
     }
 
     /// The fold of an attempt that waits for a worker.

@@ -155,9 +155,11 @@ impl From<Rejected> for RouteError {
                 path: String::new(),
                 message,
             }]),
-            Rejected::NothingToUndo | Rejected::Paused | Rejected::OverBudget(_) => {
-                Self::new(ErrorKind::Conflict, message)
-            }
+            Rejected::NothingToUndo
+            | Rejected::NothingToCheck
+            | Rejected::CheckBeforeEnd
+            | Rejected::Paused
+            | Rejected::OverBudget(_) => Self::new(ErrorKind::Conflict, message),
             Rejected::WrongStatus { input, status } => {
                 Self::new(ErrorKind::Conflict, wrong_status(input, status))
             }

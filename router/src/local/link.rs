@@ -25,7 +25,7 @@ impl Local {
                 text: text.into(),
                 status: view.status,
                 created: false,
-                has_tasks: false,
+                needs_owner: false,
             }),
             Err(error) => Response::Refused(RouteError::internal(error)),
         })

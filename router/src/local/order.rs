@@ -41,7 +41,7 @@ fn for_program(value: &impl Serialize) -> Response {
             text: text.into(),
             status: RunStatus::Running,
             created: false,
-            has_tasks: false,
+            needs_owner: false,
         }),
         Err(error) => Response::Refused(RouteError::internal(error)),
     }

@@ -42,7 +42,7 @@ impl Router {
     /// All runs that match, newest first, each with its last event.
     ///
     /// # Errors
-    /// The filter is empty or matches too many runs, or the store is unavailable.
+    /// The filter is empty or matches too many runs; the store is unavailable, or an owner that has to confirm a wait.
     pub async fn select(&self, order: &BulkOrder) -> Result<Vec<(RunId, Seq)>, RouteError> {
         let runs = self.select_with_status(order).await?;
         Ok(runs.into_iter().map(|(run, _)| run).collect())
@@ -91,7 +91,7 @@ impl Router {
             };
             page.before = Some((last.outline.created_at, last.id));
             let found = stream::iter(listed.runs).map(|run| async move {
-                let matches = is_plain || self.matching(run.id, &order.search).await?.is_some();
+                let matches = is_plain || self.surely_matches(run.id, &order.search).await?;
                 let entry = ((run.id, run.outline.seq), run.outline.status);
                 Ok::<_, RouteError>(matches.then_some(entry))
             });

@@ -7,17 +7,18 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use crane_core::event::WaitKind;
-use crane_core::run::view::Search;
-use crane_core::{RunId, RunStatus, limits};
+use crane_core::run::view::{Search, ValueBudget};
+use crane_core::{Run, RunId, RunStatus, limits};
 use crane_store::{Filter, Page};
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::Router;
+use super::{Router, run_of};
 use crate::error::{ErrorKind, RouteError};
 use crate::inspection::Inspection;
-use crate::protocol::{Request, RunPage};
+use crate::protocol::{RenderedRun, Request, RunPage};
+use crate::render;
 use crate::reports::Reports;
 
 impl Router {
@@ -34,37 +35,75 @@ impl Router {
         self.change(id, Request::Inspect(Box::new(view))).await
     }
 
+    /// As [`Router::load`], but it never asks the run's owner, so the reasons of waits may be out of date.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn load_stored(
+        &self,
+        id: RunId,
+        budget: ValueBudget,
+    ) -> Result<Option<Bytes>, RouteError> {
+        let response = Box::pin(self.routing.stored(id, &Request::Load(budget))).await?;
+        Ok(run_of(id, response)?.map(|run| run.text))
+    }
+
+    /// A run that the caller has loaded, as the JSON text that [`Router::load`] returns.
+    ///
+    /// # Errors
+    /// When the store fails to return its values.
+    pub async fn render(&self, mut run: Run) -> Result<Bytes, RouteError> {
+        let (payloads, mut budget) = (self.runtime.payloads(), ValueBudget::default());
+        Box::pin(payloads.show(run.shown_values(), &mut budget)).await?;
+        let text = render::run(&run, self.routing.owner(run.id).as_str());
+        text.map(Bytes::from).map_err(RouteError::internal)
+    }
+
     /// The summary of a run if it matches. One that is removed or damaged does not.
     ///
     /// # Errors
     /// As [`Router::load`].
     pub async fn matching(&self, id: RunId, search: &Search) -> Result<Option<Bytes>, RouteError> {
-        // Runs in memory are read without a pause, and callers read thousands.
-        tokio::task::yield_now().await;
-        match self.read_matching(id, search).await {
-            Err(error) if matches!(error.kind, ErrorKind::NotFound | ErrorKind::Damaged) => {
-                Ok(None)
-            }
-            read => read,
-        }
+        let read = self.read_match(id, &match_request(search)).await?;
+        let summary = read.map(|run| run.text);
+        Ok(summary.filter(|summary| summary_matches(summary, search)))
     }
 
-    async fn read_matching(&self, id: RunId, search: &Search) -> Result<Option<Bytes>, RouteError> {
-        // The owner renders the summary of a run with tasks. A match comes from the store, whose reason may be old.
-        let mut of_owner = None;
-        if !search.waiting_for.is_empty() {
-            of_owner = self.summary(id).await?;
-            let kind = of_owner.as_deref().and_then(wait_kind);
-            if kind.is_none_or(|kind| !search.waiting_for.contains(&kind)) {
-                return Ok(None);
-            }
+    /// Whether a bulk action may select a run.
+    ///
+    /// # Errors
+    /// As [`Router::load`]; only the run's owner knows whether its wait matches, and it does not respond.
+    pub(super) async fn surely_matches(
+        &self,
+        id: RunId,
+        search: &Search,
+    ) -> Result<bool, RouteError> {
+        let request = match_request(search);
+        let mut read = self.read_match(id, &request).await?;
+        let is_unsure = |run: &RenderedRun| {
+            self.routing.is_guess(id, run) && owner_decides(&run.text, &search.waiting_for)
+        };
+        if read.as_ref().is_some_and(is_unsure) {
+            let Ok(response) = Box::pin(self.routing.ask_owner(id, &request)).await else {
+                let message = format!(
+                    "cannot tell what run {id} waits for, because its node does not respond; nothing was done, try again"
+                );
+                return Err(RouteError::new(ErrorKind::Unavailable, message));
+            };
+            read = readable(run_of(id, response))?;
         }
-        let summary = self.inspect(id, Inspection::Match(search.clone())).await?;
-        let is_excluded = |wanted: bool| wanted != has_unknown_outcomes(&summary);
-        if summary.is_empty() || search.unknown_outcomes.is_some_and(is_excluded) {
-            return Ok(None);
-        }
-        Ok(of_owner.or(Some(summary)))
+        Ok(read.is_some_and(|run| summary_matches(&run.text, search)))
+    }
+
+    async fn read_match(
+        &self,
+        id: RunId,
+        request: &Request,
+    ) -> Result<Option<RenderedRun>, RouteError> {
+        // Runs in memory are read without a pause, and callers read thousands.
+        tokio::task::yield_now().await;
+        let response = Box::pin(self.routing.send(id, request)).await;
+        readable(response.and_then(|response| run_of(id, response)))
     }
 
     /// A page of the runs that match. If not all runs were read, also the run behind which to continue; the total is a
@@ -134,6 +173,36 @@ impl Router {
     }
 }
 
+fn match_request(search: &Search) -> Request {
+    Request::Inspect(Box::new(Inspection::Match(search.clone())))
+}
+
+/// Treats a run that is removed or damaged as missing.
+fn readable(
+    read: Result<Option<RenderedRun>, RouteError>,
+) -> Result<Option<RenderedRun>, RouteError> {
+    match read {
+        Err(error) if matches!(error.kind, ErrorKind::NotFound | ErrorKind::Damaged) => Ok(None),
+        read => read,
+    }
+}
+
+/// Whether only the owner knows if a run with this stored summary waits for one of the `wanted` kinds.
+fn owner_decides(summary: &[u8], wanted: &[WaitKind]) -> bool {
+    use WaitKind::{AllBusy, Breaker, NoWorker, Rate, Retry};
+    let is_of_owner = |kind| matches!(kind, Retry | Breaker | Rate | NoWorker | AllBusy);
+    wanted.iter().copied().any(is_of_owner) && wait_kind(summary).is_some_and(is_of_owner)
+}
+
+/// Whether the response to [`Inspection::Match`] also meets the conditions that [`Search::matches`] ignores.
+fn summary_matches(summary: &[u8], search: &Search) -> bool {
+    let is_wanted = |kind: WaitKind| search.waiting_for.contains(&kind);
+    let is_as_asked = |wanted: bool| wanted == has_unknown_outcomes(summary);
+    !summary.is_empty()
+        && (search.waiting_for.is_empty() || wait_kind(summary).is_some_and(is_wanted))
+        && search.unknown_outcomes.is_none_or(is_as_asked)
+}
+
 /// What a run waits for, according to the JSON of its summary.
 pub(super) fn wait_kind(summary: &[u8]) -> Option<WaitKind> {
     let mut summary: Value = serde_json::from_slice(summary).ok()?;
@@ -158,4 +227,25 @@ pub(super) fn narrowed(mut filter: Filter, search: &Search) -> Filter {
         }
     }
     filter
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn needs_the_owner_only_when_it_decides_both_kinds() {
+        for (stored, wanted, expected) in [
+            ("retry", WaitKind::Breaker, true),
+            ("retry", WaitKind::Retry, true),
+            ("no_worker", WaitKind::AllBusy, true),
+            ("retry", WaitKind::Approval, false),
+            ("approval", WaitKind::Approval, false),
+            ("paused", WaitKind::Breaker, false),
+        ] {
+            let summary = serde_json::json!({ "waiting_for": { "kind": stored } }).to_string();
+            let decides = owner_decides(summary.as_bytes(), &[wanted]);
+            assert_eq!(decides, expected, "{stored} {wanted:?}");
+        }
+    }
 }

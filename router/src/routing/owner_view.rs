@@ -1,5 +1,6 @@
-//! Reads of a run with tasks of workers. The journal has only the first reason for which a task waits, and only the owner
-//! knows the current one, so other nodes ask it. They ask once and briefly: the stored run is a valid response, too.
+//! Reads of a run whose calls wait. The journal has only the first reason for which a task waits, and nothing of breakers
+//! and rates as they are now, so other nodes ask the owner. They ask once and briefly: the stored run is a valid
+//! response, too. A bulk action cannot rely on it, so it asks again and waits longer.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,7 +13,7 @@ use super::Routing;
 use crate::attempts::{RetryBudget, Undelivered};
 use crate::cluster_view::Place;
 use crate::inspection::Inspection;
-use crate::protocol::{Request, Response};
+use crate::protocol::{RenderedRun, Request, Response};
 
 /// The nodes that have not responded in time, each with the time from which reads ask it again.
 #[derive(Debug, Default)]
@@ -37,15 +38,43 @@ impl SilentOwners {
 
 /// Whether the owner's response to a read may differ from the one that was made from the store.
 pub(super) fn may_differ(request: &Request, stored: &Response) -> bool {
+    let Response::Run(rendered) = stored else {
+        return false;
+    };
     let shows_steps = match request {
-        Request::Inspect(view) => !matches!(**view, Inspection::Events(_) | Inspection::Match(_)),
+        Request::Inspect(view) => match &**view {
+            // Without bytes, the run has failed another condition.
+            Inspection::Match(search) => {
+                !search.waiting_for.is_empty() && !rendered.text.is_empty()
+            }
+            Inspection::Events(_) => false,
+            Inspection::Outline | Inspection::Step(_) | Inspection::Graph(_) => true,
+        },
         Request::Load(_) | Request::Summarize | Request::Steps(_) => true,
         _ => false,
     };
-    shows_steps && matches!(stored, Response::Run(rendered) if rendered.has_tasks)
+    shows_steps && rendered.needs_owner
 }
 
 impl Routing {
+    /// Whether the waits in the response to a read may be out of date, since the run's owner has not responded.
+    pub(crate) fn is_guess(&self, run: RunId, read: &RenderedRun) -> bool {
+        read.needs_owner && !matches!(self.cluster().place(run.shard()), Place::Local(_))
+    }
+
+    /// The owner's response to a read, within the normal time of one call. It also asks an owner that counts as silent.
+    pub(crate) async fn ask_owner(
+        &self,
+        run: RunId,
+        request: &Request,
+    ) -> Result<Response, Undelivered> {
+        let budget = RetryBudget {
+            all: self.budget.call,
+            ..self.budget
+        };
+        Ok(self.forward(run, request, budget).await?.response)
+    }
+
     /// The owner's response to a read; `None` if this node is the owner, or the owner does not return the run in time.
     pub(super) async fn owner_view(&self, run: RunId, request: &Request) -> Option<Response> {
         let Place::Remote { node, .. } = self.cluster().place(run.shard()) else {

@@ -149,7 +149,7 @@ async fn gives_up_when_two_nodes_name_each_other_as_owner() {
 #[tokio::test(start_paused = true)]
 async fn shows_the_owners_view_when_a_run_has_tasks() {
     let (world, nodes) = world();
-    world.stores().runs.get_mut(&run()).unwrap().has_tasks = true;
+    world.stores().runs.get_mut(&run()).unwrap().needs_owner = true;
     let steps = Request::Steps(Box::default());
     for node in &nodes {
         for request in [&Request::load(), &Request::Summarize, &steps] {
@@ -162,7 +162,7 @@ async fn shows_the_owners_view_when_a_run_has_tasks() {
 #[tokio::test(start_paused = true)]
 async fn shows_the_stored_run_when_its_owner_does_not_respond() {
     let (world, [a, _, _]) = world();
-    world.stores().runs.get_mut(&run()).unwrap().has_tasks = true;
+    world.stores().runs.get_mut(&run()).unwrap().needs_owner = true;
     let (load, start) = (Request::load(), Instant::now());
     world.fault("b", Fault::Busy);
     world.fault("b", Fault::Silence);
@@ -176,4 +176,33 @@ async fn shows_the_stored_run_when_its_owner_does_not_respond() {
     assert!(text(a.send(run(), &load).await).ends_with("waiting at b"));
     world.down("b");
     assert!(text(a.send(run(), &load).await).ends_with("running at b"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn reaches_an_owner_that_was_silent_once_when_it_must() {
+    let (world, [a, _, _]) = world();
+    world.stores().runs.get_mut(&run()).unwrap().needs_owner = true;
+    let load = Request::load();
+    world.fault("b", Fault::Silence);
+    assert!(text(a.send(run(), &load).await).ends_with("running at b"));
+    let of_owner = a.ask_owner(run(), &load).await.unwrap();
+    assert!(text(Ok(of_owner)).ends_with("waiting at b"));
+    world.down("b");
+    assert!(a.ask_owner(run(), &load).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_a_read_a_guess_only_when_the_owner_is_silent() {
+    let (world, [a, b, _]) = world();
+    let is_guess = async |node: &Routing| match node.send(run(), &Request::Summarize).await {
+        Ok(Response::Run(read)) => node.is_guess(run(), &read),
+        other => panic!("{other:?}"),
+    };
+    world.stores().runs.get_mut(&run()).unwrap().needs_owner = true;
+    assert!(!is_guess(&a).await);
+    assert!(!is_guess(&b).await);
+    world.down("b");
+    assert!(is_guess(&a).await);
+    world.stores().runs.get_mut(&run()).unwrap().needs_owner = false;
+    assert!(!is_guess(&a).await);
 }

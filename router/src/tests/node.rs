@@ -44,14 +44,14 @@ impl FakeNode {
                 text: Bytes::from(format!(
                     "{id} {} {} at {node}",
                     run.events,
-                    match run.has_tasks && self.owns(id) {
+                    match run.needs_owner && self.owns(id) {
                         true => "waiting",
                         false => run.status.as_str(),
                     }
                 )),
                 status: run.status,
                 created,
-                has_tasks: run.has_tasks,
+                needs_owner: run.needs_owner,
             }),
         }
     }
@@ -71,7 +71,7 @@ impl FakeNode {
                     events: 1,
                     status: RunStatus::Running,
                     body: body.clone(),
-                    has_tasks: false,
+                    needs_owner: false,
                 }
             });
             assert_eq!(run.body, body, "the same id came with another run");

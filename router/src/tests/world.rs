@@ -18,7 +18,7 @@ pub(crate) struct FakeRun {
     pub(crate) status: RunStatus,
     pub(crate) body: String,
     /// Whether it has tasks of workers. Its owner shows them as waiting.
-    pub(crate) has_tasks: bool,
+    pub(crate) needs_owner: bool,
 }
 
 /// What the store contains.
@@ -78,7 +78,7 @@ impl World {
             events: 1,
             status: RunStatus::Running,
             body: String::new(),
-            has_tasks: false,
+            needs_owner: false,
         };
         self.stores().runs.insert(run, fake);
         self.notify();

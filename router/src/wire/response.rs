@@ -59,7 +59,7 @@ pub(crate) fn decode_response(bytes: Vec<u8>) -> Result<Response, NotUnderstood>
             Ok(Response::Run(RenderedRun {
                 status,
                 created,
-                has_tasks: false,
+                needs_owner: false,
                 text: bytes.slice_ref(rest.0),
             }))
         }

@@ -212,7 +212,7 @@ fn the_bytes_of_this_version_never_change() {
         text: Bytes::from_static(b"{}"),
         status: RunStatus::Completed,
         created: true,
-        has_tasks: false,
+        needs_owner: false,
     });
     assert_eq!(encode_response(&rendered), [1, 0, 3, 1, b'{', b'}']);
     let events = Response::Events(Events {
@@ -280,7 +280,7 @@ proptest! {
             text: text.clone(),
             status: RunStatus::ALL[status],
             created,
-            has_tasks: false,
+            needs_owner: false,
         });
         prop_assert_eq!(decode_response(encode_response(&rendered)), Ok(rendered));
         let events = Response::Events(Events { seen: Seq(seen), ended, more, bytes: text, text: more.then(Default::default) });

@@ -189,6 +189,18 @@ export interface components {
             /** @description The question, or the name of the signal. */
             text?: string | null;
         };
+        /** @description The record that a person has checked all unknown outcomes of an ended run. */
+        OutcomeCheck: {
+            /**
+             * Format: date-time
+             * @description When it was recorded.
+             */
+            at: string;
+            /** @description The name of the person or token, if there is one. */
+            by?: string | null;
+            /** @description What the person has found. */
+            comment?: string | null;
+        };
         /** @description The items or turns of a step by how far they are. */
         PartCounts: {
             /**
@@ -540,6 +552,7 @@ export interface components {
             };
             /** @description The node that owns it. */
             node: string;
+            outcomes_checked?: components["schemas"]["OutcomeCheck"] | null;
             /** @description The run that has started it, if it is a child run. */
             parent?: string | null;
             plan?: components["schemas"]["RunPlan"] | null;
@@ -663,7 +676,7 @@ export interface components {
             /** @description Steps by status. */
             steps: components["schemas"]["StepCounts"];
             undo?: components["schemas"]["UndoCounts"] | null;
-            /** @description The number of calls whose outcome is unknown, if there are any. A completed run can have some. */
+            /** @description The number of calls whose outcome is unknown, unless they are marked as checked. A completed run can have some. */
             unknown_outcome_count?: number | null;
             waiting_for?: components["schemas"]["Waiting"] | null;
         };
@@ -814,6 +827,15 @@ export interface components {
             gives_up_at?: string;
             /** @description The kind, such as `approval`. Later versions may add kinds. */
             kind: components["schemas"]["WaitKind"];
+            /** @description The model of the step's last attempt. */
+            model?: string;
+            /**
+             * Format: date-time
+             * @description When the rate that the call waits for allows the next call. Calls that have waited longer go first.
+             */
+            next_call_at?: string;
+            /** @description Scheme, host and port of an `http` call. */
+            origin?: string;
             /**
              * Format: date-time
              * @description Since when.

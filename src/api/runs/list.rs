@@ -1,6 +1,7 @@
 //! `GET /runs`: a page of runs, newest first.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use axum::extract::{RawQuery, State};
 use axum::http::HeaderValue;
@@ -8,10 +9,12 @@ use axum::response::Response;
 use bytes::Bytes;
 use crane_core::event::WaitKind;
 use crane_core::run::view::{Lineage, Search, ValueBudget};
-use crane_core::{RunId, RunStatus, Timestamp};
+use crane_core::{RunId, RunStatus, Timestamp, limits};
 use crane_router::render;
 use crane_router::{ErrorKind, ListedRun};
 use crane_store::{Filter, Page};
+use futures_util::future::try_join_all;
+use tokio::time::Instant;
 
 use crate::api::error::ApiError;
 use crate::api::state::Api;
@@ -49,7 +52,7 @@ use crate::api::{answer, models, query};
             description = "Only runs with (or without) a step that has had a failed attempt and has not ended"),
         ("paused" = Option<bool>, Query, description = "Only runs that are (or are not) paused"),
         ("unknown_outcomes" = Option<bool>, Query,
-            description = "Only runs with (or without) a call whose outcome is unknown"),
+            description = "Only runs with (or without) a call whose outcome is unknown and not marked as checked"),
         ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query,
             description = "Only runs whose `waiting_for` has this kind; if repeated, any of them. An empty value means any run"),
     ),
@@ -78,6 +81,8 @@ pub(super) async fn get_runs(
         summary: asked.summary,
         budget: ValueBudget::default(),
         runs: VecDeque::from(listing.runs),
+        texts: VecDeque::new(),
+        read_time: Duration::ZERO,
     };
     let runs = futures_util::stream::unfold(page, async |mut page| {
         let text = page.next().await.transpose()?;
@@ -103,29 +108,47 @@ struct Shown {
     summary: bool,
     /// What the response still has room for.
     budget: ValueBudget,
-    /// Those that are not written yet.
+    /// Those that are not read yet.
     runs: VecDeque<ListedRun>,
+    /// Those that are read and not written yet.
+    texts: VecDeque<Bytes>,
+    /// How long the reads have taken so far.
+    read_time: Duration,
 }
 
 impl Shown {
     /// The next run as JSON; `None` behind the last.
     async fn next(&mut self) -> Result<Option<Bytes>, ApiError> {
-        while let Some(run) = self.runs.pop_front() {
+        // A whole run can be large, and its budget depends on the runs before it.
+        let at_once = match self.summary {
+            true => limits::PARALLEL_READS,
+            false => 1,
+        };
+        // In batches, so that no read is left in progress while the response waits for a slow client.
+        while self.texts.is_empty() && !self.runs.is_empty() {
+            let count = at_once.min(self.runs.len());
+            let runs: Vec<_> = self.runs.drain(..count).collect();
+            let reads: Vec<_> = runs.iter().map(|run| self.text(run)).collect();
+            let start = Instant::now();
+            let texts = try_join_all(reads).await?;
+            self.read_time += start.elapsed();
             // Of some the retention has ended in between.
-            if let Some(text) = self.text(&run).await? {
-                self.budget.spend(text.len());
-                return Ok(Some(text));
-            }
+            self.texts.extend(texts.into_iter().flatten());
         }
-        Ok(None)
+        let text = self.texts.pop_front();
+        self.budget.spend(text.as_ref().map_or(0, Bytes::len));
+        Ok(text)
     }
 
     /// A run. Of one that is damaged the outline is shown, so that it hides no other run.
-    async fn text(&mut self, run: &ListedRun) -> Result<Option<Bytes>, ApiError> {
+    async fn text(&self, run: &ListedRun) -> Result<Option<Bytes>, ApiError> {
         let router = self.api.node.router();
         let loaded = match self.summary {
             true => router.summary(run.id).await,
-            false => router.load(run.id, self.budget).await,
+            false if self.read_time < limits::OWNER_VIEW_PAGE => {
+                router.load(run.id, self.budget).await
+            }
+            false => router.load_stored(run.id, self.budget).await,
         };
         match loaded {
             Ok(loaded) => Ok(loaded),
@@ -169,7 +192,8 @@ fn read(query: &str) -> Result<Asked, ApiError> {
             }
             "waiting_for" => {
                 for kind in value.split(',').filter(|kind| !kind.is_empty()) {
-                    waiting_for.push(known_wait(kind)?);
+                    let invalid = |message: String| ApiError::parameter("waiting_for", message);
+                    waiting_for.push(kind.parse::<WaitKind>().map_err(invalid)?);
                 }
             }
             "label" => query::label(&mut filter.labels, &value)?,
@@ -254,13 +278,6 @@ fn known_status(text: &str) -> Result<RunStatus, ApiError> {
     all.find(|status| status.as_str() == text).ok_or_else(|| {
         let names = RunStatus::ALL.map(RunStatus::as_str).join(", ");
         ApiError::parameter("status", format!("must be one of {names}"))
-    })
-}
-
-fn known_wait(text: &str) -> Result<WaitKind, ApiError> {
-    serde_json::from_value(text.into()).map_err(|_| {
-        let names = WaitKind::ALL.map(WaitKind::as_str).join(", ");
-        ApiError::parameter("waiting_for", format!("must be one of {names}"))
     })
 }
 

@@ -14,6 +14,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/runs/{id}/pause", Role::Operate),
     ("post", "/runs/{id}/resume", Role::Operate),
     ("post", "/runs/{id}/undo", Role::Operate),
+    ("post", "/runs/{id}/mark-checked", Role::Operate),
     ("post", "/runs/{id}/retry", Role::Operate),
     ("post", "/runs/{id}/signals/{name}", Role::Submit),
     ("post", "/runs/{id}/steps/{address}/approve", Role::Operate),

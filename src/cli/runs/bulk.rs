@@ -94,7 +94,7 @@ struct Conditions {
     unknown_outcomes: bool,
 
     /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
-    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = super::wait_kind)]
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     waiting_for: Vec<WaitKind>,
 }

@@ -1,4 +1,4 @@
-//! `crane runs pause`, `resume`, `try-now`, `cancel` and `undo`.
+//! `crane runs pause`, `resume`, `try-now`, `mark-checked`, `cancel` and `undo`.
 
 use clap::Args;
 use crane_core::run::Control;
@@ -65,6 +65,49 @@ impl TryNow {
                 .await?;
                 print(run.run_id, &state, &run, output)?;
             }
+        }
+        Ok(0)
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct MarkChecked {
+    #[command(flatten)]
+    one: One,
+
+    /// What you have found; it is saved with your name and the time
+    #[arg(long, value_name = "TEXT")]
+    comment: Option<String>,
+}
+
+impl MarkChecked {
+    pub(super) async fn send(self) -> Result<u8, Failure> {
+        let (One { id, output, place }, comment) = (self.one, self.comment);
+        let (state, given) = ("marked as checked", comment.clone());
+        let saved = match place.find()? {
+            Found::Data(data) => {
+                let run = session::to_save(&data, async |node| {
+                    let id = local::find(node, &id).await?;
+                    let marked = Box::pin(node.runtime().mark_checked(id, given, user())).await;
+                    watch::with_values(node, marked.map_err(local::refused)?).await
+                })
+                .await?;
+                print(run.id, state, &run_view(&run, LOCAL_NAME), output)?;
+                run.outcomes_checked.map(|check| check.comment.clone())
+            }
+            Found::Server(server) => {
+                let run = attend(async {
+                    let id = remote::find(&server.client, &id).await?;
+                    let marked = server.client.mark_checked(id, given).await;
+                    marked.map_err(watch::about(id))
+                })
+                .await?;
+                print(run.run_id, state, &run, output)?;
+                run.outcomes_checked.map(|check| check.comment)
+            }
+        };
+        if comment.is_some() && saved.is_some_and(|saved| saved != comment) {
+            output::note("warning: the run was marked before, so this comment is not saved");
         }
         Ok(0)
     }

@@ -6,7 +6,7 @@ use crane_core::{RunId, RunStatus, Timestamp};
 use serde_json::value::RawValue;
 
 use super::show::{self, Row};
-use super::{Reference, local, print_lines, remote, status, time, wait_kind};
+use super::{Reference, local, print_lines, remote, status, time};
 use crate::cli::failure::Failure;
 use crate::cli::format::Format;
 use crate::cli::remote::{Found, Place};
@@ -41,7 +41,7 @@ pub(crate) struct List {
     pub(super) unknown_outcomes: bool,
 
     /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
-    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = wait_kind)]
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
     pub(super) waiting_for: Vec<WaitKind>,
 
     /// Only the child runs of this run, which are left out otherwise

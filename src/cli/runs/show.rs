@@ -22,9 +22,6 @@ pub(super) use step::print_step;
 /// Longest goal or payload, and longest error in a table, in characters.
 const CELL_CHARS: usize = 100;
 
-/// Longest description of a wait in a list, in characters.
-const WAIT_CHARS: usize = 28;
-
 /// Steps inside of one group or loop that a table shows.
 const INNER_STEPS: usize = 20;
 
@@ -53,15 +50,15 @@ impl Row {
             .iter()
             .take(own)
             .filter(|step| is_done(step.status));
-        let summary = serde_json::to_value(view::summary_view(run, status, "")).unwrap_or_default();
+        let wait = serde_json::to_value(view::run_waits_for(run, status)).unwrap_or_default();
         Self {
             id: run.id,
             status,
             steps: (done.count(), own),
-            unknown: run.unknown_calls().count(),
+            unknown: run.unchecked_calls().count(),
             created_at: run.created_at,
             completed_at: run.completed_at,
-            waiting_for: serde_json::from_value(summary["waiting_for"].clone()).ok(),
+            waiting_for: serde_json::from_value(wait).ok(),
             goal: goal(run),
         }
     }
@@ -116,7 +113,7 @@ pub(super) fn list(rows: &[Row]) -> String {
             format!("{done}/{all}"),
             seconds(row.created_at),
             took(row.created_at, row.completed_at),
-            one_line(&wait.unwrap_or_default(), WAIT_CHARS),
+            one_line(&wait.unwrap_or_default(), waits::REASON_CHARS),
             one_line(&row.goal, CELL_CHARS),
         ]);
     }
@@ -130,6 +127,15 @@ fn unknown_outcomes(count: usize) -> String {
         0 => String::new(),
         count => format!(", {} unknown", crate::output::counted(count, "outcome")),
     }
+}
+
+/// When the unknown outcomes of a run were checked, who did it, and the comment.
+fn checked(run: &Run) -> Option<String> {
+    let check = run.outcomes_checked.as_deref()?;
+    let mut text = check.at.to_string();
+    text.extend(check.by.iter().flat_map(|by| [" by ", &**by]));
+    text.extend(check.comment.iter().flat_map(|note| [": ", note.as_str()]));
+    Some(one_line(&text, usize::MAX))
 }
 
 fn took(created_at: Timestamp, completed_at: Option<Timestamp>) -> String {
@@ -151,7 +157,7 @@ pub(super) fn run(run: &Run) -> String {
         match name {
             _ if value.is_empty() => {}
             // Its end often has the cause, and what to do.
-            "error" => lines.push(text),
+            "error" | "checked" => lines.push(text),
             _ => lines.push(fitted(&text)),
         }
     };
@@ -196,6 +202,7 @@ pub(super) fn run(run: &Run) -> String {
     );
     line("spent", spending::spent(run, None).unwrap_or_default());
     line("events", run.seq.to_string());
+    line("checked", checked(run).unwrap_or_default());
     line(
         "error",
         one_line(run.error.as_deref().unwrap_or_default(), usize::MAX),
@@ -364,8 +371,8 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
 fn outcome(run: &Run, index: StepIndex, step: &Step, state: &StepState) -> String {
     match (run.output(index), &state.error) {
         (Some(output), _) => payload(output),
-        (None, _) if state.held_up.is_some() => waiting::reason(run, index).unwrap_or_default(),
         (None, Some(error)) => error.message.to_string(),
+        (None, None) if state.held_up.is_some() => waiting::reason(run, index).unwrap_or_default(),
         (None, None) if state.status == StepStatus::Waiting => {
             let child = run.child(index).map(|child| format!("child run {child}"));
             let question = state.question.as_deref().map(str::to_owned);

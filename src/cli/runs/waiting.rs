@@ -14,6 +14,7 @@ use crane_core::{Run, RunId, RunStatus, StepIndex, StepStatus};
 
 use crate::cli::remote::Remote;
 use crate::cli::watch;
+use crate::live::callee;
 use crate::output::{self, one_line};
 
 /// Most waiting steps inside of groups and loops that are asked for: one page.
@@ -40,12 +41,13 @@ pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
     }
     for step in steps {
         if let Some(wait) = step.waiting_for
-            && let Some(kind) = WaitKind::ALL
-                .into_iter()
-                .find(|kind| kind.as_str() == wait.kind)
+            && let Ok(kind) = wait.kind.parse::<WaitKind>()
             && let Some(index) = run.find(&step.id).filter(|index| calls.contains(index))
         {
             run.show_waiting(index, kind);
+            if let Some(at) = wait.next_call_at {
+                run.show_next_call(index, at);
+            }
         }
     }
     Ok(())
@@ -58,12 +60,19 @@ pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
     let meaning = match kind {
         WaitKind::NoWorker => ": no worker serves its tool",
         WaitKind::Breaker => ": the breaker of its tool is open",
-        WaitKind::Rate => ": its tool is at its rate limit",
+        WaitKind::Rate => return Some(rate(run, step)),
         WaitKind::AllBusy if is_http => ": its host has no free slot",
         WaitKind::AllBusy => ": its tool has no free slot",
         _ => "",
     };
     Some(format!("{}{meaning}", kind.as_str()))
+}
+
+/// Whose rate a call waits for, and until when.
+fn rate(run: &Run, step: StepIndex) -> String {
+    let next = run.next_call_at(step).map(output::seconds);
+    let next = next.map_or_else(String::new, |at| format!(", next call at {at}"));
+    format!("rate: {} is at its limit{next}", callee(run, step))
 }
 
 /// The first time at which a step gives up waiting for its tool.
@@ -114,7 +123,7 @@ pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let errors = watch::steps(run).filter_map(|step| {
         let state = run.step(step)?;
-        let waits = state.status == StepStatus::Waiting && state.held_up.is_none();
+        let waits = state.status == StepStatus::Waiting;
         let error = state.error.as_ref().filter(|_| waits)?;
         let (address, message) = (run.address(step)?, one_line(&error.message, usize::MAX));
         let is_new = !table.contains(&message) && seen.insert(message.clone());

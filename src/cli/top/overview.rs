@@ -1,4 +1,4 @@
-//! The requests of `crane top`. None is repeated: the screen shows its error, and is refreshed soon.
+//! The requests of `crane top`. Each has a short timeout: the screen shows its error, and is refreshed soon.
 
 use std::time::Duration;
 
@@ -97,11 +97,7 @@ impl Overview {
             trouble: Vec::new(),
             runs: runs.into_iter().rev().chain(failed).collect(),
             stats: get(client, "/stats?window=1m&step=1s").await?,
-            cluster: match get(client, "/cluster?reports=true").await {
-                Ok(cluster) => cluster,
-                // During an upgrade, the node may not know the parameter.
-                Err(_) => get(client, "/cluster").await?,
-            },
+            cluster: in_time(client, Box::pin(client.cluster_with_reports())).await?,
             tools: get(client, "/tools").await?,
             supervision: get(client, "/supervision").await?,
         })
@@ -153,16 +149,22 @@ async fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, Stri
     serde_json::from_slice(&body).map_err(|error| format!("invalid response to {path}: {error}"))
 }
 
+async fn in_time<T>(
+    client: &Client,
+    call: impl Future<Output = Result<T, crane_client::Error>>,
+) -> Result<T, String> {
+    tokio::time::timeout(TIMEOUT, call)
+        .await
+        .map_err(|_| format!("{} does not respond", client.server()))?
+        .map_err(|error| error.to_string())
+}
+
 async fn request(
     client: &Client,
     method: Method,
     path: &str,
 ) -> Result<(HeaderMap, Vec<u8>), String> {
-    let (status, headers, body) =
-        tokio::time::timeout(TIMEOUT, client.relay(method, path, None, None))
-            .await
-            .map_err(|_| format!("{} does not respond", client.server()))?
-            .map_err(|error| error.to_string())?;
+    let (status, headers, body) = in_time(client, client.relay(method, path, None, None)).await?;
     if status.is_success() {
         return Ok((headers, body));
     }

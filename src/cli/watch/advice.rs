@@ -49,7 +49,7 @@ pub(super) fn print(run: &Run, option: &str) {
 /// With `can_retry`, it leaves out those that the advice for a retry names.
 pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
     let named: Vec<Address> = run.unanswered().filter(|_| can_retry).collect();
-    let warnings = run.unknown_calls().filter_map(|step| {
+    let warnings = run.unchecked_calls().filter_map(|step| {
         let address = run.address(step).filter(|step| !named.contains(step))?;
         let tool = output::one_line(run.tool(step)?.as_str(), usize::MAX);
         Some(format!(

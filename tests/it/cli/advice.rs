@@ -69,6 +69,35 @@ fn warns_of_an_unknown_outcome_when_the_run_completes() {
 }
 
 #[test]
+fn stops_listing_an_unknown_outcome_when_it_is_checked() {
+    let home = Home::new();
+    home.file(
+        "p.yaml",
+        "steps: [{id: pay, tool: sleep, input: {milliseconds: 600000}, timeout: 1s,
+  delivery: at_most_once, on_error: continue}]",
+    );
+    let node = Serving::start(&home);
+    // On a data directory, each command is a restart.
+    for place in [
+        "--data here".to_owned(),
+        format!("--server http://{}", node.address),
+    ] {
+        let crane = |line: &str| home.crane(&format!("{line} {place}"));
+        assert_notes(&crane("run p.yaml"), 0, "crane runs mark-checked");
+        assert_ne!(crane("runs list --unknown-outcomes -o ids").stdout, "");
+        let marked = crane("runs mark-checked last --comment refunded");
+        assert!(marked.stdout.contains("marked as checked"), "{marked:?}");
+        let again = crane("runs mark-checked last --comment other");
+        assert_notes(&again, 0, "this comment is not saved");
+        assert_eq!(crane("runs list --unknown-outcomes -o ids").stdout, "");
+        assert!(!crane("runs list").stdout.contains("unknown"));
+        let shown = crane("runs show last");
+        assert!(shown.stdout.contains(": refunded\n"), "{shown:?}");
+        assert!(!shown.stderr.contains("warning"), "{shown:?}");
+    }
+}
+
+#[test]
 fn offers_to_ask_again_when_a_step_was_rejected() {
     let home = Home::new();
     let node = Serving::start(&home);

@@ -252,3 +252,29 @@ fn names_and_finds_the_host_when_a_call_hangs() {
     assert_eq!(found(&format!("//{host}/")).trim(), id);
     assert_eq!(found(&format!("{}/", &host[..host.len() - 1])), "");
 }
+
+#[test]
+fn selects_a_retry_by_its_breaker_and_shows_the_host() {
+    let home = Home::new();
+    let node = Serving::start(&home);
+    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
+    let retry = json!({"max_attempts": 2, "initial": "24h", "max": "24h"});
+    let input = json!({"method": "GET", "url": "http://127.0.0.1:1/"});
+    let step = json!({"id": "a", "tool": "http", "input": input, "retry": retry});
+    let id = submit(&node, &json!({"steps": [step]}), "waiting");
+    let check = |kind: &str| {
+        for command in ["runs list", "runs bulk cancel --preview"] {
+            let shown = crane(&format!("{command} --waiting-for {kind}")).stdout;
+            let cell = format!("{kind}: 127.0.0.1:1");
+            assert!(shown.contains(&id) && shown.contains(&cell), "{shown}");
+        }
+        let wait = node.get(&format!("/runs/{id}")).json()["waiting_for"].clone();
+        assert!(wait["until"].is_string(), "{wait}");
+        assert!(wait["gives_up_at"].is_null(), "{wait}");
+    };
+    check("retry");
+    assert_eq!(crane("tools open http").code, Some(0));
+    check("breaker");
+    assert_eq!(crane("tools reset http").code, Some(0));
+    check("retry");
+}

@@ -49,6 +49,13 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ),
     ("GET", "/waits", "/waits", "", 200),
     ("POST", "/runs/{id}/undo", "/runs/ID/undo", "", 409),
+    (
+        "POST",
+        "/runs/{id}/mark-checked",
+        "/runs/ID/mark-checked",
+        "",
+        409,
+    ),
     ("POST", "/runs/{id}/pause", "/runs/LIVE/pause", "", 202),
     ("POST", "/runs/{id}/resume", "/runs/LIVE/resume", "", 202),
     (

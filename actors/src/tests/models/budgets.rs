@@ -96,7 +96,9 @@ async fn broken_and_cancelled_calls_cost_and_refused_ones_do_not() {
             .result
             .unwrap_err();
     }
-    assert_eq!(Rig::on_day(&store, 0).await.answered(ACME).await, 6);
+    let restarted = Rig::on_day(&store, 0).await;
+    restarted.runtime.reset_model("m").unwrap();
+    assert_eq!(restarted.answered(ACME).await, 6);
 }
 
 #[tokio::test(start_paused = true)]

@@ -57,7 +57,7 @@ impl Run {
         };
         if let Some(error) = self.stopped_before_request(step, &outcome) {
             decision.note(self.about(step, Event::ModelSettled(Box::default())));
-            return Some(Outcome::Refused(error));
+            return Some(Outcome::Withdrawn(error));
         }
         let task = match self.task(self.agent_of(step).unwrap_or(step)) {
             Ok(task) => task,
@@ -113,11 +113,8 @@ impl Run {
     /// does not move on to another one.
     fn stopped_before_request(&self, step: StepIndex, outcome: &Outcome) -> Option<ToolError> {
         match outcome {
-            // A refusal by the gate of the model has a pause.
-            Outcome::Refused(error) if error.retry_after.unwrap_or_default().is_zero() => {
-                Some(error.clone())
-            }
-            Outcome::Interrupted if self.has_not_begun(step) => Some(ToolError::new(
+            Outcome::Withdrawn(error) => Some(error.clone()),
+            Outcome::Interrupted if self.is_in_tool_queue(step) => Some(ToolError::new(
                 ErrorKind::Unavailable,
                 "the model was not called before the node stopped",
             )),

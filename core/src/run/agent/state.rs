@@ -161,7 +161,7 @@ impl Run {
             self.settle_call(
                 step,
                 &Settlement {
-                    is_billed: !self.has_not_begun(step),
+                    is_billed: !self.is_in_tool_queue(step),
                     ..Settlement::default()
                 },
                 at,

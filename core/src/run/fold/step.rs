@@ -93,6 +93,7 @@ impl Run {
     pub(in crate::run) fn change(&mut self, step: StepIndex, change: impl FnOnce(&mut StepState)) {
         if let Some(state) = self.steps.get_mut(step.position()) {
             change(state);
+            self.had_unanswered |= state.has_ended_unanswered();
         }
     }
 

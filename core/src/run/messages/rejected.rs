@@ -40,6 +40,12 @@ pub enum Rejected {
     /// The run has no undo to repeat.
     #[error("the run has nothing left to undo")]
     NothingToUndo,
+    /// The run has no call whose outcome is unknown.
+    #[error("the run has no unknown outcome to mark as checked")]
+    NothingToCheck,
+    /// The run can still get more calls whose outcome is unknown.
+    #[error("the run has not ended; mark it as checked after its end")]
+    CheckBeforeEnd,
     /// No step has this address.
     #[error("the run has no step {0:?}")]
     NoSuchStep(String),

@@ -76,7 +76,8 @@ pub(super) fn outcome(number: u8) -> Outcome {
         9 => failed(InvalidInput),
         10 => failed(Panic),
         11 => Outcome::Interrupted,
-        12 => Outcome::Refused(ToolError::new(Unavailable, "cut off")),
+        12 if number % 28 == 12 => Outcome::Refused(ToolError::new(Unavailable, "cut off")),
+        12 => Outcome::Withdrawn(ToolError::new(Unavailable, "the node stops")),
         _ => Outcome::Aborted,
     }
 }

@@ -12,6 +12,7 @@ impl Bench {
             step,
             attempt: self.run.last_attempt(step),
             kind: WaitKind::AllBusy,
+            next_call_at: None,
         }
     }
 

@@ -34,7 +34,7 @@ pub struct Search {
     #[serde(default)]
     pub paused: Option<bool>,
     /// Kinds of waits, of which its summary shows one. [`Search::matches`] ignores them: only the owner of a run
-    /// knows why its tasks wait now, so the router checks the owner's summary.
+    /// knows why its calls wait now, so the router checks the owner's summary.
     #[serde(skip)]
     pub waiting_for: Vec<WaitKind>,
     /// Whether it has calls with an unknown outcome. [`Search::matches`] ignores it, as an older node would: the router

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use serde::Serialize;
 
 use super::super::{Hold, ModelUse, Run, RunStatus, Spent, StepState, StepStatus, hide};
+use super::origin::http_origin;
 use crate::budget::Budget;
 use crate::event::WaitKind;
 use crate::ids::{Address, Attempt, PartIndex, RunId, StepIndex, ToolName};
@@ -60,9 +61,30 @@ pub struct Waiting<'a> {
     text: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tool: Option<&'a ToolName>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    model: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    origin: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_call_at: Option<Timestamp>,
 }
 
 impl Waiting<'_> {
+    /// A wait of the run itself.
+    fn of_run(kind: WaitKind, since: Timestamp) -> Self {
+        Self {
+            kind,
+            since,
+            until: None,
+            gives_up_at: None,
+            text: None,
+            tool: None,
+            model: None,
+            origin: None,
+            next_call_at: None,
+        }
+    }
+
     /// The same with only the beginning of a long question, which may quote a payload.
     pub(super) fn brief(mut self) -> Self {
         if let Some(text) = &mut self.text
@@ -233,34 +255,26 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         gives_up_at: run.gives_up_at(step),
         text: state.question.as_deref().map(Cow::from),
         tool: run.tool(step),
+        model: run.model_use(step).map(|used| &*used.model),
+        origin: http_origin(run, step),
+        next_call_at: run.next_call_at(step),
     })
 }
 
 /// What the run waits for: the question that was asked first, else what ends first.
-pub(super) fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
+pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
     if let Some(claim) = run.queued_for().filter(|_| !run.is_paused()) {
+        let since = run.reopened_at.unwrap_or(run.created_at);
         return Some(Waiting {
-            kind: WaitKind::Concurrency,
-            since: run.reopened_at.unwrap_or(run.created_at),
-            until: None,
-            gives_up_at: None,
             text: Some(Cow::from(&*claim.key)),
-            tool: None,
+            ..Waiting::of_run(WaitKind::Concurrency, since)
         });
     }
     if status != RunStatus::Waiting {
         return None;
     }
-    let of_run = |kind, since| Waiting {
-        kind,
-        since,
-        until: None,
-        gives_up_at: None,
-        text: None,
-        tool: None,
-    };
     if let Some(since) = run.paused_at {
-        return Some(of_run(WaitKind::Paused, since));
+        return Some(Waiting::of_run(WaitKind::Paused, since));
     }
     let waiting = run.steps_that_are(StepStatus::Waiting);
     let first = waiting.min_by_key(|(_, state): &(StepIndex, &StepState)| {
@@ -273,7 +287,7 @@ pub(super) fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>>
         None => run
             .children
             .are_open()
-            .then(|| of_run(WaitKind::Child, run.created_at)),
+            .then(|| Waiting::of_run(WaitKind::Child, run.created_at)),
     }
 }
 

@@ -92,7 +92,7 @@ pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> Summa
             run.steps.iter().take(own).map(|step| step.status),
         )),
         retrying: retrying(run),
-        unknown_outcome_count: Some(run.unknown_calls().count()).filter(|count| *count > 0),
+        unknown_outcome_count: Some(run.unchecked_calls().count()).filter(|count| *count > 0),
         waiting_for: run_waits_for(run, status).map(Waiting::brief),
         error: run.error.as_deref(),
         parent: run.parent().map(|order| order.parent),

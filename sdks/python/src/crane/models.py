@@ -97,6 +97,20 @@ class OpenWait(BaseModel):
     text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
 
 
+class OutcomeCheck(BaseModel):
+    """
+    The record that a person has checked all unknown outcomes of an ended run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    at: Annotated[AwareDatetime, Field(description="When it was recorded.")]
+    by: Annotated[str | None, Field(description="The name of the person or token, if there is one.")] = None
+    comment: Annotated[str | None, Field(description="What the person has found.")] = None
+
+
 class PartCounts(BaseModel):
     """
     The items or turns of a step by how far they are.
@@ -213,6 +227,14 @@ class Waiting(BaseModel):
         Field(description="When a step that waits for its tool fails if the tool still refuses it."),
     ] = None
     kind: Annotated[str, Field(description="The kind, such as `approval`. Later versions may add kinds.")]
+    model: Annotated[str | None, Field(description="The model of the step's last attempt.")] = None
+    next_call_at: Annotated[
+        AwareDatetime | None,
+        Field(
+            description="When the rate that the call waits for allows the next call. Calls that have waited longer go first."
+        ),
+    ] = None
+    origin: Annotated[str | None, Field(description="Scheme, host and port of an `http` call.")] = None
     since: Annotated[AwareDatetime, Field(description="Since when.")]
     text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
     tool: Annotated[str | None, Field(description="The tool that is to be called.")] = None
@@ -407,7 +429,7 @@ class RunSummary(BaseModel):
     unknown_outcome_count: Annotated[
         int | None,
         Field(
-            description="The number of calls whose outcome is unknown, if there are any. A completed run can have some.",
+            description="The number of calls whose outcome is unknown, unless they are marked as checked. A completed run can have some.",
             ge=0,
         ),
     ] = None
@@ -459,6 +481,7 @@ class Run(BaseModel):
     input: Annotated[dict[str, Any], Field(description="The plan's own input, with that of the request over it.")]
     labels: Annotated[dict[str, str], Field(description="Its labels.")]
     node: Annotated[str, Field(description="The node that owns it.")]
+    outcomes_checked: OutcomeCheck | None = None
     parent: Annotated[str | None, Field(description="The run that has started it, if it is a child run.")] = None
     plan: RunPlan | None = None
     prompt: Annotated[str | None, Field(description="The goal in words; null for a plan.")] = None

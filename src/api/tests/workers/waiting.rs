@@ -73,21 +73,21 @@ async fn waits_for_places_rate_and_breaker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn has_tasks_while_they_wait_or_are_held() {
+async fn needs_its_owner_while_tasks_wait_or_are_held() {
     let shop = Shop::open(json!({})).await;
     let id = shop.start(json!({})).await;
-    let has_tasks = async || {
+    let needs_owner = async || {
         let runtime = shop.api.node.runtime();
         let run = runtime.load(id.parse().unwrap()).await.unwrap();
-        runtime.has_tasks(&run.unwrap())
+        runtime.needs_owner(&run.unwrap())
     };
     shop.until(&id, "step_waiting").await;
-    assert!(has_tasks().await);
+    assert!(needs_owner().await);
     let task = shop.take("s").await;
-    assert!(has_tasks().await);
+    assert!(needs_owner().await);
     assert!(shop.complete(&task).await);
     shop.until(&id, "run_completed").await;
-    assert!(!has_tasks().await);
+    assert!(!needs_owner().await);
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,8 +8,6 @@ use crate::cli::waits;
 use crate::node::Node;
 use crate::output::{COLORS, Table, one_line};
 
-/// Longest description of a wait, in characters.
-const WAIT_CHARS: usize = 40;
 /// Longest goal, in characters.
 const GOAL_CHARS: usize = 100;
 
@@ -60,7 +58,7 @@ fn row(id: RunId, run: Option<RunSummary>) -> Row {
     [
         id.to_string(),
         COLORS.run(run.status),
-        one_line(wait.as_deref().unwrap_or("-"), WAIT_CHARS),
+        one_line(wait.as_deref().unwrap_or("-"), waits::REASON_CHARS),
         one_line(&run.goal, GOAL_CHARS),
     ]
 }

@@ -39,7 +39,7 @@ fn starts_over_for_free_after_any_number_of_crashes() {
 #[test]
 fn starts_over_for_free_when_its_node_stops() {
     let closing = ToolError::new(ErrorKind::Unavailable, "the node stops");
-    for outcome in [Outcome::Refused(closing), Outcome::Interrupted] {
+    for outcome in [Outcome::Withdrawn(closing), Outcome::Interrupted] {
         let mut bench = waiting();
         let turn = bench.end_call("a", outcome);
         assert_starts_over(&bench, &turn);

@@ -1,0 +1,88 @@
+//! Adds to a loaded run what only its owner knows of its waits: the board of tasks, breakers and rates.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crane_core::event::WaitKind;
+use crane_core::{Run, StepIndex, StepStatus, ToolName};
+
+use super::Runtime;
+use crate::tools::entry::ToolEntry;
+use crate::tools::gates::{Holdup, Holdups};
+
+impl Runtime {
+    /// Shows the calls that wait for their tools as waiting. Of tasks, the board may know more than the journal.
+    pub(super) fn with_waiting_calls(&self, mut run: Run) -> Run {
+        if self.services.board.is_used() {
+            let now = self.services.clock.now();
+            self.services.board.lock().show(&mut run, now);
+        }
+        run.show_queued();
+        // Each node has its own gates.
+        if run.gated_calls().next().is_some() && self.holds(run.id.shard()) {
+            for (step, kind, holdup) in self.gated_holdups(&run) {
+                if kind == WaitKind::Rate {
+                    if let Some(at) = holdup.next_call_at {
+                        run.show_next_call(step, at);
+                    }
+                } else if holdup.is_tripped {
+                    run.show_behind_breaker(step);
+                }
+            }
+        }
+        run
+    }
+
+    /// The gated calls of a run, each with its wait and with what holds it up. Looks once at each tool and model.
+    fn gated_holdups(&self, run: &Run) -> Vec<(StepIndex, WaitKind, Holdup)> {
+        let mut seen = HashMap::new();
+        let calls = run.gated_calls().filter_map(|(step, kind)| {
+            let tool = run.tool(step)?;
+            let model = run.model_use(step).map(|used| &*used.model);
+            let known = seen.entry((tool, model));
+            let known = known.or_insert_with(|| self.holdups_of(tool, model));
+            let (entry, holdups) = known.as_ref()?;
+            if holdups.endpoints.is_empty() {
+                return Some((step, kind, holdups.others));
+            }
+            let input = run.step(step)?.input.as_ref()?.to_value();
+            let endpoint = entry.tool().endpoint(&input)?;
+            Some((step, kind, *holdups.endpoints.get(endpoint.as_str())?))
+        });
+        calls.collect()
+    }
+
+    /// The entry of a tool, or of the model that it has called, and what holds up its calls.
+    fn holdups_of(
+        &self,
+        tool: &ToolName,
+        model: Option<&str>,
+    ) -> Option<(Arc<ToolEntry>, Holdups)> {
+        let entry = if let Some(model) = model {
+            self.services.tools.model(model)?.gate.clone()
+        } else if let Some(declared) = self.services.board.tool(tool) {
+            declared.entry.clone()
+        } else {
+            self.services.tools.get(tool.as_str())?
+        };
+        let holdups = entry.gated().gates.holdups(self.services.clock.now());
+        Some((entry, holdups))
+    }
+
+    /// Whether only the owner of a run knows how its calls stand now: they are tasks of workers, or wait for a rate or
+    /// for their next attempt.
+    pub fn needs_owner(&self, run: &Run) -> bool {
+        let is_task = |step: StepIndex| {
+            let tool = run.tool(step);
+            tool.is_some_and(|tool| self.services.board.tool(tool).is_some())
+        };
+        let mut steps = run.steps.iter().enumerate();
+        !run.status().is_ended()
+            && (run.gated_calls().next().is_some()
+                || steps.any(|(position, state)| match state.status {
+                    _ if state.is_in_tool_queue => false,
+                    StepStatus::Running => is_task(StepIndex::from_position(position)),
+                    _ => state.held_up.is_some(),
+                }))
+    }
+}

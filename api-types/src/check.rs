@@ -1,0 +1,27 @@
+//! Marking the unknown outcomes of a run as checked.
+
+use crane_core::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A request to mark the unknown outcomes of a run as checked.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewOutcomeCheck {
+    /// What the person has found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 1000)]
+    pub comment: Option<String>,
+}
+
+/// The record that a person has checked all unknown outcomes of an ended run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OutcomeCheck {
+    /// The name of the person or token, if there is one.
+    pub by: Option<String>,
+    /// When it was recorded.
+    #[schema(value_type = String, format = DateTime)]
+    pub at: Timestamp,
+    /// What the person has found.
+    pub comment: Option<String>,
+}

@@ -1,0 +1,43 @@
+//! `POST /runs/{id}/mark-checked`. It changes no event of the run, so every node handles it without the run's owner.
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use crane_api_types::{NewOutcomeCheck, Run};
+use crane_router::RouteError;
+
+use super::change::about;
+use crate::api::answer::{self, Named};
+use crate::api::body;
+use crate::api::error::ApiError;
+use crate::api::state::Api;
+use crate::token::Caller;
+
+/// Marks the unknown outcomes of an ended run as checked, so that `unknown_outcomes=true` no longer lists it.
+///
+/// Status, result and events stay the same. The first mark counts, and a repeat returns it. It holds for all such
+/// calls of the run, until the run is opened again.
+#[utoipa::path(
+    post, path = "/runs/{id}/mark-checked", tag = "runs", operation_id = "mark_run_checked",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    request_body(content = Option<NewOutcomeCheck>, content_type = "application/json"),
+    responses(
+        (status = OK, body = Run, description = "The mark is saved, as outcomes_checked"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, or has no unknown outcome"),
+    ),
+)]
+pub(super) async fn post_mark_checked(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(id): Named,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let given: NewOutcomeCheck = body::read_options(request, api.limits.request_bytes).await?;
+    let runtime = api.node.runtime();
+    let run = Box::pin(runtime.mark_checked(id, given.comment, caller.name))
+        .await
+        .map_err(|error| about(id, RouteError::from(error).into()))?;
+    let run = Box::pin(api.node.router().render(run)).await?;
+    Ok(answer::respond(StatusCode::OK, run))
+}

@@ -1,0 +1,72 @@
+//! Marking unknown outcomes as checked, through the node that owns nothing.
+
+use serde_json::{Value, json};
+
+use super::super::{Bench, sleeper};
+use super::Pair;
+
+/// A run whose step `pay` ends with an unknown outcome.
+fn payment(on_error: &str) -> Value {
+    json!({ "plan": { "steps": [
+        { "id": "pay", "tool": "sleep", "input": { "milliseconds": 600_000 }, "timeout": "1s",
+          "delivery": "at_most_once", "on_error": on_error },
+    ] } })
+}
+
+fn path(run: &Value, rest: &str) -> String {
+    format!("/runs/{}{rest}", run["run_id"].as_str().unwrap())
+}
+
+async fn unchecked(bench: &Bench) -> usize {
+    let listed = bench.get("/runs?unknown_outcomes=true").await.json();
+    listed.as_array().unwrap().len()
+}
+
+#[tokio::test]
+async fn keeps_the_first_check_and_changes_nothing_else() {
+    let pair = Pair::new().await;
+    let run = pair.a.ended(&payment("continue")).await;
+    assert_eq!(run["status"], "completed", "{run}");
+    let mut expected = pair.a.get(&path(&run, "")).await.json();
+    assert_eq!(unchecked(&pair.b).await, 1);
+
+    let mark = path(&run, "/mark-checked");
+    let long = json!({ "comment": "x".repeat(1_001) });
+    pair.a.post(&mark, &long).await.invalid();
+    let first = pair.a.post(&mark, &json!({ "comment": "paid" })).await;
+    assert_eq!(first.status, 200, "{first:?}");
+    expected["outcomes_checked"] = first.json()["outcomes_checked"].clone();
+    assert_eq!(expected["outcomes_checked"]["comment"], "paid");
+    for bench in [&pair.a, &pair.b] {
+        assert_eq!(unchecked(bench).await, 0);
+        let again = bench.post(&mark, &json!({ "comment": "lost" })).await;
+        assert_eq!(again.json(), expected);
+    }
+}
+
+#[tokio::test]
+async fn needs_a_new_check_after_a_retry() {
+    let pair = Pair::new().await;
+    let run = pair.a.ended(&payment("fail")).await;
+    pair.a.post(&path(&run, "/mark-checked"), &json!({})).await;
+    assert_eq!(unchecked(&pair.a).await, 0);
+
+    let retry = path(&run, "/retry");
+    let unnamed = pair.a.post(&retry, &json!({})).await;
+    unnamed.refused(409, "conflict");
+    pair.a.post(&retry, &json!({ "repeat": ["pay"] })).await;
+    let id = run["run_id"].as_str().unwrap().parse().unwrap();
+    pair.b.api.node.runtime().ended(id).await.unwrap();
+    assert_eq!(unchecked(&pair.a).await, 1);
+}
+
+#[tokio::test]
+async fn refuses_a_check_when_there_is_nothing_to_check() {
+    let pair = Pair::new().await;
+    let ended = pair.a.ended(&json!({ "prompt": "calculate 1" })).await;
+    let running = pair.a.post("/runs", &sleeper()).await.json();
+    for run in [ended, running] {
+        let refused = pair.a.post(&path(&run, "/mark-checked"), &json!({})).await;
+        refused.refused(409, "conflict");
+    }
+}
