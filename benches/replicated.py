@@ -67,7 +67,9 @@ def bench(program):
     """The figures of five seconds of full load on the first node."""
     command = [program, "bench", "--server", f"http://127.0.0.1:{API}", "--concurrency", "192"]
     command += ["--duration", f"{scaled(5000)}ms"]
-    return json.loads(subprocess.run([*command, "-o", "json"], capture_output=True, check=False).stdout)
+    figures = json.loads(subprocess.run([*command, "-o", "json"], capture_output=True, check=False).stdout)
+    assert not figures["errors"], figures
+    return figures
 
 
 def one(program):
@@ -102,13 +104,13 @@ def join(program, gib):
                 begun, during = time.monotonic(), []
                 while not is_ready(1) and second.poll() is None:
                     during.append(bench(program))
+                assert second.poll() is None, "the second node has exited"
                 seconds, copied = time.monotonic() - begun, metric(1, "crane_replication_copy_bytes_total")
     return {
         "seconds_to_ready": round(seconds),
         "copied_gib": round(copied / 2**30, 1),
         "p99_ms_before": [round(window["p99_ms"]) for window in before],
         "p99_ms_during": [round(window["p99_ms"]) for window in during],
-        "errors": sum(window["errors"] for window in before + during),
     }
 
 

@@ -21,14 +21,15 @@ EXCEPTIONS = {
     for command, instead in group["instead"].items()
 }
 # The benchmarks and the selections of tests, which measurements.py runs.
-MEASUREMENT = re.compile(r"(\w+=\S* )*(cargo bench|cargo test .*--test |make bench|(python3 )?benches/\S+( |\.py$))")
+MEASUREMENT = re.compile(r"(\w+=\S* )*(cargo (bench|quick)|cargo test .*--test |make (bench|verify)|(python3 )?benches/\S+( |\.py$))")
 # `bash -e` ignores a failure on the left of `&&`.
 MUST_SUCCEED = "\ntest $? = 0"
+BLOCK = re.compile(r"(?ms)^ *```(\w*)\n(.*?)^ *```")
 
 
 def blocks(text):
     """Returns the language and the text of each block."""
-    return re.findall(r"(?ms)^ *```(\w*)\n(.*?)^ *```", text)
+    return BLOCK.findall(text)
 
 
 def find(page, text):

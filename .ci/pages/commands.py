@@ -1,6 +1,6 @@
-"""Runs the shell blocks of each page in order, in a new directory with the examples and a network of its own.
+"""Runs the shell and SQL blocks of each page in order, in a new directory with the examples and its own network.
 
-* Every command must succeed. `# prints: TEXT` behind one is part of its output.
+* Every command must succeed. `# prints: TEXT` behind one is part of its output. A query must return rows.
 * A block whose first line is a file's name in a comment is saved.
 * A command that serves runs in the background, until another command needs a node of its own.
 * What a page takes for granted is in setup.bash. `ID` is a new run from there.
@@ -22,7 +22,7 @@ from pathlib import Path
 
 from blocks import EXCEPTIONS, HERE, MEASUREMENT, MUST_SUCCEED, ROOT, blocks, commands, find, without_comment
 
-NOT_HERE = re.compile(r"(\w+=\S* )*(cargo|docker|systemctl|sudo|packaging|benches|make)\b")
+NOT_HERE = re.compile(r"(\w+=\S* )*(cargo|docker|systemctl|journalctl|sudo|packaging|benches|make)\b")
 TAKEN = {
     find(page, text)
     for script in HERE.parent.iterdir()
@@ -35,8 +35,12 @@ TAKEN_COMMANDS = {without_comment(command) for block in TAKEN for command in com
 def adapt(command):
     """Returns the lines that run one command."""
     bare = without_comment(command)
-    if re.match(r"crane serve|python3 examples/support/start.py", bare):
+    if bare.startswith("crane serve"):
         return f"serve {bare.removesuffix('&')}"
+    if bare.startswith("python3 examples/support/start.py"):
+        return f"support_desk {bare}"
+    if bare.startswith("mdbook serve"):
+        return f"book {bare}"
     if bare.startswith("crane work "):
         return f"work {bare}"
     if bare.startswith("crane run --work"):
@@ -68,6 +72,9 @@ def script(page, text):
             yield None, f"save {name[1]} {shlex.quote(block)}"
         elif kind in ("sh", "bash"):
             yield from (decide(command, block in taken) for command in commands(block))
+        elif kind == "sql":
+            statements = filter(None, map(str.strip, block.split(";\n")))
+            yield from (("run", f"sql {shlex.quote(statement)}") for statement in statements)
 
 
 def summary(counts):

@@ -14,8 +14,8 @@ from blocks import EXCEPTIONS, MEASUREMENT, ROOT, blocks, commands, without_comm
 
 PAGES = ["README.md", "docs/*.md", "examples/*/README.md", "sdks/README.md", "sdks/*/README.md"]
 CLUSTER_TESTS = re.compile(r"(?<=--test cluster )\w+")
-# A filter that selects nothing is no error for Cargo.
-NO_TESTS = "running 0 tests"
+# A filter that selects nothing is no error for Cargo and Criterion. So these commands must print a result.
+RESULTS = {r"cargo (test|quick)": r"test result: ok\. [1-9]", r"--bench micro|make bench": r"(?m)^Success$"}
 
 
 def named():
@@ -45,14 +45,15 @@ def run(command):
     ended = subprocess.run(
         [*prefix, "bash", "-euc", script], cwd=ROOT, input="", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     )
-    if ended.returncode or NO_TESTS in ended.stdout:
+    wanted = [result for kind, result in RESULTS.items() if re.search(kind, command)]
+    if ended.returncode or not all(re.search(result, ended.stdout) for result in wanted):
         return False, f"FAILED with {ended.returncode}: {command}\n{ended.stdout[-4000:]}"
     return True, f"{time.monotonic() - began:4.0f}s {command}"
 
 
 def main(text=""):
-    for broken in ("cargo test --workspace --test it missing::", "cargo bench --bench scale -- missing"):
-        assert not run(broken)[0], f"not noticed: {broken}"
+    for broken in ("test --workspace --test it", "bench --bench scale --", "bench --bench micro --"):
+        assert not run(f"cargo {broken} missing")[0], f"not noticed: {broken}"
     chosen = [command for command in dict.fromkeys(named()) if text in command]
     assert chosen, f"no page has a benchmark with {text!r}"
     by_make = output("make --dry-run bench").splitlines() if "make bench" in chosen else []

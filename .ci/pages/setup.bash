@@ -21,7 +21,29 @@ serve() {
     "$@" &
     server=$!
     await curl "$url/api/v1/health/ready"
-    [[ $* != *start.py ]] || await curl "$url/api/v1/plans/report"
+}
+
+# Starts the support desk, and approves its first ticket at its last node.
+support_desk() {
+    local port=8080 url=$url
+    serve "$@"
+    [[ $* != *--replicated* && $* != *--postgres* ]] || port=8082
+    for port in $(seq 8080 "$port"); do
+        url=http://127.0.0.1:$port
+        await curl "$url/api/v1/health/ready"
+    done
+    await find_waiting_run
+    crane runs approve "$ID" --server "$url"
+    await has_status completed
+}
+
+find_waiting_run() {
+    ID=$(crane waits --server "$url" --output json | jq -er '.. | .run_id? // empty')
+}
+
+book() {
+    "$@" &
+    await curl http://localhost:3000/plans.html
 }
 
 work() {
@@ -75,6 +97,38 @@ new_run() {
     esac
 }
 
+# Starts PostgreSQL, with the superuser postgres.
+postgres() {
+    # The server is killed with the page, so its files and its shared memory must end with the namespaces.
+    mount -t tmpfs tmpfs /dev/shm
+    unshare --ipc python -c 'import postgres, signal
+with postgres.database("/dev/shm", "postgres"): signal.pause()' &
+    disown
+    export PGHOST=127.0.0.1 PGUSER=postgres
+    await psql --command ''
+}
+
+# Runs a statement. A query runs as the page's user, on the store of a node with a completed and a failed run.
+sql() {
+    echo "$1"
+    if [[ $1 == CREATE* ]]; then
+        psql --command "$1"
+        return
+    fi
+    local store=postgres://crane@127.0.0.1/crane
+    if [[ -z $server ]]; then
+        serve env CRANE__STORE__URL="$store" crane serve
+        submit completed '{id: a, tool: echo}'
+        submit failed '{id: a, tool: calculator, input: {expression: 1 / 0}}'
+    fi
+    # The views are filled a moment after a run has ended.
+    local rows=
+    while [[ -z $rows ]]; do
+        rows=$(psql "$store" --no-align --tuples-only --command "$1")
+        sleep 0.1
+    done
+}
+
 # Starts the API server of Kubernetes. It validates and stores objects, but has no nodes that could run pods.
 kubernetes() {
     export KUBECONFIG=$PWD/kubeconfig KUBECACHEDIR=$PWD/cache
@@ -96,6 +150,12 @@ kubernetes() {
 
 case $1 in
     README.md) outside ;;
+    docs/README.md) cp -rs "$root/docs" . ;;
+    docs/postgresql.md) postgres ;;
+    examples/support/README.md)
+        postgres
+        psql --command 'CREATE ROLE crane LOGIN' --command 'CREATE DATABASE crane OWNER crane'
+        ;;
     docs/console.md)
         cp -r "$root/console" .
         ln -s "${node_modules:?}" .
@@ -103,6 +163,9 @@ case $1 in
     docs/deploying.md)
         cp -r "$root/docker" .
         kubernetes
+        # Controllers would create these.
+        kubectl create serviceaccount default
+        kubectl run crane-0 --image crane
         ;;
     docs/agents.md)
         with_model

@@ -20,7 +20,7 @@ HERE = Path(__file__).resolve().parent
 OTHERS = ["crane_postgres", "restate", "temporal", "dbos", "langgraph"]
 CAVEAT = """\
 **The table compares these setups on one small machine, not what the systems can do in production.**
-Setups with bold text are handicapped: do not compare their figures with Crane's."""
+Setups with bold text are handicapped: those systems can be much faster in other setups."""
 
 
 def measure(system, options):

@@ -11,7 +11,7 @@ from pathlib import Path
 
 
 @contextmanager
-def database(parent=None):
+def database(parent=None, superuser="crane"):
     """Starts a server on loopback with its data below `parent`, and yields its URL."""
     found = max(Path("/usr/lib/postgresql").glob("*/bin/pg_ctl"), default=shutil.which("pg_ctl"))
     if not found:
@@ -24,9 +24,9 @@ def database(parent=None):
         def control(*arguments):
             subprocess.run([found, "--silent", "-D", "data", *arguments], cwd=directory, user=user, env={}, check=True)
 
-        control("init", "-o", "-U crane -A trust -E UTF8 --no-locale --no-sync")
+        control("init", "-o", f"-U {superuser} -A trust -E UTF8 --no-locale --no-sync")
         control("start", "-l", "log", "-o", "-h 127.0.0.1 -k ''")
         try:
-            yield "postgresql://crane@127.0.0.1:5432/postgres"
+            yield f"postgresql://{superuser}@127.0.0.1:5432/postgres"
         finally:
             control("stop", "-m", "immediate")
