@@ -85,6 +85,7 @@ fn model(view: ModelView) -> LanguageModel {
         requests_per_minute: view.settings.requests_per_minute,
         tokens_per_minute: view.settings.tokens_per_minute,
         breaker: tool_view::breaker(&gate.breaker),
+        paused_until: gate.paused_until,
         running: gate.running,
         waiting: gate.waiting,
         last_error: gate

@@ -15,6 +15,10 @@ pub fn tool(view: &ToolView) -> Tool {
         .as_ref()
         .map(|(record, staffing)| (record, staffing))
         .unzip();
+    let hosts = view.endpoints.iter().map(|(_, host)| host);
+    let pauses = hosts
+        .chain([&view.own])
+        .filter_map(|host| host.paused_until);
     Tool {
         name: spec.name.to_string(),
         description: spec.description.clone(),
@@ -26,6 +30,7 @@ pub fn tool(view: &ToolView) -> Tool {
         concurrency: spec.concurrency,
         rate_limit: spec.rate_limit,
         breaker: breaker(&view.breaker),
+        paused_until: pauses.max(),
         running: view.running,
         waiting: view.waiting,
         last_error: last_error(view),
@@ -42,6 +47,7 @@ fn origin((name, view): &(Arc<str>, EndpointView)) -> Origin {
     Origin {
         origin: name.to_string(),
         breaker: breaker(&view.breaker),
+        paused_until: view.paused_until,
         running: view.running,
         waiting: view.waiting,
         last_error: view.last_error.as_ref().map(|error| failure(error, None)),

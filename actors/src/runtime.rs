@@ -10,6 +10,7 @@ mod models;
 mod observing;
 mod owning;
 mod plans;
+mod resetting;
 mod schedules;
 mod signal;
 mod submitting;

@@ -43,6 +43,9 @@ pub struct ForkPreview {
     pub uncertain: Vec<String>,
     /// Why the fork would fail, if that is known without a call.
     pub error: Option<String>,
+    /// The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_outcomes: Vec<String>,
 }
 
 impl From<crane_core::run::Preview> for ForkPreview {
@@ -52,6 +55,7 @@ impl From<crane_core::run::Preview> for ForkPreview {
             called,
             uncertain,
             error,
+            unknown_outcomes,
         }: crane_core::run::Preview,
     ) -> Self {
         Self {
@@ -59,6 +63,7 @@ impl From<crane_core::run::Preview> for ForkPreview {
             called,
             uncertain,
             error,
+            unknown_outcomes,
         }
     }
 }

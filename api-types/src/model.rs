@@ -1,5 +1,6 @@
 //! The language models of a node.
 
+use crane_core::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -30,6 +31,10 @@ pub struct LanguageModel {
     pub tokens_per_minute: Option<u64>,
     /// Its circuit breaker on this node.
     pub breaker: Breaker,
+    /// The end of the pause that its provider has asked this node for (429).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub paused_until: Option<Timestamp>,
     /// Calls in progress.
     pub running: usize,
     /// Calls that wait for a free place, the rate or the breaker.

@@ -33,6 +33,10 @@ pub struct Tool {
     pub rate_limit: Option<u32>,
     /// Its circuit breaker; of a tool with several hosts, the one that is in the worst state.
     pub breaker: Breaker,
+    /// The end of the pause that it has asked for (429); of a tool with several hosts, the latest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub paused_until: Option<Timestamp>,
     /// Calls in progress.
     #[serde(default)]
     pub running: usize,
@@ -69,6 +73,10 @@ pub struct Origin {
     pub origin: String,
     /// Its circuit breaker.
     pub breaker: Breaker,
+    /// The end of the pause that it has asked for (429).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub paused_until: Option<Timestamp>,
     /// Calls in progress.
     pub running: usize,
     /// Calls that wait for a free place, the rate or the breaker.

@@ -252,10 +252,10 @@ impl Client {
         self.read(&self.once(self.0.http.post(url)).await?.body)
     }
 
-    /// Marks the unknown outcomes of an ended run as checked. The first mark counts.
+    /// Marks the unknown outcomes of an ended run as checked. Another comment corrects the mark.
     ///
     /// # Errors
-    /// As [`Client::run`]; `conflict` for a run that has not ended, or has no unknown outcome.
+    /// As [`Client::run`]; `conflict` for a run that has not ended, has no unknown outcome, or has too many marks.
     pub async fn mark_checked(&self, id: RunId, comment: Option<String>) -> Result<Run, Error> {
         let url = self.route(&["runs", &id.to_string(), "mark-checked"]);
         let request = self.0.http.post(url).json(&NewOutcomeCheck { comment });

@@ -74,7 +74,7 @@ export function waiting({ kind, text, tool, model, origin, until, next_call_at: 
     child: "Waits for a child run",
     retry: "Waits for the next attempt",
     breaker: `Calls of ${name} are blocked`,
-    rate: `Waits for the rate limit of ${name}`,
+    rate: `Waits for a rate limit or pause of ${name}`,
     all_busy: `Waits for a free slot of ${name}`,
     concurrency: `Queued behind other runs of ${text}`,
     no_worker: `No worker offers ${name}`,

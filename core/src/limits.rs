@@ -148,6 +148,8 @@ pub const STREAM_PIECE_BYTES: usize = 256 << 10;
 pub const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// Longest comment on the unknown outcomes of a run, in characters.
 pub const CHECK_COMMENT_CHARS: usize = 1_000;
+/// Most marks on the unknown outcomes of one round of a run: the first one and its corrections.
+pub const CHECKS_PER_ROUND: usize = 10;
 /// Longest idempotency key of a request, in bytes.
 pub const REQUEST_KEY_BYTES: usize = 255;
 /// Connections that the kernel holds for a listener before they are accepted.

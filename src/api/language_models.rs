@@ -51,7 +51,9 @@ async fn post_try(
     answer::json(StatusCode::OK, &trial.map_err(not_found)?)
 }
 
-/// Closes the breaker of a model on this node.
+/// Closes the breaker of a model on this node, and ends its pause.
+///
+/// A pause is what a provider asks for with status 429. The steps that sleep through it continue soon after the response.
 #[utoipa::path(
     post, path = "/models/{name}/reset", tag = "models", operation_id = "reset_model",
     params(("name" = String, Path, description = "The model")),

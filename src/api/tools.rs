@@ -94,6 +94,7 @@ async fn post_test(
 
 /// Forces the breaker of a tool open or closed, or lets it follow its own rules again.
 ///
+/// `auto` also ends a pause that a service has asked for with status 429, and wakes the steps that sleep through it.
 /// `llm` and `agent` stand for the breakers of all models.
 #[utoipa::path(
     post, path = "/tools/{name}/breaker", tag = "tools", operation_id = "force_breaker",

@@ -11,6 +11,7 @@ use super::format::{Format, Shape};
 use super::remote::{Found, Place, attend};
 use super::session;
 use super::tools::local::look_at;
+use super::tools::reset_note;
 use crate::model_view;
 use crate::node::Node;
 use crate::output::{self, Table};
@@ -32,7 +33,7 @@ pub(super) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List the models with the states of their breakers (the default)
+    /// List the models with their breakers, pauses and waiting calls (the default)
     List(List),
     /// Ask a model once, to check its URL, name and key
     Try {
@@ -43,7 +44,7 @@ enum Command {
         #[arg(long, value_name = "TEXT")]
         prompt: Option<String>,
     },
-    /// Close a model's breaker, so that calls go through again
+    /// Close a model's breaker and end its pause after a 429, so that calls go through again
     Reset(Target),
 }
 
@@ -102,7 +103,16 @@ async fn list(arguments: List) -> Result<u8, Failure> {
 }
 
 fn table(models: &[LanguageModel]) -> String {
-    let mut table = Table::new(["NAME", "BREAKER", "WIRE", "MODEL", "PRICE IN/OUT", "URL"]);
+    let mut table = Table::new([
+        "NAME",
+        "BREAKER",
+        "PAUSED UNTIL",
+        "WAITING",
+        "WIRE",
+        "MODEL",
+        "PRICE IN/OUT",
+        "URL",
+    ]);
     for model in models {
         let price = model
             .price
@@ -111,12 +121,15 @@ fn table(models: &[LanguageModel]) -> String {
         table.row([
             model.name.clone() + if model.default { " (default)" } else { "" },
             model.breaker.state.as_str().to_owned(),
+            model.paused_until.map(output::seconds).unwrap_or_default(),
+            model.waiting.to_string(),
             model.wire.clone(),
             model.model.clone(),
             price.unwrap_or_else(|| "-".to_owned()),
             model.url.clone(),
         ]);
     }
+    table.remove_if_empty("PAUSED UNTIL");
     let failing = models
         .iter()
         .filter(|model| model.breaker.failures_in_a_row > 0);
@@ -184,7 +197,9 @@ fn dollars(amount: f64) -> String {
 
 async fn reset(target: Target) -> Result<u8, Failure> {
     let name = &target.name;
-    let model = match target.place.find()? {
+    let found = target.place.find()?;
+    let note = reset_note(&found);
+    let model = match found {
         Found::Data(data) => {
             look_at(&data, async |node: &Node| {
                 model_view::reset(node.runtime(), name).map_err(Failure::failed)
@@ -197,10 +212,11 @@ async fn reset(target: Target) -> Result<u8, Failure> {
     };
     match target.output {
         Shape::Json => output::print_json(&model)?,
-        Shape::Text => output::print(&format!(
-            "the breaker of {name} is {}",
-            model.breaker.state.as_str()
-        ))?,
+        Shape::Text => {
+            let state = model.breaker.state.as_str();
+            output::print(&format!("the breaker of {name} is {state}"))?;
+            output::note(&note);
+        }
     }
     Ok(0)
 }

@@ -82,11 +82,13 @@ pub(super) enum Command {
     Retry(Retry),
     /// Mark the unknown outcomes of an ended run as checked
     ///
-    /// The run leaves the list of `--unknown-outcomes`. Its status and result stay the same, and the first mark counts.
+    /// The run leaves the list of `--unknown-outcomes`. Its status and result stay the same.
+    /// To correct a mark, repeat the command with another comment.
     MarkChecked(control::MarkChecked),
     /// Start a new run that takes over what this one has done, with another input or plan
     ///
     /// A step that gets the same input as in the source takes its output without a call.
+    /// A call whose outcome is unknown is not repeated on its own: name it with --repeat.
     Fork(fork::Arguments),
     /// Cancel, retry, pause or resume all runs that match a filter
     Bulk(bulk::Arguments),
@@ -285,13 +287,25 @@ fn require_cancellable(id: RunId, status: RunStatus) -> Result<(), Failure> {
 
 /// Refuses to retry a run that has not failed. `resume` has the options that lead back to the data
 /// directory, where an unfinished run stands still; on a server it is `None`, the run continues there.
-fn require_retryable(id: RunId, status: RunStatus, resume: Option<&str>) -> Result<(), Failure> {
+/// `fork` is the command that repeats the calls with an unknown outcome, if the run has any.
+fn require_retryable(
+    id: RunId,
+    status: RunStatus,
+    resume: Option<&str>,
+    fork: Option<&str>,
+) -> Result<(), Failure> {
     let name = status.as_str();
     match (status, resume) {
         (RunStatus::Failed | RunStatus::Cancelled, _) => Ok(()),
-        (RunStatus::Completed, _) => Err(Failure::failed(format!(
-            "run {id} is completed; there is nothing to retry"
-        ))),
+        (RunStatus::Completed, _) => {
+            let advice = fork.map(|fork| {
+                format!("\nIf its calls with an unknown outcome had no effect, make them again in a fork: {fork}")
+            });
+            let advice = advice.unwrap_or_default();
+            Err(Failure::failed(format!(
+                "run {id} is completed; there is nothing to retry{advice}"
+            )))
+        }
         (RunStatus::Pending | RunStatus::Running | RunStatus::Waiting, Some(option)) => {
             Err(Failure::failed(format!(
                 "run {id} is {name}; to resume it: crane run --resume {id}{option}"

@@ -17,6 +17,9 @@ use super::format::{Format, Shape};
 use super::remote::{Found, Place};
 use crate::output;
 
+/// Most hosts for which `show` prints a hint.
+const HINTED_HOSTS: usize = 3;
+
 /// List, show and try tools, and force their circuit breakers
 #[derive(Debug, Subcommand)]
 #[command(
@@ -25,7 +28,7 @@ use crate::output;
     crane tools open http --server http://127.0.0.1:8080"
 )]
 pub(super) enum Command {
-    /// List the tools with the states of their breakers
+    /// List the tools with their breakers and pauses
     List(List),
     /// Show a tool: its input, its limits and its breaker
     Show(Show),
@@ -35,7 +38,7 @@ pub(super) enum Command {
     Open(Force),
     /// Force a tool's breaker closed: all calls are allowed
     Close(Force),
-    /// Let a tool's breaker follow its own rules again
+    /// Let a tool's breaker follow its own rules again, and end its pauses after a 429
     Reset(Force),
 }
 
@@ -153,20 +156,52 @@ async fn show(arguments: Show) -> Result<u8, Failure> {
         }
     };
     let code = print_tool(&tool, node.as_deref(), arguments.output)?;
-    let mut breakers = tool
-        .origins
-        .iter()
-        .map(|host| &host.breaker)
-        .chain([&tool.breaker]);
-    if matches!(arguments.output, Shape::Text)
-        && breakers.any(|breaker| breaker.state != State::Closed)
-    {
-        output::note(&format!(
-            "hint: to list the runs that use {name} and wait for a breaker: \
-             crane runs list --waiting-for breaker --tool {name}{option}"
-        ));
+    if matches!(arguments.output, Shape::Text) {
+        for hint in hints(&tool) {
+            output::note(&format!("hint: {hint}{option}"));
+        }
     }
     Ok(code)
+}
+
+/// How to list the runs that a breaker or a pause of the tool holds up.
+fn hints(tool: &Tool) -> Vec<String> {
+    let hosts = tool.origins.iter();
+    let hosts =
+        hosts.filter(|host| host.breaker.state != State::Closed || host.paused_until.is_some());
+    // Unlike `--waiting-for`, this also finds a run in the moment in which it runs.
+    let hints = hosts.filter_map(|host| {
+        let (_, host) = host.origin.split_once("://")?;
+        Some(format!(
+            "to list the runs that call {host}: crane runs list --status running,waiting --text //{host}/"
+        ))
+    });
+    let hints: Vec<String> = hints.take(HINTED_HOSTS).collect();
+    let is_of_hosts = !hints.is_empty() && tool.breaker.mode != Mode::ForcedOpen;
+    if is_of_hosts || tool.breaker.state == State::Closed {
+        return hints;
+    }
+    let name = &tool.name;
+    vec![format!(
+        "to list the runs that use {name} and wait for a breaker: \
+         crane runs list --waiting-for breaker --tool {name}"
+    )]
+}
+
+/// What a reset does besides closing a breaker, and which steps still wait.
+pub(super) fn reset_note(found: &Found) -> String {
+    let (steps, option) = match found {
+        Found::Data(data) => ("; steps that sleep keep their times", data.option()),
+        Found::Server(server) => (
+            ", and the steps that slept through it continue; steps that sleep behind a breaker, \
+             after another error or with several models may keep their times",
+            server.option.clone(),
+        ),
+    };
+    format!(
+        "any pause after a 429 has ended{steps}\n\
+         hint: to start a sleeping step now: crane runs try-now ID STEP{option}"
+    )
 }
 
 fn print_tool(tool: &Tool, node: Option<&str>, shape: Shape) -> Result<u8, Failure> {
@@ -214,7 +249,9 @@ async fn force(arguments: Force, mode: Mode) -> Result<u8, Failure> {
         place,
         output: shape,
     } = arguments;
-    let tool = match place.find()? {
+    let found = place.find()?;
+    let note = (mode == Mode::Auto).then(|| reset_note(&found));
+    let tool = match found {
         Found::Data(data) => local::force(&name, mode, &data).await?,
         Found::Server(server) => remote::force(&name, mode, &server.client).await?,
     };
@@ -223,6 +260,9 @@ async fn force(arguments: Force, mode: Mode) -> Result<u8, Failure> {
         Shape::Text => {
             let state = show::breaker(&tool.breaker);
             output::print(&format!("the breaker of {name} is {state}"))?;
+            if let Some(note) = note {
+                output::note(&note);
+            }
             Ok(0)
         }
     }

@@ -177,9 +177,9 @@ pub(crate) fn callee(run: &Run, step: StepIndex) -> String {
 
 fn rate(run: &Run, step: StepIndex, next: Option<Duration>, paint: Paint) -> String {
     let (status, callee) = (paint.step(StepStatus::Waiting), callee(run, step));
-    let next = next.map(|next| format!(", next call in {}", duration(next)));
+    let next = next.map(|next| format!(", whose next call is in {}", duration(next)));
     let next = next.unwrap_or_default();
-    format!("{status} for the rate limit of {callee}{next}")
+    format!("{status} for a rate limit or pause of {callee}{next}")
 }
 
 fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: Paint) -> String {

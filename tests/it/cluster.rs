@@ -213,8 +213,8 @@ fn alike(
     first.1
 }
 
-/// Marks an unknown outcome as checked on one node; all nodes then return that first mark.
-fn the_first_check_counts_on_every_node(nodes: &[Node]) {
+/// Marks an unknown outcome as checked on each node in turn; the first node returns the latest mark.
+fn every_node_can_correct_a_check(nodes: &[Node]) {
     let step = json!({ "id": "pay", "tool": "sleep", "input": { "milliseconds": 600_000 },
         "timeout": "1s", "delivery": "at_most_once" });
     let (first, body) = (&nodes[0].serving, json!({ "plan": { "steps": [step] } }));
@@ -223,8 +223,8 @@ fn the_first_check_counts_on_every_node(nodes: &[Node]) {
     for node in nodes {
         let body = json!({ "comment": node.name });
         let marked = node.serving.post(&format!("{path}/mark-checked"), &body);
-        for run in [marked.json(), node.serving.get(&path).json()] {
-            assert_eq!(run["outcomes_checked"]["comment"], nodes[0].name, "{run}");
+        for run in [marked.json(), first.get(&path).json()] {
+            assert_eq!(run["outcomes_checked"]["comment"], node.name, "{run}");
         }
     }
 }

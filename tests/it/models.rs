@@ -130,7 +130,43 @@ fn names_the_model_and_the_next_call_in_a_wait_for_a_rate() {
         let (wait, shown) = (&run["waiting_for"], crane("runs show last").stdout);
         wait["model"] == "fast"
             && wait["next_call_at"].is_string()
-            && shown.contains("rate: model fast is at its limit, next call at 2")
+            && shown.contains("rate: limit or pause of model fast; the model's next call at 2")
             && crane("runs list").stdout.contains("rate: model fast")
     });
+}
+
+#[test]
+fn shows_a_pause_and_wakes_its_steps_at_a_reset() {
+    let mut faults = vec![ProviderFault::Limited(500)];
+    let provider = FakeProvider::start(move |_| match faults.pop() {
+        Some(fault) => Scripted::fault(fault),
+        None => Scripted::text("Hello!"),
+    });
+    let home = Home::new();
+    home.file("crane.toml", provider.toml("fast", Wire::Anthropic));
+    let node = Serving::start(&home);
+    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
+    // The first run gets the 429, and the second one is refused by the pause.
+    let ids = ["a", "b"].map(|prompt| {
+        let step = json!({"id": "a", "tool": "llm", "input": {"prompt": prompt}});
+        let id = node.submit(&json!({"plan": {"steps": [step]}}));
+        eventually("the sleep of the step", || {
+            let shown = crane(&format!("runs show {id}")).stdout;
+            shown.contains("continues at 2")
+        });
+        id
+    });
+    let paused_until = || node.get("/models").json()[0]["paused_until"].clone();
+    assert!(paused_until().is_string());
+    assert!(crane("models").stdout.contains("PAUSED UNTIL"));
+    assert!(crane("top").stdout.contains("model fast (until 2"));
+
+    let reset = crane("models reset fast");
+    assert!(reset.stderr.contains("any pause after a 429"), "{reset:?}");
+    assert!(paused_until().is_null());
+    for id in ids {
+        eventually("the end of the run", || {
+            node.get(&format!("/runs/{id}")).json()["status"] == "completed"
+        });
+    }
 }

@@ -13,7 +13,7 @@ use crane_core::tool::{ToolCatalog, ToolError};
 use super::Runtime;
 use crate::models::{self, Calling, ModelCalled, ModelLocation, ModelSettings};
 use crate::tools::EndpointView;
-use crate::tools::entry::{ToolMsg, WaitLimit};
+use crate::tools::entry::WaitLimit;
 
 /// A model as operators see it.
 #[derive(Clone, Debug)]
@@ -80,17 +80,14 @@ impl Runtime {
         })
     }
 
-    /// Closes the breaker of a model; `None` for an unknown model.
+    /// Closes the breaker of a model and ends its pause; `None` for an unknown model.
     pub fn reset_model(&self, name: &str) -> Option<ModelView> {
         let (gate, now) = (self.services.tools.model(name)?.gate.clone(), self.now());
         // They must not appear blocked while a model takes their calls.
         let forced = self
             .model_tools()
             .filter(|tool| tool.gates.view(&None, now).breaker.mode != Mode::Auto);
-        for entry in forced.chain([gate]) {
-            entry.gates.force(Mode::Auto, now);
-            entry.send(ToolMsg::Look);
-        }
+        self.force_gates(forced.chain([gate]).collect(), Mode::Auto);
         self.model(name)
     }
 

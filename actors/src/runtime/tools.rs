@@ -19,7 +19,7 @@ use crate::lease::is_loss;
 use crate::services::Services;
 use crate::tool::{Followers, Origin, Outcome, Tool};
 use crate::tools::call::{self, Call};
-use crate::tools::entry::{ToolEntry, ToolMsg, WaitLimit};
+use crate::tools::entry::{ToolEntry, WaitLimit};
 use crate::tools::{self, EndpointView, rows};
 use crate::workers::declaration::ToolRecord;
 use crate::workers::messages::Staffing;
@@ -217,10 +217,7 @@ impl Runtime {
             }
             false => vec![tool.gated().clone()],
         };
-        for entry in forced {
-            entry.gates.force(mode, self.services.clock.now());
-            entry.send(ToolMsg::Look);
-        }
+        self.force_gates(forced, mode);
         Some(self.view(&tool).breaker.state)
     }
 

@@ -58,15 +58,20 @@ impl Runtime {
         tool: &ToolName,
         model: Option<&str>,
     ) -> Option<(Arc<ToolEntry>, Holdups)> {
-        let entry = if let Some(model) = model {
-            self.services.tools.model(model)?.gate.clone()
-        } else if let Some(declared) = self.services.board.tool(tool) {
-            declared.entry.clone()
-        } else {
-            self.services.tools.get(tool.as_str())?
-        };
+        let entry = self.entry_of(tool, model)?;
         let holdups = entry.gated().gates.holdups(self.services.clock.now());
         Some((entry, holdups))
+    }
+
+    /// The entry of a tool, or of the model that it has called.
+    pub(super) fn entry_of(&self, tool: &ToolName, model: Option<&str>) -> Option<Arc<ToolEntry>> {
+        if let Some(model) = model {
+            Some(self.services.tools.model(model)?.gate.clone())
+        } else if let Some(declared) = self.services.board.tool(tool) {
+            Some(declared.entry.clone())
+        } else {
+            self.services.tools.get(tool.as_str())
+        }
     }
 
     /// Whether only the owner of a run knows how its calls stand now: they are tasks of workers, or wait for a rate or

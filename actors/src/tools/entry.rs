@@ -301,7 +301,11 @@ impl ToolEntry {
                 "{BREAKER}{name} is forced open by an operator; `crane tools reset {tool}` \
                  gives it back to its own rules"
             ),
-            Cause::Pause => format!("{name} has asked for a pause{again}"),
+            // The error is stored, and read long after now.
+            Cause::Pause => {
+                let until = wait.until.unwrap_or(now);
+                format!("{name} has asked for a pause until {until}")
+            }
             Cause::Rate => format!("{name} is at its rate limit"),
             Cause::Busy => format!("{name} is busy with {} calls", view.running),
         };

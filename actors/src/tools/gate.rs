@@ -284,6 +284,7 @@ impl Gate {
                 _ => now.since(self.moved_at),
             },
             last_error: self.last_error.clone(),
+            paused_until: self.paused_until.filter(|until| *until > now),
             throttle: self.throttle(),
         }
     }

@@ -51,6 +51,8 @@ pub struct EndpointView {
     pub standstill: Duration,
     /// Its last failure.
     pub last_error: Option<LastError>,
+    /// The end of the pause that it has asked for, while that lasts.
+    pub paused_until: Option<Timestamp>,
     pub(crate) throttle: Throttle,
 }
 

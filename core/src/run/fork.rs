@@ -37,6 +37,8 @@ pub struct Inheritance {
     source: RunId,
     /// The steps of each source.
     steps: Vec<Vec<Remembered>>,
+    /// The addresses of the source's calls with an unknown outcome. Only a [`Preview`] uses them.
+    unknown_outcomes: Vec<String>,
 }
 
 impl Inheritance {

@@ -158,6 +158,7 @@ impl From<Rejected> for RouteError {
             Rejected::NothingToUndo
             | Rejected::NothingToCheck
             | Rejected::CheckBeforeEnd
+            | Rejected::TooManyChecks(_)
             | Rejected::Paused
             | Rejected::OverBudget(_) => Self::new(ErrorKind::Conflict, message),
             Rejected::WrongStatus { input, status } => {

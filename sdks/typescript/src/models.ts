@@ -159,6 +159,8 @@ export interface components {
             kept: string[];
             /** @description Those of `called` that may still be kept or skipped: they depend on a new output, or are child runs that keep steps. */
             uncertain: string[];
+            /** @description The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source. */
+            unknown_outcomes?: string[];
         };
         /** @description A step that waits for a signal, an approval or an answer. */
         OpenWait: {

@@ -16,15 +16,15 @@ use crate::token::Caller;
 
 /// Marks the unknown outcomes of an ended run as checked, so that `unknown_outcomes=true` no longer lists it.
 ///
-/// Status, result and events stay the same. The first mark counts, and a repeat returns it. It holds for all such
-/// calls of the run, until the run is opened again.
+/// Status, result and events stay the same. Another comment corrects the mark; a repeat with the same comment, or
+/// without one, returns it. It holds for all such calls of the run, until the run is opened again.
 #[utoipa::path(
     post, path = "/runs/{id}/mark-checked", tag = "runs", operation_id = "mark_run_checked",
     params(("id" = String, Path, format = "uuid", description = "The run")),
     request_body(content = Option<NewOutcomeCheck>, content_type = "application/json"),
     responses(
         (status = OK, body = Run, description = "The mark is saved, as outcomes_checked"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, or has no unknown outcome"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has no unknown outcome, or was marked 10 times"),
     ),
 )]
 pub(super) async fn post_mark_checked(

@@ -118,7 +118,8 @@ impl<'p> Review<'p> {
         let url = step.written_input["url"].as_str();
         if tool.as_str() == "http" && url.is_some_and(has_user_info) {
             let message = "this step will fail, and its run will store the user name or password in this URL; \
-                use an Authorization header with a secret, such as \"Basic secret://NAME\"";
+                use an Authorization header with a secret, such as \"Basic secret://NAME\", where the secret \
+                holds the base64 of user:password";
             self.warn(&format!("{path}.input.url"), message.to_owned());
         }
         if !rules.retries || step.is_pure() {
@@ -160,6 +161,8 @@ impl<'p> Review<'p> {
 
 /// Whether a URL, which may contain expressions, has a user name or password before its host.
 fn has_user_info(url: &str) -> bool {
+    // The slashes of a reference to a secret do not begin the path.
+    let url = url.replace("secret://", "");
     let rest = url.split_once("://").map_or("", |(_, rest)| rest);
     let authority = rest.split(['/', '?', '#']).next();
     authority.is_some_and(|authority| authority.contains('@'))
@@ -269,7 +272,9 @@ mod tests {
         let url = ["steps[0].input.url"];
         check(&step("https://ada:s3cret@bank.example"), &url);
         check(&step("https://ada:${input.word}@bank.example/a"), &url);
+        check(&step("https://ada:secret://WORD@bank.example/"), &url);
         check(&step("https://bank.example/ada@home"), &[]);
+        check(&step("https://secret://HOST/ada@home"), &[]);
     }
 
     #[test]

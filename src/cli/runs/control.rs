@@ -83,31 +83,26 @@ pub(crate) struct MarkChecked {
 impl MarkChecked {
     pub(super) async fn send(self) -> Result<u8, Failure> {
         let (One { id, output, place }, comment) = (self.one, self.comment);
-        let (state, given) = ("marked as checked", comment.clone());
-        let saved = match place.find()? {
+        let state = "marked as checked";
+        match place.find()? {
             Found::Data(data) => {
                 let run = session::to_save(&data, async |node| {
                     let id = local::find(node, &id).await?;
-                    let marked = Box::pin(node.runtime().mark_checked(id, given, user())).await;
+                    let marked = Box::pin(node.runtime().mark_checked(id, comment, user())).await;
                     watch::with_values(node, marked.map_err(local::refused)?).await
                 })
                 .await?;
                 print(run.id, state, &run_view(&run, LOCAL_NAME), output)?;
-                run.outcomes_checked.map(|check| check.comment.clone())
             }
             Found::Server(server) => {
                 let run = attend(async {
                     let id = remote::find(&server.client, &id).await?;
-                    let marked = server.client.mark_checked(id, given).await;
+                    let marked = server.client.mark_checked(id, comment).await;
                     marked.map_err(watch::about(id))
                 })
                 .await?;
                 print(run.run_id, state, &run, output)?;
-                run.outcomes_checked.map(|check| check.comment)
             }
-        };
-        if comment.is_some() && saved.is_some_and(|saved| saved != comment) {
-            output::note("warning: the run was marked before, so this comment is not saved");
         }
         Ok(0)
     }

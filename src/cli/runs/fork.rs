@@ -48,6 +48,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "STEP")]
     from: Vec<String>,
 
+    /// Allow the fork to make this call again, although its outcome in the source is unknown; may be repeated
+    #[arg(long, value_name = "STEP")]
+    repeat: Vec<String>,
+
     /// A label on top of those of the source
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
     labels: Vec<(String, String)>,
@@ -117,6 +121,26 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 }
 
 impl Forking {
+    /// A preview costs as much as the start of a fork, so most forks go without one.
+    fn needs_preview(&self, has_unknown_outcomes: bool) -> bool {
+        self.arguments.preview || has_unknown_outcomes || !self.arguments.repeat.is_empty()
+    }
+
+    /// Refuses the fork unless `--repeat` names exactly the `unknown` calls that it may make again.
+    fn require_named(&self, unknown: &[String]) -> Result<(), Failure> {
+        let named = &self.arguments.repeat;
+        if unknown.iter().any(|step| !named.contains(step)) {
+            return Err(Failure::failed(repeat_warning(unknown)));
+        }
+        match named.iter().find(|step| !unknown.contains(step)) {
+            Some(step) => Err(Failure::usage(format!(
+                "invalid --repeat {step}: the fork repeats no call with an unknown outcome there; to run a \
+                 step again that it would keep, use --from STEP"
+            ))),
+            None => Ok(()),
+        }
+    }
+
     async fn here(&self, data: &Data) -> Result<u8, Failure> {
         let Arguments {
             id, work, output, ..
@@ -129,20 +153,20 @@ impl Forking {
         session::require_existing(data)?;
         let refused = |error| request::refused(error, self.plan.as_ref());
         let ended = session::with_workers(data, work, async |node, _| {
-            let mut request = fork_request(local::find(node, id).await?, self.edits.clone());
+            let source = local::find(node, id).await?;
+            let mut request = fork_request(source, self.edits.clone());
             request.by = user();
             node.runtime().complete(&mut request).await?;
-            if self.arguments.preview {
-                print_preview(
-                    &node
-                        .runtime()
-                        .preview(&request)
-                        .await
-                        .map_err(refused)?
-                        .into(),
-                    *output,
-                )?;
-                return Ok(None);
+            let run = Box::pin(local::loaded(node, source)).await?;
+            let has_unknown = run.unknown_calls().next().is_some();
+            drop(run);
+            if self.needs_preview(has_unknown) {
+                let preview = node.runtime().preview(&request).await.map_err(refused)?;
+                if self.arguments.preview {
+                    print_preview(&preview.into(), *output)?;
+                    return Ok(None);
+                }
+                self.require_named(&preview.unknown_outcomes)?;
             }
             let screen = Screen::new(Live::of_one());
             let id = node
@@ -170,15 +194,16 @@ impl Forking {
             Some(document) => request::refused_by_server(error, document),
             None => watch::about(source)(error),
         };
-        if self.arguments.preview {
-            print_preview(
-                &client
-                    .preview_fork(source, &self.edits)
-                    .await
-                    .map_err(refused)?,
-                shape,
-            )?;
-            return Ok(0);
+        let run = Box::pin(client.run(source)).await;
+        let unknown = run.map_err(watch::about(source))?.unknown_outcomes;
+        if self.needs_preview(!unknown.is_empty()) {
+            let preview = client.preview_fork(source, &self.edits).await;
+            let preview = preview.map_err(refused)?;
+            if self.arguments.preview {
+                print_preview(&preview, shape)?;
+                return Ok(0);
+            }
+            self.require_named(&preview.unknown_outcomes)?;
         }
         let fork = client
             .fork(source, &self.edits, None)
@@ -198,6 +223,25 @@ impl Forking {
         drop(screen);
         watch::report(&run, &fork.node, shape, &server.option)
     }
+}
+
+/// The command for a fork that makes the `unknown` calls of a run again, if it surely does: a fork keeps the failed calls
+/// of a completed agent.
+pub(super) fn repeat_command(id: RunId, option: &str, unknown: &[String]) -> Option<String> {
+    let steps = unknown.join(" --repeat ");
+    let is_nested = steps.contains('.');
+    (!unknown.is_empty() && !is_nested)
+        .then(|| format!("crane runs fork {id}{option} --repeat {steps}"))
+}
+
+fn repeat_warning(unknown: &[String]) -> String {
+    format!(
+        "the fork may repeat calls whose outcome is unknown: {}\n\
+         Check whether they had their effect. If not, add --repeat {}\n\
+         If a call had its effect, leave it out with --plan or --input.",
+        unknown.join(", "),
+        unknown.join(" --repeat ")
+    )
 }
 
 fn print_preview(preview: &ForkPreview, shape: Shape) -> Result<(), Failure> {
@@ -225,5 +269,9 @@ fn print_preview(preview: &ForkPreview, shape: Shape) -> Result<(), Failure> {
             .iter()
             .map(|error| format!("it would fail: {}", harmless(error))),
     );
+    if !preview.unknown_outcomes.is_empty() {
+        let warning = repeat_warning(&preview.unknown_outcomes);
+        lines.push(format!("warning: {warning}"));
+    }
     Ok(output::print(&lines.join("\n"))?)
 }

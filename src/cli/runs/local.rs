@@ -308,9 +308,14 @@ pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure>
     let run = session::with_workers(data, &arguments.work, async |node, _| {
         let id = find(node, &arguments.id).await?;
         let before = loaded(node, id).await?;
+        let unknown = before
+            .unknown_calls()
+            .filter_map(|step| before.address(step));
+        let unknown = Vec::from_iter(unknown.map(|step| step.to_string()));
+        let fork = super::fork::repeat_command(id, &option, &unknown);
         // Checked before the command is sent, since the command wakes the run, and an unfinished
         // run would start its steps.
-        require_retryable(id, before.status(), Some(&option))?;
+        require_retryable(id, before.status(), Some(&option), fork.as_deref())?;
         let options = arguments.options(&before, &option)?;
         let screen = Screen::new(Live::of_one());
         retried.set(Some(id));

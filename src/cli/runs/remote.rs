@@ -262,7 +262,8 @@ pub(super) async fn retry(arguments: &Retry, remote: &Remote) -> Result<u8, Fail
     let outcome = attend(async {
         let id = find(client, &arguments.id).await?;
         let before = get(client, id).await?;
-        require_retryable(id, before.status, None)?;
+        let fork = super::fork::repeat_command(id, &remote.option, &before.unknown_outcomes);
+        require_retryable(id, before.status, None, fork.as_deref())?;
         let run = client.folded(id).await.map_err(watch::about(id))?;
         let options = arguments.options(&run, &remote.option)?;
         let retried = client.retry(id, before.seq, &options).await;

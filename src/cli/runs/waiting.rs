@@ -60,7 +60,7 @@ pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
     let meaning = match kind {
         WaitKind::NoWorker => ": no worker serves its tool",
         WaitKind::Breaker => ": the breaker of its tool is open",
-        WaitKind::Rate => return Some(rate(run, step)),
+        WaitKind::Rate => return Some(rate(run, step, is_http)),
         WaitKind::AllBusy if is_http => ": its host has no free slot",
         WaitKind::AllBusy => ": its tool has no free slot",
         _ => "",
@@ -68,11 +68,26 @@ pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
     Some(format!("{}{meaning}", kind.as_str()))
 }
 
-/// Whose rate a call waits for, and until when.
-fn rate(run: &Run, step: StepIndex) -> String {
+/// Whose rate limit or pause a call waits for, and until when.
+fn rate(run: &Run, step: StepIndex, is_http: bool) -> String {
+    let whose = match run.model_use(step) {
+        Some(_) => "model",
+        None if is_http => "host",
+        None => "tool",
+    };
     let next = run.next_call_at(step).map(output::seconds);
-    let next = next.map_or_else(String::new, |at| format!(", next call at {at}"));
-    format!("rate: {} is at its limit{next}", callee(run, step))
+    let next = next.map_or_else(String::new, |at| {
+        format!("; the {whose}'s next call at {at}")
+    });
+    format!("rate: limit or pause of {}{next}", callee(run, step))
+}
+
+/// When a step that sleeps continues.
+fn next_attempt(run: &Run, step: StepIndex) -> Option<String> {
+    let state = run.step(step)?;
+    let sleeps = state.status == StepStatus::Waiting && !run.is_paused();
+    let at = state.retry_at.filter(|_| sleeps)?;
+    Some(format!("continues at {}", output::seconds(at)))
 }
 
 /// The first time at which a step gives up waiting for its tool.
@@ -86,7 +101,8 @@ pub(super) fn deadline(run: &Run) -> Option<String> {
     ))
 }
 
-/// `text`, which describes a step, with the origin of an unfinished `http` call and the timeout of a running call.
+/// `text`, which describes a step, with the end of its sleep, the origin of an unfinished `http` call and the timeout
+/// of a running call.
 pub(super) fn with_call(run: &Run, step: StepIndex, text: String) -> String {
     let origin = http_origin(run, step).map(|origin| one_line(&origin, usize::MAX));
     let timeout = running_call(run, step).and_then(|state| {
@@ -98,7 +114,9 @@ pub(super) fn with_call(run: &Run, step: StepIndex, text: String) -> String {
     });
     let origin = origin.filter(|origin| !text.contains(origin.as_str()));
     let text = Some(text).filter(|text| !text.is_empty());
-    let parts: Vec<String> = [origin, text, timeout].into_iter().flatten().collect();
+    // The time comes first, since the table cuts long errors.
+    let parts = [next_attempt(run, step), origin, text, timeout];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
     parts.join(", ")
 }
 

@@ -13,16 +13,25 @@ const FIELD_CHARS: usize = 100;
 
 /// Several tools, a line each.
 pub(super) fn list(tools: &[Tool]) -> String {
-    let mut table = Table::new(["TOOL", "BREAKER", "KIND", "TIMEOUT", "DESCRIPTION"]);
+    let mut table = Table::new([
+        "TOOL",
+        "BREAKER",
+        "PAUSED UNTIL",
+        "KIND",
+        "TIMEOUT",
+        "DESCRIPTION",
+    ]);
     for tool in tools {
         table.row([
             tool.name.clone(),
             breaker(&tool.breaker),
+            tool.paused_until.map(output::seconds).unwrap_or_default(),
             kind(tool).to_owned(),
             timeout(tool),
             tool.description.clone(),
         ]);
     }
+    table.remove_if_empty("PAUSED UNTIL");
     table.render()
 }
 
@@ -48,6 +57,9 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
         let (at, reason) = (transition.at, &transition.reason);
         lines.push(format!("             {at} {from} -> {to}: {reason}"));
     }
+    if let Some(until) = tool.paused_until.map(output::seconds) {
+        lines.push(format!("paused       until {until}, after a 429"));
+    }
     let scope = node.map_or_else(String::new, |node| {
         format!(" on {node}; each node has its own calls and breakers, and `crane cluster status` has the total")
     });
@@ -65,7 +77,11 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
     for host in &tool.origins {
         let (state, calls) = (breaker(&host.breaker), calls(host.running, host.waiting));
         let origin = &host.origin;
-        lines.push(format!("host         {origin}: breaker {state}, {calls}"));
+        let pause = host.paused_until.map(output::seconds);
+        let pause = pause.map_or_else(String::new, |until| format!(", paused until {until}"));
+        lines.push(format!(
+            "host         {origin}: breaker {state}{pause}, {calls}"
+        ));
         if let Some(LastError { at, message, .. }) = &host.last_error {
             lines.push(format!("             {at} {message}"));
         }

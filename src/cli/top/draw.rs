@@ -134,6 +134,8 @@ fn figures(overview: &Overview) -> Vec<Line<'static>> {
         line("Cut off", breakers(overview), true),
         line("Restarts", restarts.collect(), true),
     ];
+    let pauses = pauses(overview);
+    lines.extend((!pauses.is_empty()).then(|| line("Pauses", pauses, true)));
     let waiting = cluster::waiting_calls(&overview.cluster.members);
     lines.extend(waiting.map(|calls| line("Calls", vec![format!("waiting: {calls}")], false)));
     if let unowned @ 1.. = overview.cluster.unowned {
@@ -209,6 +211,28 @@ fn breakers(overview: &Overview) -> Vec<String> {
     found.sort();
     found.dedup();
     found
+}
+
+/// The models, tools and hosts that have asked this node for a pause.
+fn pauses(overview: &Overview) -> Vec<String> {
+    let mut all = Vec::new();
+    for model in &overview.models {
+        all.push((format!("model {}", model.name), model.paused_until));
+    }
+    for tool in &overview.tools {
+        if tool.origins.is_empty() {
+            all.push((tool.name.clone(), tool.paused_until));
+        }
+        for host in &tool.origins {
+            all.push((format!("{} {}", tool.name, host.origin), host.paused_until));
+        }
+    }
+    let node = &overview.cluster.node;
+    let paused = all.into_iter().filter_map(|(name, until)| {
+        let until = output::seconds(until?);
+        Some(format!("{name} (until {until} on {node})"))
+    });
+    paused.collect()
 }
 
 fn node_row(member: &Member) -> Row<'static> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, Method};
 use crane_actors::clock::Clock;
-use crane_api_types::{Cluster, RunSummary, Stats, Supervision, Tool};
+use crane_api_types::{Cluster, LanguageModel, RunSummary, Stats, Supervision, Tool};
 use crane_client::Client;
 use crane_core::{RunId, RunStatus, Timestamp};
 use serde::de::DeserializeOwned;
@@ -44,6 +44,7 @@ pub(super) struct Overview {
     pub(super) stats: Stats,
     pub(super) cluster: Cluster,
     pub(super) tools: Vec<Tool>,
+    pub(super) models: Vec<LanguageModel>,
     pub(super) supervision: Supervision,
 }
 
@@ -99,6 +100,7 @@ impl Overview {
             stats: get(client, "/stats?window=1m&step=1s").await?,
             cluster: in_time(client, Box::pin(client.cluster_with_reports())).await?,
             tools: get(client, "/tools").await?,
+            models: get(client, "/models").await?,
             supervision: get(client, "/supervision").await?,
         })
     }

@@ -68,14 +68,37 @@ fn warns_of_an_unknown_outcome_when_the_run_completes() {
     assert!(selected.stdout.contains("matches 1 run"), "{selected:?}");
 }
 
+/// A plan that completes with an unknown outcome of its step `pay`.
+const PAYMENT: &str = "steps: [{id: pay, tool: sleep, input: {milliseconds: 600000}, timeout: 1s,
+  delivery: at_most_once, on_error: continue}]";
+
+#[test]
+fn forks_an_unknown_outcome_only_when_it_is_named() {
+    let home = Home::new();
+    home.file("p.yaml", PAYMENT);
+    let node = Serving::start(&home);
+    for place in [
+        "--data here".to_owned(),
+        format!("--server http://{}", node.address),
+    ] {
+        let crane = |line: &str| home.crane(&format!("{line} {place}"));
+        assert_notes(&crane("run p.yaml"), 0, "step pay is unknown");
+        assert_notes(&crane("runs retry last --repeat pay"), 1, "crane runs fork");
+        let preview = crane("runs fork last --preview");
+        assert!(preview.stdout.contains("is unknown: pay"), "{preview:?}");
+        assert_notes(&crane("runs fork last"), 1, "add --repeat pay");
+        let stray = crane("runs fork last --repeat pay --repeat mail");
+        assert_notes(&stray, 2, "invalid --repeat mail");
+        assert_eq!(crane("runs list -o ids").stdout.lines().count(), 1);
+        let fork = crane("runs fork last --repeat pay");
+        assert_notes(&fork, 0, "step pay is unknown");
+    }
+}
+
 #[test]
 fn stops_listing_an_unknown_outcome_when_it_is_checked() {
     let home = Home::new();
-    home.file(
-        "p.yaml",
-        "steps: [{id: pay, tool: sleep, input: {milliseconds: 600000}, timeout: 1s,
-  delivery: at_most_once, on_error: continue}]",
-    );
+    home.file("p.yaml", PAYMENT);
     let node = Serving::start(&home);
     // On a data directory, each command is a restart.
     for place in [
@@ -85,10 +108,10 @@ fn stops_listing_an_unknown_outcome_when_it_is_checked() {
         let crane = |line: &str| home.crane(&format!("{line} {place}"));
         assert_notes(&crane("run p.yaml"), 0, "crane runs mark-checked");
         assert_ne!(crane("runs list --unknown-outcomes -o ids").stdout, "");
-        let marked = crane("runs mark-checked last --comment refunded");
+        let marked = crane("runs mark-checked last --comment unpaid");
         assert!(marked.stdout.contains("marked as checked"), "{marked:?}");
-        let again = crane("runs mark-checked last --comment other");
-        assert_notes(&again, 0, "this comment is not saved");
+        let again = crane("runs mark-checked last --comment refunded");
+        assert_eq!(again.code, Some(0), "{again:?}");
         assert_eq!(crane("runs list --unknown-outcomes -o ids").stdout, "");
         assert!(!crane("runs list").stdout.contains("unknown"));
         let shown = crane("runs show last");

@@ -142,7 +142,7 @@ fn reports_an_open_breaker_in_health_tools_and_top() {
     assert_notes(
         &shown,
         0,
-        "crane runs list --waiting-for breaker --tool http",
+        "crane runs list --status running,waiting --text //127.0.0.1:1/",
     );
 
     let message = format!("{} the cause", "context ".repeat(30));

@@ -131,7 +131,7 @@ fn every_node_answers_for_every_run() {
     // Commands find the node through its data directory.
     let listed = nodes[1].home.crane("runs list --data crane-data -o ids");
     assert!(listed.stdout.contains(&id), "{listed:?}");
-    the_first_check_counts_on_every_node(&nodes);
+    every_node_can_correct_a_check(&nodes);
 }
 
 #[test]

@@ -116,7 +116,7 @@ fn every_node_answers_for_every_run() {
     alike(&nodes, "POST", "/runs", JSON, r#"{"prompt":"#, 400);
     a_run_under_way_is_seen_and_changed_everywhere(&nodes);
     a_key_is_one_run_wherever_it_arrives(&nodes);
-    the_first_check_counts_on_every_node(&nodes);
+    every_node_can_correct_a_check(&nodes);
 }
 
 fn a_run_under_way_is_seen_and_changed_everywhere(nodes: &[Node]) {

@@ -37,6 +37,20 @@ fn forks_a_run_and_acts_on_all_that_match() {
 }
 
 #[test]
+fn warns_when_a_fork_may_repeat_an_unknown_outcome() {
+    let Some(console) = Console::start("") else {
+        return;
+    };
+    let steps = json!([{"id": "pay", "tool": "sleep", "input": {"milliseconds": 600_000},
+        "timeout": "1s", "delivery": "at_most_once", "on_error": "continue"}]);
+    console.visit(&console.submit("source", &steps));
+    console.see(".title", "completed");
+    console.click("button", "Fork…");
+    console.see("dialog", "whose outcome is unknown: pay");
+    console.assert_no_errors();
+}
+
+#[test]
 fn visits_children_pauses_and_repeats_undos() {
     let Some(console) = Console::start("") else {
         return;

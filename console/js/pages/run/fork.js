@@ -54,11 +54,18 @@ function changes(input, before) {
   return Object.fromEntries(Object.entries(input).filter(([name, value]) => json(value) !== json(before[name])));
 }
 
-function describe({ kept, called, uncertain, error }) {
+function describe({ kept, called, uncertain, error, unknown_outcomes: unknown }) {
   return [
     h("p", {}, `Keeps ${count(kept.length, "step")} and runs ${number(called.length)}.`),
     called.length > 0 && note(cut(called.join(", "), 400)),
     uncertain.length > 0 && note("Steps that depend on a new output may still be kept or skipped."),
+    unknown?.length > 0 &&
+      h(
+        "p.error",
+        {},
+        `The fork may repeat calls whose outcome is unknown: ${cut(unknown.join(", "), 400)}. `,
+        "Check first that they had no effect.",
+      ),
     error && h("p.error", {}, `It would fail: ${cut(error, 400)}`),
   ];
 }

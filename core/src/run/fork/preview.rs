@@ -1,5 +1,6 @@
 //! What a fork would do: its real turns, on a run that is never stored and whose calls never end.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::super::messages::{Decision, Effect, Input, Submission};
@@ -20,6 +21,8 @@ pub struct Preview {
     pub uncertain: Vec<String>,
     /// Why the fork would fail, if that is known without a call.
     pub error: Option<String>,
+    /// The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source.
+    pub unknown_outcomes: Vec<String>,
 }
 
 impl Preview {
@@ -38,6 +41,8 @@ impl Preview {
             run_bytes: limits.run_bytes.saturating_add(limits.run_payload_bytes),
             ..limits.clone()
         };
+        let source = submission.inheritance.as_ref();
+        let unknown = source.map_or_else(Vec::new, |source| source.unknown_outcomes.clone());
         let mut run = Run::empty(id);
         run.turn([Input::Submit(Box::new(submission))], now, &limits);
         run.memory
@@ -54,9 +59,18 @@ impl Preview {
             input = match recalled {
                 Some(recalled) => recalled,
                 None if turn.is_full() || run.keep_ahead(now, &limits) => Input::TimerFired,
-                None => return run.preview(),
+                None => return run.preview().with_unknown(unknown),
             };
         }
+    }
+
+    /// Adds those of the source's `unknown` calls whose outermost step calls anything. A closer match would miss
+    /// some: items move, and later turns of a loop or an agent are not known yet.
+    fn with_unknown(mut self, mut unknown: Vec<String>) -> Self {
+        let called = BTreeSet::from_iter(self.called.iter().map(|step| step.split('.').next()));
+        unknown.retain(|step| called.contains(&step.split('.').next()));
+        self.unknown_outcomes = unknown;
+        self
     }
 }
 

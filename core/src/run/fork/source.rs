@@ -67,6 +67,9 @@ impl Run {
             .then_some(Inheritance {
                 source: self.id,
                 steps: vec![steps],
+                unknown_outcomes: Vec::from_iter(
+                    self.unknown_calls().map(|step| self.name_of(step)),
+                ),
             })
             .ok_or(missing)
     }

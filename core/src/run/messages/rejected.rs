@@ -46,6 +46,11 @@ pub enum Rejected {
     /// The run can still get more calls whose outcome is unknown.
     #[error("the run has not ended; mark it as checked after its end")]
     CheckBeforeEnd,
+    /// The run has this many marks, which is the limit.
+    #[error(
+        "the run was marked as checked {0} times, which is the limit; this comment is not saved"
+    )]
+    TooManyChecks(usize),
     /// No step has this address.
     #[error("the run has no step {0:?}")]
     NoSuchStep(String),

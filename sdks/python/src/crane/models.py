@@ -71,6 +71,12 @@ class ForkPreview(BaseModel):
             description="Those of `called` that may still be kept or skipped: they depend on a new output, or are child runs that keep steps."
         ),
     ]
+    unknown_outcomes: Annotated[
+        list[str] | None,
+        Field(
+            description="The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source."
+        ),
+    ] = None
 
 
 class OpenWait(BaseModel):

@@ -23,7 +23,7 @@ async fn unchecked(bench: &Bench) -> usize {
 }
 
 #[tokio::test]
-async fn keeps_the_first_check_and_changes_nothing_else() {
+async fn keeps_a_repeated_check_and_changes_nothing_else() {
     let pair = Pair::new().await;
     let run = pair.a.ended(&payment("continue")).await;
     assert_eq!(run["status"], "completed", "{run}");
@@ -39,9 +39,42 @@ async fn keeps_the_first_check_and_changes_nothing_else() {
     assert_eq!(expected["outcomes_checked"]["comment"], "paid");
     for bench in [&pair.a, &pair.b] {
         assert_eq!(unchecked(bench).await, 0);
-        let again = bench.post(&mark, &json!({ "comment": "lost" })).await;
-        assert_eq!(again.json(), expected);
+        for body in [json!({ "comment": "paid" }), json!({})] {
+            assert_eq!(bench.post(&mark, &body).await.json(), expected);
+        }
     }
+}
+
+#[tokio::test]
+async fn shows_the_latest_check_up_to_the_limit() {
+    let pair = Pair::new().await;
+    let run = pair.a.ended(&payment("continue")).await;
+    let mark = path(&run, "/mark-checked");
+    for number in 0..crane_core::limits::CHECKS_PER_ROUND {
+        let comment = format!("finding {number}");
+        pair.a.post(&mark, &json!({ "comment": comment })).await;
+        let shown = pair.b.get(&path(&run, "")).await.json();
+        assert_eq!(shown["outcomes_checked"]["comment"], comment);
+    }
+    let refused = pair.a.post(&mark, &json!({ "comment": "more" })).await;
+    refused.refused(409, "conflict");
+    assert_eq!(pair.a.post(&mark, &json!({})).await.status, 200);
+}
+
+#[tokio::test]
+async fn previews_an_unknown_outcome_also_when_it_is_checked() {
+    let pair = Pair::new().await;
+    let run = pair.a.ended(&payment("continue")).await;
+    pair.a.post(&path(&run, "/mark-checked"), &json!({})).await;
+    let preview = path(&run, "/fork?preview");
+    let same = pair.a.post(&preview, &json!({})).await.json();
+    assert_eq!(same["unknown_outcomes"], json!(["pay"]));
+    let edits = json!({ "plan": { "steps": [{ "id": "mail", "tool": "echo" }] } });
+    let without = pair.a.post(&preview, &edits).await.json();
+    assert_eq!(without["called"], json!(["mail"]));
+    assert_eq!(without.get("unknown_outcomes"), None);
+    let fork = pair.a.post(&path(&run, "/fork"), &json!({})).await;
+    assert_eq!(fork.status, 201, "{fork:?}");
 }
 
 #[tokio::test]
