@@ -12,6 +12,9 @@ pub struct NewOutcomeCheck {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 1000)]
     pub comment: Option<String>,
+    /// Withdraw the mark, so that `unknown_outcomes=true` lists the run again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub withdraw: bool,
 }
 
 /// The record that a person has checked all unknown outcomes of an ended run.
@@ -24,4 +27,7 @@ pub struct OutcomeCheck {
     pub at: Timestamp,
     /// What the person has found.
     pub comment: Option<String>,
+    /// Whether this record withdraws the mark, so that the run is not checked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub withdrawn: bool,
 }

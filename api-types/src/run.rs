@@ -94,9 +94,12 @@ pub struct Run {
     /// The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown_outcomes: Vec<String>,
-    /// The record that a person has checked these calls, if there is one.
+    /// The record that a person has checked these calls, if there is one and it was not withdrawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcomes_checked: Option<crate::OutcomeCheck>,
+    /// All marks of this round, with corrections and withdrawals, oldest first, if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outcome_checks: Vec<crate::OutcomeCheck>,
     /// Any JSON, once the run has completed.
     #[schema(value_type = Value)]
     pub result: Option<Json>,

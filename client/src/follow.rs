@@ -27,7 +27,7 @@ impl Client {
         }
     }
 
-    /// The run as its events so far make it, with the check of its unknown outcomes.
+    /// The run as its events so far make it, with the checks of its unknown outcomes.
     ///
     /// # Errors
     /// As [`Client::run`], or when the events do not make a run.
@@ -40,14 +40,15 @@ impl Client {
         if run.has_ended_with_unknown_calls() {
             let shown = Box::pin(self.run(id)).await?;
             // The run may have been retried between the two requests.
-            let check = shown.outcomes_checked.filter(|_| shown.seq == run.seq);
-            run.outcomes_checked = check.map(|check| {
-                Arc::new(OutcomeCheck {
+            if shown.seq == run.seq {
+                let checks = shown.outcome_checks.into_iter().map(|check| OutcomeCheck {
                     by: check.by.map(Arc::from),
                     at: check.at,
                     comment: check.comment,
-                })
-            });
+                    withdrawn: check.withdrawn,
+                });
+                run.outcome_checks = checks.collect();
+            }
         }
         Ok(run)
     }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::{Client, Error, Run};
 
 impl Client {
-    /// Starts a new run that takes over what `source` has done. `key` as in [`Client::submit`].
+    /// Starts a new run that takes over what `source` has done. `key` and the result as in [`Client::submit_or_find`].
     ///
     /// # Errors
     /// As [`Client::submit`]; `run_not_found` for an unknown source.
@@ -17,8 +17,8 @@ impl Client {
         source: RunId,
         edits: &ForkRequest,
         key: Option<&str>,
-    ) -> Result<Run, Error> {
-        self.create(
+    ) -> Result<(Run, bool), Error> {
+        self.create_or_find(
             self.route(&["runs", &source.to_string(), "fork"]),
             edits,
             key,

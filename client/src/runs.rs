@@ -91,7 +91,8 @@ impl Client {
         Ok(self.create_or_find(url, run, key).await?.0)
     }
 
-    async fn create_or_find(
+    /// As [`Client::create`]; also returns whether an earlier request with this key has created the run.
+    pub(crate) async fn create_or_find(
         &self,
         url: Url,
         run: &impl serde::Serialize,
@@ -252,13 +253,13 @@ impl Client {
         self.read(&self.once(self.0.http.post(url)).await?.body)
     }
 
-    /// Marks the unknown outcomes of an ended run as checked. Another comment corrects the mark.
+    /// Marks the unknown outcomes of an ended run as checked, or withdraws the mark. Another comment corrects the mark.
     ///
     /// # Errors
     /// As [`Client::run`]; `conflict` for a run that has not ended, has no unknown outcome, or has too many marks.
-    pub async fn mark_checked(&self, id: RunId, comment: Option<String>) -> Result<Run, Error> {
+    pub async fn mark_checked(&self, id: RunId, check: &NewOutcomeCheck) -> Result<Run, Error> {
         let url = self.route(&["runs", &id.to_string(), "mark-checked"]);
-        let request = self.0.http.post(url).json(&NewOutcomeCheck { comment });
+        let request = self.0.http.post(url).json(check);
         self.read(&self.repeat(request).await?.body)
     }
 

@@ -138,8 +138,8 @@ pub struct Run {
     pub started_at: Option<Timestamp>,
     /// When it ended.
     pub completed_at: Option<Timestamp>,
-    /// The check of its unknown outcomes in this round. It is not in the events: only readers add it.
-    pub outcomes_checked: Option<Arc<OutcomeCheck>>,
+    /// The checks of its unknown outcomes in this round, oldest first. They are not in the events: only readers add them.
+    pub outcome_checks: Vec<OutcomeCheck>,
     /// Whether a step has ever ended without an answer. Otherwise no step needs to be searched for an unknown outcome.
     had_unanswered: bool,
     /// How many of its claims have no place yet in this round.
@@ -231,7 +231,7 @@ impl Run {
             created_at: Timestamp(0),
             started_at: None,
             completed_at: None,
-            outcomes_checked: None,
+            outcome_checks: Vec::new(),
             had_unanswered: false,
             open_claims: 0,
             reopened_at: None,

@@ -11,7 +11,7 @@ use super::format::{Format, Shape};
 use super::remote::{Found, Place, attend};
 use super::session;
 use super::tools::local::look_at;
-use super::tools::reset_note;
+use super::tools::reset::ResetEffect;
 use crate::model_view;
 use crate::node::Node;
 use crate::output::{self, Table};
@@ -82,7 +82,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 }
 
 async fn list(arguments: List) -> Result<u8, Failure> {
-    let models = match arguments.place.find()? {
+    let found = arguments.place.find()?;
+    let option = found.option();
+    let models = match found {
         Found::Data(data) => {
             look_at(&data, async |node: &Node| {
                 Ok(model_view::list(node.runtime()))
@@ -94,12 +96,25 @@ async fn list(arguments: List) -> Result<u8, Failure> {
     match arguments.output {
         Format::Json => output::print_json(&models)?,
         Format::Table if models.is_empty() => output::note(model_view::NO_MODELS),
-        Format::Table => output::print(&table(&models))?,
+        Format::Table => {
+            output::print(&table(&models))?;
+            for hint in models.iter().filter_map(|model| pause_hint(model, &option)) {
+                output::note(&hint);
+            }
+        }
         Format::Ids => models
             .iter()
             .try_for_each(|model| output::print(&model.name))?,
     }
     Ok(0)
+}
+
+/// The cause of a model's pause and how to end it, if it has one.
+pub(super) fn pause_hint(model: &LanguageModel, option: &str) -> Option<String> {
+    let (name, until) = (&model.name, output::seconds(model.paused_until?));
+    Some(format!(
+        "hint: model {name} is paused until {until} after a 429; to end the pause: crane models reset {name}{option}"
+    ))
 }
 
 fn table(models: &[LanguageModel]) -> String {
@@ -141,7 +156,7 @@ fn table(models: &[LanguageModel]) -> String {
 
 async fn try_model(target: Target, prompt: ModelPrompt) -> Result<u8, Failure> {
     let name = &target.name;
-    let trial = match target.place.find()? {
+    let (trial, hint) = match target.place.find()? {
         // A stored breaker must not hide that a changed configuration works.
         Found::Data(data) => {
             let ask = async |node: &Node| {
@@ -149,15 +164,30 @@ async fn try_model(target: Target, prompt: ModelPrompt) -> Result<u8, Failure> {
                     .await
                     .map_err(Failure::failed)
             };
-            session::without_data(&data, ask).await?
+            (session::without_data(&data, ask).await?, None)
         }
         Found::Server(server) => {
-            attend(async { Ok(server.client.try_model(name, &prompt).await?) }).await?
+            attend(async {
+                let trial = server.client.try_model(name, &prompt).await?;
+                let models = match trial.success {
+                    true => Vec::new(),
+                    false => server.client.models().await.unwrap_or_default(),
+                };
+                let model = models.iter().find(|model| model.name == *name);
+                let hint = model.and_then(|model| pause_hint(model, &server.option));
+                Ok((trial, hint))
+            })
+            .await?
         }
     };
     match (target.output, &trial.error) {
         (Shape::Json, _) => output::print_json(&trial)?,
-        (Shape::Text, Some(error)) => output::note(&format!("error: {error}")),
+        (Shape::Text, Some(error)) => {
+            output::note(&format!("error: {error}"));
+            if let Some(hint) = hint {
+                output::note(&hint);
+            }
+        }
         (Shape::Text, None) => {
             let is_unsafe = |letter: char| letter.is_control() && !matches!(letter, '\n' | '\t');
             output::print(
@@ -198,25 +228,26 @@ fn dollars(amount: f64) -> String {
 async fn reset(target: Target) -> Result<u8, Failure> {
     let name = &target.name;
     let found = target.place.find()?;
-    let note = reset_note(&found);
-    let model = match found {
+    let (before, model) = match &found {
         Found::Data(data) => {
-            look_at(&data, async |node: &Node| {
-                model_view::reset(node.runtime(), name).map_err(Failure::failed)
+            look_at(data, async |node: &Node| {
+                let before = model_view::list(node.runtime());
+                let model = model_view::reset(node.runtime(), name).map_err(Failure::failed)?;
+                Ok((before, model))
             })
             .await?
         }
         Found::Server(server) => {
-            attend(async { Ok(server.client.reset_model(name).await?) }).await?
+            attend(async {
+                let before = server.client.models().await?;
+                Ok((before, server.client.reset_model(name).await?))
+            })
+            .await?
         }
     };
     match target.output {
         Shape::Json => output::print_json(&model)?,
-        Shape::Text => {
-            let state = model.breaker.state.as_str();
-            output::print(&format!("the breaker of {name} is {state}"))?;
-            output::note(&note);
-        }
+        Shape::Text => ResetEffect::on_model(name, &before).print(name, &found)?,
     }
     Ok(0)
 }

@@ -93,6 +93,16 @@ pub(super) enum Found {
     Server(Remote),
 }
 
+impl Found {
+    /// The options that another command needs to use the same data directory or server.
+    pub(super) fn option(&self) -> String {
+        match self {
+            Self::Data(data) => data.option(),
+            Self::Server(server) => server.option.clone(),
+        }
+    }
+}
+
 /// A server to talk to.
 #[derive(Debug)]
 pub(super) struct Remote {

@@ -35,6 +35,7 @@ use crate::node::Node;
 use crate::output;
 use crate::plan_file::Document;
 
+pub(super) use resume::existing;
 pub(super) use stored::RunStored;
 
 /// Execute a plan or a prompt, with a live view, and print its result

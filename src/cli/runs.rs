@@ -30,6 +30,7 @@ use list::{List, Listing};
 use retry::Retry;
 use send::{Answer, Approve, Decide, SendSignal, Sending};
 
+pub(super) use fork::repeat_command;
 pub(super) use local::find;
 pub(super) use reference::Reference;
 
@@ -83,12 +84,13 @@ pub(super) enum Command {
     /// Mark the unknown outcomes of an ended run as checked
     ///
     /// The run leaves the list of `--unknown-outcomes`. Its status and result stay the same.
-    /// To correct a mark, repeat the command with another comment.
+    /// To correct a mark, repeat the command with another comment. `crane runs show` prints all marks.
     MarkChecked(control::MarkChecked),
     /// Start a new run that takes over what this one has done, with another input or plan
     ///
     /// A step that gets the same input as in the source takes its output without a call.
     /// A call whose outcome is unknown is not repeated on its own: name it with --repeat.
+    /// The same command with --repeat starts no second fork, unless it has a new --key.
     Fork(fork::Arguments),
     /// Cancel, retry, pause or resume all runs that match a filter
     Bulk(bulk::Arguments),

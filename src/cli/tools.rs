@@ -4,6 +4,7 @@
 
 pub(super) mod local;
 mod remote;
+pub(super) mod reset;
 mod show;
 
 use clap::{Args, Subcommand};
@@ -164,44 +165,33 @@ async fn show(arguments: Show) -> Result<u8, Failure> {
     Ok(code)
 }
 
-/// How to list the runs that a breaker or a pause of the tool holds up.
+/// How to list and change the runs that a breaker or a pause of the tool holds up, and how to end a pause.
 fn hints(tool: &Tool) -> Vec<String> {
+    let name = &tool.name;
     let hosts = tool.origins.iter();
     let hosts =
         hosts.filter(|host| host.breaker.state != State::Closed || host.paused_until.is_some());
     // Unlike `--waiting-for`, this also finds a run in the moment in which it runs.
-    let hints = hosts.filter_map(|host| {
+    let selections = hosts.filter_map(|host| {
         let (_, host) = host.origin.split_once("://")?;
-        Some(format!(
-            "to list the runs that call {host}: crane runs list --status running,waiting --text //{host}/"
-        ))
+        let filter = format!("--status running,waiting --text //{host}/");
+        Some((format!("call {host}"), filter))
     });
-    let hints: Vec<String> = hints.take(HINTED_HOSTS).collect();
-    let is_of_hosts = !hints.is_empty() && tool.breaker.mode != Mode::ForcedOpen;
-    if is_of_hosts || tool.breaker.state == State::Closed {
-        return hints;
+    let mut selections: Vec<(String, String)> = selections.take(HINTED_HOSTS).collect();
+    let is_of_hosts = !selections.is_empty() && tool.breaker.mode != Mode::ForcedOpen;
+    if !is_of_hosts && tool.breaker.state != State::Closed {
+        let filter = format!("--waiting-for breaker --tool {name}");
+        selections = vec![(format!("use {name} and wait for a breaker"), filter)];
     }
-    let name = &tool.name;
-    vec![format!(
-        "to list the runs that use {name} and wait for a breaker: \
-         crane runs list --waiting-for breaker --tool {name}"
-    )]
-}
-
-/// What a reset does besides closing a breaker, and which steps still wait.
-pub(super) fn reset_note(found: &Found) -> String {
-    let (steps, option) = match found {
-        Found::Data(data) => ("; steps that sleep keep their times", data.option()),
-        Found::Server(server) => (
-            ", and the steps that slept through it continue; steps that sleep behind a breaker, \
-             after another error or with several models may keep their times",
-            server.option.clone(),
-        ),
-    };
-    format!(
-        "any pause after a 429 has ended{steps}\n\
-         hint: to start a sleeping step now: crane runs try-now ID STEP{option}"
-    )
+    let hints = selections.into_iter().flat_map(|(runs, filter)| {
+        [
+            format!("to list the runs that {runs}: crane runs list {filter}"),
+            format!("to pause or cancel them: crane runs bulk pause --preview {filter}"),
+        ]
+    });
+    let is_paused = tool.paused_until.is_some();
+    let reset = is_paused.then(|| format!("to end the pause: crane tools reset {name}"));
+    hints.chain(reset).collect()
 }
 
 fn print_tool(tool: &Tool, node: Option<&str>, shape: Shape) -> Result<u8, Failure> {
@@ -250,20 +240,17 @@ async fn force(arguments: Force, mode: Mode) -> Result<u8, Failure> {
         output: shape,
     } = arguments;
     let found = place.find()?;
-    let note = (mode == Mode::Auto).then(|| reset_note(&found));
-    let tool = match found {
-        Found::Data(data) => local::force(&name, mode, &data).await?,
+    let (tool, effect) = match &found {
+        Found::Data(data) => local::force(&name, mode, data).await?,
         Found::Server(server) => remote::force(&name, mode, &server.client).await?,
     };
     match shape {
-        Shape::Json => print_tool(&tool, None, shape),
+        Shape::Json => output::print_json(&tool)?,
+        Shape::Text if mode == Mode::Auto => effect.print(&name, &found)?,
         Shape::Text => {
             let state = show::breaker(&tool.breaker);
             output::print(&format!("the breaker of {name} is {state}"))?;
-            if let Some(note) = note {
-                output::note(&note);
-            }
-            Ok(0)
         }
     }
+    Ok(0)
 }

@@ -14,6 +14,7 @@ use crane_core::{Run, RunId, RunStatus, Seq};
 
 use super::failure::{FAILED, Failure};
 use super::format::Shape;
+use super::runs::repeat_command;
 use super::screen::Screen;
 use crate::node::Node;
 use crate::output;
@@ -130,11 +131,26 @@ pub(super) fn advise(run: &Run, option: &str) {
     if can_retry {
         advice::print(run, option);
     } else if run.status().is_ended() && run.unchecked_calls().next().is_some() {
+        // The workers come last, and this command starts none.
+        let place = option.split(" --work ").next().unwrap_or_default();
         output::note(&format!(
-            "When you have checked: crane runs mark-checked {}{option} --comment TEXT",
+            "When you have checked: crane runs mark-checked {}{place} --comment TEXT",
             run.id
         ));
+        let unknown = unknown_steps(run);
+        if let Some(fork) = repeat_command(run.id, option, &unknown) {
+            output::note(&match unknown.len() {
+                1 => format!("If the call had no effect and no fork has repeated it: {fork}"),
+                _ => format!("If the calls had no effect and no fork has repeated them: {fork}"),
+            });
+        }
     }
+}
+
+/// The addresses of the calls whose outcome is unknown.
+pub(super) fn unknown_steps(run: &Run) -> Vec<String> {
+    let addresses = run.unknown_calls().filter_map(|step| run.address(step));
+    addresses.map(|step| step.to_string()).collect()
 }
 
 /// Whether the run has ended with steps that it could not undo.

@@ -127,10 +127,12 @@ fn names_the_model_and_the_next_call_in_a_wait_for_a_rate() {
     let id = node.submit(&json!({"plan": {"steps": steps}}));
     eventually("the wait for the rate", || {
         let run = node.get(&format!("/runs/{id}")).json();
-        let (wait, shown) = (&run["waiting_for"], crane("runs show last").stdout);
+        let ended = crane("runs show last");
+        let (wait, shown) = (&run["waiting_for"], &ended.stdout);
         wait["model"] == "fast"
             && wait["next_call_at"].is_string()
             && shown.contains("rate: limit or pause of model fast; the model's next call at 2")
+            && ended.stderr.contains("fast has a configured rate limit")
             && crane("runs list").stdout.contains("rate: model fast")
     });
 }
@@ -159,10 +161,22 @@ fn shows_a_pause_and_wakes_its_steps_at_a_reset() {
     let paused_until = || node.get("/models").json()[0]["paused_until"].clone();
     assert!(paused_until().is_string());
     assert!(crane("models").stdout.contains("PAUSED UNTIL"));
-    assert!(crane("top").stdout.contains("model fast (until 2"));
+    let top = crane("top").stdout;
+    for part in ["model fast (until 2", "crane models reset fast"] {
+        assert!(top.contains(part), "{part}: {top}");
+    }
+    for line in ["models", "models try fast", "runs show last"] {
+        let ended = crane(line);
+        let hint = "after a 429; to end the pause: crane models reset fast";
+        assert!(ended.stderr.contains(hint), "{line}: {ended:?}");
+    }
 
-    let reset = crane("models reset fast");
-    assert!(reset.stderr.contains("any pause after a 429"), "{reset:?}");
+    let reset = || crane("models reset fast").stdout;
+    assert_eq!(
+        reset(),
+        "ended the pause of fast; steps that slept through it continue\n"
+    );
+    assert_eq!(reset(), "fast had no open breaker and no pause\n");
     assert!(paused_until().is_null());
     for id in ids {
         eventually("the end of the run", || {

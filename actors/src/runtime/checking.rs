@@ -1,7 +1,7 @@
 //! Stores and reads the record that a person has checked the unknown outcomes of an ended run.
 //!
 //! The record is the receipt of a write without rows. So any node can write it, and retention removes it with its
-//! run. A receipt never changes, so a correction is a further one with the next number.
+//! run. A receipt never changes, so a correction or a withdrawal is a further one with the next number.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ const TABLE: &str = "crane.checks";
 impl Runtime {
     /// Records that a person has checked the unknown outcomes of an ended run; that is durable when this returns.
     /// Another comment corrects the record. A repeat with the same comment, or without one, changes nothing.
+    /// With `withdrawn`, the record states that the run is not checked after all.
     ///
     /// # Errors
     /// No such run, it has not ended or has no unknown outcome, the comment is too long, there are too many
@@ -27,6 +28,7 @@ impl Runtime {
         &self,
         id: RunId,
         comment: Option<String>,
+        withdrawn: bool,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
         let most = limits::CHECK_COMMENT_CHARS;
@@ -43,17 +45,24 @@ impl Runtime {
             return Err(Rejected::NothingToCheck.into());
         }
         let (key, at) = (key(&run), self.now());
-        let check = OutcomeCheck { by, at, comment };
-        let differs = |old: &OutcomeCheck| check.comment.is_some() && old.comment != check.comment;
-        let (mut count, mut latest) = self.latest_check(&key).await?;
-        while latest.as_deref().is_none_or(differs) {
-            if count >= limits::CHECKS_PER_ROUND {
+        let check = OutcomeCheck {
+            by,
+            at,
+            comment,
+            withdrawn,
+        };
+        run.outcome_checks = self.stored_checks(&key).await?;
+        while is_new(&run, &check) {
+            let count = run.outcome_checks.len();
+            // The limit must not keep a run off the list of unknown outcomes.
+            let ends_mark = withdrawn && run.outcomes_checked().is_some();
+            if count >= limits::CHECKS_PER_ROUND && !ends_mark {
                 return Err(Rejected::TooManyChecks(count).into());
             }
-            latest = self.store_check(id, &numbered(&key, count), &check).await?;
-            count += 1;
+            let stored = self.store_check(id, &numbered(&key, count), &check).await?;
+            let stored = stored.ok_or(ChangeError::NotFound(id))?;
+            run.outcome_checks.push(stored);
         }
-        run.outcomes_checked = latest;
         Ok(run)
     }
 
@@ -63,7 +72,7 @@ impl Runtime {
         id: RunId,
         key: &str,
         check: &OutcomeCheck,
-    ) -> Result<Option<Arc<OutcomeCheck>>, ReadError> {
+    ) -> Result<Option<OutcomeCheck>, ReadError> {
         let mut write = RowWrite::new(Table::shared(TABLE), BTreeMap::new());
         write.receipt = Some(Receipt {
             key: key.to_owned(),
@@ -72,8 +81,12 @@ impl Runtime {
         });
         commit(self.services.store.as_ref(), Write::Rows(write)).await?;
         let stored = self.stored_check(key).await?;
-        if stored.as_deref() == Some(check) {
-            let (subject, detail) = (format!("run {id}"), "its unknown outcomes were checked");
+        if stored.as_ref() == Some(check) {
+            let subject = format!("run {id}");
+            let detail = match check.withdrawn {
+                true => "the check of its unknown outcomes was withdrawn",
+                false => "its unknown outcomes were checked",
+            };
             self.activity().audit.record(AuditNote {
                 by: check.by.clone(),
                 run: Some(id),
@@ -83,12 +96,12 @@ impl Runtime {
         Ok(stored)
     }
 
-    /// Adds the check of a run, if it has one. If that cannot be read, the run is shown as not checked: it must stay
+    /// Adds the checks of a run, if it has any. If they cannot be read, the run is shown as not checked: it must stay
     /// readable in a cluster without a majority.
     pub(super) async fn with_check(&self, mut run: Run) -> Run {
         if run.has_ended_with_unknown_calls() {
-            match self.latest_check(&key(&run)).await {
-                Ok((_, check)) => run.outcomes_checked = check,
+            match self.stored_checks(&key(&run)).await {
+                Ok(checks) => run.outcome_checks = checks,
                 Err(error) => {
                     tracing::warn!(run_id = %run.id, %error, "cannot read whether a run was checked");
                 }
@@ -97,26 +110,31 @@ impl Runtime {
         run
     }
 
-    /// How many checks a round has, and the last of them.
-    async fn latest_check(
-        &self,
-        key: &str,
-    ) -> Result<(usize, Option<Arc<OutcomeCheck>>), ReadError> {
-        let (mut count, mut latest) = (0, None);
-        while let Some(check) = self.stored_check(&numbered(key, count)).await? {
-            (count, latest) = (count + 1, Some(check));
+    /// The checks of a round, oldest first.
+    async fn stored_checks(&self, key: &str) -> Result<Vec<OutcomeCheck>, ReadError> {
+        let mut checks = Vec::new();
+        while let Some(check) = self.stored_check(&numbered(key, checks.len())).await? {
+            checks.push(check);
         }
-        Ok((count, latest))
+        Ok(checks)
     }
 
-    async fn stored_check(&self, key: &str) -> Result<Option<Arc<OutcomeCheck>>, ReadError> {
+    async fn stored_check(&self, key: &str) -> Result<Option<OutcomeCheck>, ReadError> {
         let table = Table::shared(TABLE);
         let stored = self.services.store.receipt(&table, key).await?;
-        let check = stored.map(|json| serde_json::from_str(json.as_str()).map(Arc::new));
+        let check = stored.map(|json| serde_json::from_str(json.as_str()));
         check
             .transpose()
             .map_err(|error| ReadError::Damaged(format!("invalid check {key}: {error}")))
     }
+}
+
+/// Whether `check` changes whether the run is checked, or has another comment than its latest check.
+fn is_new(run: &Run, check: &OutcomeCheck) -> bool {
+    let latest = run.outcome_checks.last();
+    let comment = latest.and_then(|old| old.comment.as_ref());
+    check.withdrawn == run.outcomes_checked().is_some()
+        || check.comment.is_some() && check.comment.as_ref() != comment
 }
 
 /// A later round can have other unknown outcomes, and so can a later run with the same idempotency key.

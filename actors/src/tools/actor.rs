@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crane_core::breaker::Transition;
+use crane_core::breaker::{Reason, Transition};
 use crane_core::{Timestamp, limits};
 use crane_store::Write;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -195,6 +195,12 @@ fn log(tool: &str, change: &Change) {
     let Some(last) = change.breaker.transitions.last().filter(|_| is_new) else {
         return;
     };
+    // A reset of a breaker that is closed and not forced changes neither its state nor its mode.
+    let previous = change.breaker.transitions.iter().rev().nth(1);
+    let was_forced = previous.is_some_and(|previous| previous.reason == Reason::Forced);
+    if last.reason == Reason::Reset && last.from == last.to && !was_forced {
+        return;
+    }
     tracing::warn!(
         tool,
         endpoint = change.endpoint.as_deref(),

@@ -22,6 +22,9 @@ pub struct OutcomeCheck {
     pub at: Timestamp,
     /// What the person has found.
     pub comment: Option<String>,
+    /// Whether this record withdraws the mark, so that the run is not checked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub withdrawn: bool,
 }
 
 impl StepState {
@@ -58,7 +61,12 @@ impl Run {
     /// The calls with an unknown outcome, unless a person has checked them.
     pub fn unchecked_calls(&self) -> impl Iterator<Item = StepIndex> {
         self.unknown_calls()
-            .filter(|_| self.outcomes_checked.is_none())
+            .filter(|_| self.outcomes_checked().is_none())
+    }
+
+    /// The latest check of the unknown outcomes, unless it withdraws the mark.
+    pub fn outcomes_checked(&self) -> Option<&OutcomeCheck> {
+        self.outcome_checks.last().filter(|check| !check.withdrawn)
     }
 
     /// Whether the run has ended with an unknown outcome. Only such a run can have an [`OutcomeCheck`].

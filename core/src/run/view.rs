@@ -71,6 +71,8 @@ pub struct RunView<'a> {
     unknown_outcomes: Vec<Address>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcomes_checked: Option<&'a OutcomeCheck>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    outcome_checks: &'a [OutcomeCheck],
     result: Option<&'a Json>,
     error: Option<&'a str>,
     reason: Option<FailureReason>,
@@ -105,7 +107,8 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         waiting_for: run_waits_for(run, status),
         unused_signals: run.unused_signals(),
         unknown_outcomes: Vec::from_iter(run.unknown_calls().filter_map(|step| run.address(step))),
-        outcomes_checked: run.outcomes_checked.as_deref(),
+        outcomes_checked: run.outcomes_checked(),
+        outcome_checks: &run.outcome_checks,
         result: run.result.as_ref(),
         error: run.error.as_deref(),
         parent: run.parent().map(|order| order.parent),

@@ -202,6 +202,8 @@ export interface components {
             by?: string | null;
             /** @description What the person has found. */
             comment?: string | null;
+            /** @description Whether this record withdraws the mark, so that the run is not checked. */
+            withdrawn?: boolean;
         };
         /** @description The items or turns of a step by how far they are. */
         PartCounts: {
@@ -554,6 +556,8 @@ export interface components {
             };
             /** @description The node that owns it. */
             node: string;
+            /** @description All marks of this round, with corrections and withdrawals, oldest first, if there are any. */
+            outcome_checks?: components["schemas"]["OutcomeCheck"][];
             outcomes_checked?: components["schemas"]["OutcomeCheck"] | null;
             /** @description The run that has started it, if it is a child run. */
             parent?: string | null;

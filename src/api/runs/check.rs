@@ -17,14 +17,14 @@ use crate::token::Caller;
 /// Marks the unknown outcomes of an ended run as checked, so that `unknown_outcomes=true` no longer lists it.
 ///
 /// Status, result and events stay the same. Another comment corrects the mark; a repeat with the same comment, or
-/// without one, returns it. It holds for all such calls of the run, until the run is opened again.
+/// without one, returns it. It holds for all such calls of the run, until the run is opened again or `withdraw` ends it.
 #[utoipa::path(
     post, path = "/runs/{id}/mark-checked", tag = "runs", operation_id = "mark_run_checked",
     params(("id" = String, Path, format = "uuid", description = "The run")),
     request_body(content = Option<NewOutcomeCheck>, content_type = "application/json"),
     responses(
-        (status = OK, body = Run, description = "The mark is saved, as outcomes_checked"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has no unknown outcome, or was marked 10 times"),
+        (status = OK, body = Run, description = "The mark is saved, as the last of outcome_checks"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has no unknown outcome, or has 10 marks"),
     ),
 )]
 pub(super) async fn post_mark_checked(
@@ -35,7 +35,7 @@ pub(super) async fn post_mark_checked(
 ) -> Result<Response, ApiError> {
     let given: NewOutcomeCheck = body::read_options(request, api.limits.request_bytes).await?;
     let runtime = api.node.runtime();
-    let run = Box::pin(runtime.mark_checked(id, given.comment, caller.name))
+    let run = Box::pin(runtime.mark_checked(id, given.comment, given.withdraw, caller.name))
         .await
         .map_err(|error| about(id, RouteError::from(error).into()))?;
     let run = Box::pin(api.node.router().render(run)).await?;

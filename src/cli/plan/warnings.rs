@@ -9,7 +9,7 @@ use crane_core::plan::{Action, Body, BodyKind, Delivery, Finding, Step};
 use crane_core::{Plan, ToolName};
 use serde_json::Value;
 
-use expressions::{braces, needs_output, strings};
+use expressions::{braces, impossible_comparisons, needs_output, strings};
 
 /// The warnings about `plan`, which is written as `source`; `once` are the tools that are at most once.
 pub(super) fn of(plan: &Plan, source: &Value, once: &[ToolName]) -> Vec<Finding> {
@@ -25,6 +25,17 @@ pub(super) fn of(plan: &Plan, source: &Value, once: &[ToolName]) -> Vec<Finding>
             let message = format!(
                 "{{{{ {inner} }}}} is not evaluated; an expression is written ${{{inner}}}"
             );
+            review.warn(path, message);
+        }
+        let is_condition = path.ends_with(".when") || path.ends_with(".until");
+        let embedded = text
+            .split("${")
+            .skip(1)
+            .filter_map(|rest| rest.split('}').next());
+        let expressions = embedded
+            .filter(|_| !is_condition)
+            .chain(is_condition.then_some(text));
+        for message in expressions.flat_map(impossible_comparisons) {
             review.warn(path, message);
         }
     });
@@ -282,6 +293,36 @@ mod tests {
         let step = |text: &str| json!([{"id": "a", "tool": "echo", "input": {"v": text}}]);
         check(&step("Dear {{ input.name }}"), &["steps[0].input.v"]);
         check(&step("Dear {{ name }}, {{ input }}"), &[]);
+    }
+
+    #[test]
+    fn warns_when_a_status_or_kind_is_never_the_string() {
+        let warnings = |text: &str| Vec::from_iter(impossible_comparisons(text)).join("\n");
+        for (text, advice) in [
+            ("steps.a.status == 'unknown'", "with 'outcome_unknown'"),
+            ("steps.a.status!=\"rejected\"", "with 'rejected'"),
+            ("'done' == steps.a.status", "one of pending, running"),
+            ("steps.a.error.kind | default('') == 'x'", "invalid_input"),
+        ] {
+            assert!(warnings(text).contains(advice), "{text}");
+        }
+        for text in [
+            "'unknown' if steps.a.status == 'failed' else steps.a.status",
+            "steps.a.error.kind | default('') == 'outcome_unknown'",
+            "steps.a.error.kind | default('none') != 'none'",
+            "steps.a.output.status == 'paid' or input.steps.a.status == 'paid'",
+            "steps.a.status | upper == 'FAILED' or steps.a.status == 'FAILED' | lower",
+        ] {
+            assert_eq!(warnings(text), "", "{text}");
+        }
+        let mail = json!({"id": "b", "tool": "mail", "when": "steps.a.status == 'unknown'"});
+        check(
+            &json!([{"id": "a", "tool": "pay"}, mail]),
+            &["steps[1].when"],
+        );
+        let step = |text: &str| json!([{"id": "a", "tool": "pay"}, {"id": "b", "tool": "mail", "input": {"v": text}}]);
+        check(&step("${steps.a.status == 'paid'}"), &["steps[1].input.v"]);
+        check(&step("Explain steps.a.status == 'paid'"), &[]);
     }
 
     #[test]

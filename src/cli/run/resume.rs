@@ -90,7 +90,7 @@ pub(super) async fn resume(
 }
 
 /// Resumes a run that an earlier command has created with the same key, unless it has ended.
-pub(super) async fn existing(
+pub(in crate::cli) async fn existing(
     node: &Node,
     run: Run,
     screen: &Screen,

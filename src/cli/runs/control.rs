@@ -1,6 +1,7 @@
 //! `crane runs pause`, `resume`, `try-now`, `mark-checked`, `cancel` and `undo`.
 
 use clap::Args;
+use crane_api_types::NewOutcomeCheck;
 use crane_core::run::Control;
 use crane_core::run::view::run_view;
 use crane_core::{Address, Run};
@@ -78,17 +79,27 @@ pub(crate) struct MarkChecked {
     /// What you have found; it is saved with your name and the time
     #[arg(long, value_name = "TEXT")]
     comment: Option<String>,
+
+    /// Withdraw the mark, so that `--unknown-outcomes` lists the run again
+    #[arg(long)]
+    withdraw: bool,
 }
 
 impl MarkChecked {
     pub(super) async fn send(self) -> Result<u8, Failure> {
         let (One { id, output, place }, comment) = (self.one, self.comment);
-        let state = "marked as checked";
+        let withdraw = self.withdraw;
+        let state = match withdraw {
+            true => "not checked, and is listed by --unknown-outcomes",
+            false => "marked as checked",
+        };
         match place.find()? {
             Found::Data(data) => {
                 let run = session::to_save(&data, async |node| {
                     let id = local::find(node, &id).await?;
-                    let marked = Box::pin(node.runtime().mark_checked(id, comment, user())).await;
+                    let runtime = node.runtime();
+                    let marked =
+                        Box::pin(runtime.mark_checked(id, comment, withdraw, user())).await;
                     watch::with_values(node, marked.map_err(local::refused)?).await
                 })
                 .await?;
@@ -97,7 +108,8 @@ impl MarkChecked {
             Found::Server(server) => {
                 let run = attend(async {
                     let id = remote::find(&server.client, &id).await?;
-                    let marked = server.client.mark_checked(id, comment).await;
+                    let check = NewOutcomeCheck { comment, withdraw };
+                    let marked = server.client.mark_checked(id, &check).await;
                     marked.map_err(watch::about(id))
                 })
                 .await?;

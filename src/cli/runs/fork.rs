@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
-use crane_api_types::{ForkPreview, ForkRequest, OneOrMany};
-use crane_core::{RunId, Seq};
-use serde_json::Value;
+use crane_actors::submit::SubmitError;
+use crane_api_types::{ErrorType, ForkPreview, ForkRequest, OneOrMany};
+use crane_core::{Run, RunId, RunStatus, Seq};
+use serde_json::{Value, json};
 
 use super::reference::Reference;
 use super::{local, remote};
@@ -17,6 +18,7 @@ use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::place::Data;
 use crate::cli::remote::{Found, Place, Remote, attend};
+use crate::cli::run::existing;
 use crate::cli::screen::Screen;
 use crate::cli::supervised::WorkOptions;
 use crate::cli::{request, session, watch};
@@ -52,6 +54,11 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "STEP")]
     repeat: Vec<String>,
 
+    /// An idempotency key of your choice. The same command with the same key follows the fork that
+    /// exists, and starts no second one. With --repeat, the default is a key for the source and these steps
+    #[arg(long, value_name = "KEY", value_parser = request::key)]
+    key: Option<String>,
+
     /// A label on top of those of the source
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
     labels: Vec<(String, String)>,
@@ -84,6 +91,11 @@ struct Forking {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
+    if arguments.id == Reference::Last && !arguments.repeat.is_empty() && !arguments.preview {
+        return Err(Failure::usage(
+            "with --repeat, name the run by its id: `last` changes with each fork, so the same command could pay twice",
+        ));
+    }
     let limits = request::server_limits();
     let plan = arguments
         .plan
@@ -126,6 +138,37 @@ impl Forking {
         self.arguments.preview || has_unknown_outcomes || !self.arguments.repeat.is_empty()
     }
 
+    /// `--key`, or else a key that keeps a repeated command from making the calls of `--repeat` once more.
+    fn key(&self, source: &Run) -> Option<String> {
+        let steps = BTreeSet::from_iter(&self.arguments.repeat);
+        if self.arguments.key.is_some() || steps.is_empty() {
+            return self.arguments.key.clone();
+        }
+        // A later round has other calls, and so has a later run with the same idempotency key.
+        let calls = json!([
+            source.id.to_string(),
+            source.created_at.0,
+            source.round.0,
+            steps
+        ]);
+        let hash = blake3::hash(calls.to_string().as_bytes());
+        Some(format!("fork-{}", hash.to_hex()))
+    }
+
+    /// The failure when the run `id` has the key of this fork, and was made by another request.
+    fn key_reused(&self, id: RunId) -> Failure {
+        Failure::failed(match self.arguments.key {
+            Some(_) => {
+                format!("run {id} already has this key, with another request; use a new --key")
+            }
+            None => format!(
+                "fork {id} has already been made to repeat {}, with other edits; no new run was started\n\
+                 To make the calls once more, add --key with a new key.",
+                self.arguments.repeat.join(", ")
+            ),
+        })
+    }
+
     /// Refuses the fork unless `--repeat` names exactly the `unknown` calls that it may make again.
     fn require_named(&self, unknown: &[String]) -> Result<(), Failure> {
         let named = &self.arguments.repeat;
@@ -159,24 +202,28 @@ impl Forking {
             node.runtime().complete(&mut request).await?;
             let run = Box::pin(local::loaded(node, source)).await?;
             let has_unknown = run.unknown_calls().next().is_some();
+            request.key = self.key(&run);
             drop(run);
             if self.needs_preview(has_unknown) {
                 let preview = node.runtime().preview(&request).await.map_err(refused)?;
                 if self.arguments.preview {
-                    print_preview(&preview.into(), *output)?;
+                    print_preview(&preview.into(), &self.arguments.repeat, *output)?;
                     return Ok(None);
                 }
                 self.require_named(&preview.unknown_outcomes)?;
             }
-            let screen = Screen::new(Live::of_one());
-            let id = node
-                .runtime()
-                .submit(request, false)
-                .await
-                .map_err(refused)?
-                .run
-                .id;
+            let submitted = match node.runtime().submit(request, false).await {
+                Err(SubmitError::KeyReused(id)) => return Err(self.key_reused(id)),
+                submitted => submitted.map_err(refused)?,
+            };
+            let id = submitted.run.id;
             self.accepted.set(Some(id));
+            let screen = Screen::new(Live::of_one());
+            if !submitted.created {
+                note_existing(id, submitted.run.status());
+                let ended = Box::pin(existing(node, submitted.run, &screen, data)).await;
+                return ended.map(Some);
+            }
             Box::pin(screen.attend(node, data, watch::to_the_end(node, id, Seq(0), &screen)))
                 .await
                 .map(Some)
@@ -200,34 +247,70 @@ impl Forking {
             let preview = client.preview_fork(source, &self.edits).await;
             let preview = preview.map_err(refused)?;
             if self.arguments.preview {
-                print_preview(&preview, shape)?;
+                print_preview(&preview, &self.arguments.repeat, shape)?;
                 return Ok(0);
             }
             self.require_named(&preview.unknown_outcomes)?;
         }
-        let fork = client
-            .fork(source, &self.edits, None)
-            .await
-            .map_err(refused)?;
-        self.accepted.set(Some(fork.run_id));
+        let mut key = self.arguments.key.clone();
+        if !self.arguments.repeat.is_empty() {
+            // Only the events have the round.
+            let folded = Box::pin(client.folded(source)).await;
+            key = self.key(&folded.map_err(watch::about(source))?);
+        }
+        let forked = Box::pin(client.fork(source, &self.edits, key.as_deref())).await;
+        if let (Err(error), Some(key)) = (&forked, &key)
+            && error.is(ErrorType::Conflict)
+        {
+            // A conflict can have other causes, such as a concurrency key.
+            let id = RunId::from_key("", key);
+            if Box::pin(client.run(id)).await.is_ok() {
+                return Err(self.key_reused(id));
+            }
+        }
+        let (fork, exists) = forked.map_err(refused)?;
+        let id = fork.run_id;
+        self.accepted.set(Some(id));
+        // With a random key, the earlier request was this command's own.
+        let is_repeat = exists && key.is_some();
+        if is_repeat {
+            note_existing(id, fork.status);
+        }
         if self.arguments.detach {
             match shape {
-                Shape::Text => output::print(&fork.run_id.to_string())?,
+                Shape::Text => output::print(&id.to_string())?,
                 Shape::Json => output::print_json(&fork)?,
             }
             return Ok(0);
         }
         let screen = Screen::new(Live::of_one());
-        let following = watch::remote_to_the_end(client, fork.run_id, Seq(0), Some(&screen));
-        let run = screen.attend_server(server, Box::pin(following)).await?;
+        let following = Box::pin(async {
+            match is_repeat {
+                true => Box::pin(watch::join(client, id, &screen)).await,
+                false => watch::remote_to_the_end(client, id, Seq(0), Some(&screen)).await,
+            }
+        });
+        let run = screen.attend_server(server, following).await?;
         drop(screen);
         watch::report(&run, &fork.node, shape, &server.option)
     }
 }
 
+fn note_existing(id: RunId, status: RunStatus) {
+    output::note(&format!(
+        "fork {id} has already been made, and is {}; no new run was started. To make another one, add \
+         --key with a new key",
+        status.as_str()
+    ));
+}
+
 /// The command for a fork that makes the `unknown` calls of a run again, if it surely does: a fork keeps the failed calls
 /// of a completed agent.
-pub(super) fn repeat_command(id: RunId, option: &str, unknown: &[String]) -> Option<String> {
+pub(in crate::cli) fn repeat_command(
+    id: RunId,
+    option: &str,
+    unknown: &[String],
+) -> Option<String> {
     let steps = unknown.join(" --repeat ");
     let is_nested = steps.contains('.');
     (!unknown.is_empty() && !is_nested)
@@ -244,7 +327,8 @@ fn repeat_warning(unknown: &[String]) -> String {
     )
 }
 
-fn print_preview(preview: &ForkPreview, shape: Shape) -> Result<(), Failure> {
+/// `named` are the steps of `--repeat`.
+fn print_preview(preview: &ForkPreview, named: &[String], shape: Shape) -> Result<(), Failure> {
     if matches!(shape, Shape::Json) {
         return Ok(output::print_json(preview)?);
     }
@@ -269,9 +353,9 @@ fn print_preview(preview: &ForkPreview, shape: Shape) -> Result<(), Failure> {
             .iter()
             .map(|error| format!("it would fail: {}", harmless(error))),
     );
-    if !preview.unknown_outcomes.is_empty() {
-        let warning = repeat_warning(&preview.unknown_outcomes);
-        lines.push(format!("warning: {warning}"));
+    let unknown = &preview.unknown_outcomes;
+    if unknown.iter().any(|step| !named.contains(step)) {
+        lines.push(format!("warning: {}", repeat_warning(unknown)));
     }
     Ok(output::print(&lines.join("\n"))?)
 }

@@ -308,11 +308,7 @@ pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure>
     let run = session::with_workers(data, &arguments.work, async |node, _| {
         let id = find(node, &arguments.id).await?;
         let before = loaded(node, id).await?;
-        let unknown = before
-            .unknown_calls()
-            .filter_map(|step| before.address(step));
-        let unknown = Vec::from_iter(unknown.map(|step| step.to_string()));
-        let fork = super::fork::repeat_command(id, &option, &unknown);
+        let fork = super::fork::repeat_command(id, &option, &watch::unknown_steps(&before));
         // Checked before the command is sent, since the command wakes the run, and an unfinished
         // run would start its steps.
         require_retryable(id, before.status(), Some(&option), fork.as_deref())?;
@@ -322,7 +318,7 @@ pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure>
         let retried = node.runtime().retry_by(id, options, user()).await;
         retried.map_err(refused).map_err(super::retry::refused)?;
         let following = watch::to_the_end(node, id, before.seq, &screen);
-        screen.attend(node, data, following).await
+        Box::pin(screen.attend(node, data, following)).await
     })
     .await;
     match run {

@@ -129,13 +129,18 @@ fn unknown_outcomes(count: usize) -> String {
     }
 }
 
-/// When the unknown outcomes of a run were checked, who did it, and the comment.
-fn checked(run: &Run) -> Option<String> {
-    let check = run.outcomes_checked.as_deref()?;
-    let mut text = check.at.to_string();
-    text.extend(check.by.iter().flat_map(|by| [" by ", &**by]));
-    text.extend(check.comment.iter().flat_map(|note| [": ", note.as_str()]));
-    Some(one_line(&text, usize::MAX))
+/// A name and a value for each mark of the unknown outcomes of a run: its time, who made it, and the comment.
+fn checks(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
+    run.outcome_checks.iter().map(|check| {
+        let name = match check.withdrawn {
+            true => "withdrawn",
+            false => "checked",
+        };
+        let mut text = check.at.to_string();
+        text.extend(check.by.iter().flat_map(|by| [" by ", &**by]));
+        text.extend(check.comment.iter().flat_map(|note| [": ", note.as_str()]));
+        (name, one_line(&text, usize::MAX))
+    })
 }
 
 fn took(created_at: Timestamp, completed_at: Option<Timestamp>) -> String {
@@ -157,7 +162,7 @@ pub(super) fn run(run: &Run) -> String {
         match name {
             _ if value.is_empty() => {}
             // Its end often has the cause, and what to do.
-            "error" | "checked" => lines.push(text),
+            "error" | "checked" | "withdrawn" => lines.push(text),
             _ => lines.push(fitted(&text)),
         }
     };
@@ -202,7 +207,7 @@ pub(super) fn run(run: &Run) -> String {
     );
     line("spent", spending::spent(run, None).unwrap_or_default());
     line("events", run.seq.to_string());
-    line("checked", checked(run).unwrap_or_default());
+    checks(run).for_each(|(name, value)| line(name, value));
     line(
         "error",
         one_line(run.error.as_deref().unwrap_or_default(), usize::MAX),

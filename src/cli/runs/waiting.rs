@@ -12,6 +12,7 @@ use crane_core::run::StepState;
 use crane_core::run::view::http_origin;
 use crane_core::{Run, RunId, RunStatus, StepIndex, StepStatus};
 
+use crate::cli::models::pause_hint;
 use crate::cli::remote::Remote;
 use crate::cli::watch;
 use crate::live::callee;
@@ -59,6 +60,7 @@ pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
     let is_http = run.tool(step).is_some_and(|tool| tool.as_str() == "http");
     let meaning = match kind {
         WaitKind::NoWorker => ": no worker serves its tool",
+        WaitKind::Breaker if is_http => ": the breaker of its host is open",
         WaitKind::Breaker => ": the breaker of its tool is open",
         WaitKind::Rate => return Some(rate(run, step, is_http)),
         WaitKind::AllBusy if is_http => ": its host has no free slot",
@@ -174,6 +176,53 @@ async fn print_breaker_errors(run: &Run, client: &Client) {
     }
 }
 
+/// Prints whether calls of the run wait for a pause after a 429 or for a configured rate limit.
+async fn print_rate_causes(run: &Run, remote: &Remote) {
+    let calls = watch::steps(run).filter_map(|step| {
+        let state = run.step(step)?;
+        let is_rate = state.held_up == Some(WaitKind::Rate);
+        let sleeps = state.status == StepStatus::Waiting && state.retry_at.is_some();
+        let model = run.model_use(step).map(|used| &*used.model);
+        let tool = run.tool(step)?.as_str();
+        (is_rate || sleeps).then(|| (tool, model, http_origin(run, step), is_rate))
+    });
+    let calls: BTreeSet<_> = calls.collect();
+    if calls.is_empty() {
+        return;
+    }
+    let (client, option) = (&remote.client, &remote.option);
+    let models = client.models().await.unwrap_or_default();
+    let tools = client.tools().await.unwrap_or_default();
+    let limit = |name: &str| {
+        format!("hint: {name} has a configured rate limit, and no pause on the node that responds")
+    };
+    let hints = calls.into_iter();
+    let hints = hints.filter_map(|(tool, model, origin, is_rate)| {
+        if let Some(name) = model {
+            let model = models.iter().find(|model| model.name == name)?;
+            let rate = model.requests_per_minute.or(model.tokens_per_minute);
+            let limited = (is_rate && rate.is_some()).then(|| limit(&format!("model {name}")));
+            return pause_hint(model, option).or(limited);
+        }
+        let found = tools.iter().find(|found| found.name == tool)?;
+        let mut hosts = found.origins.iter();
+        let until = match &origin {
+            Some(origin) => hosts.find(|host| host.origin == *origin)?.paused_until,
+            None => found.paused_until,
+        };
+        let Some(until) = until.map(output::seconds) else {
+            return (is_rate && found.rate_limit.is_some()).then(|| limit(tool));
+        };
+        let name = origin.as_deref().unwrap_or(tool);
+        Some(format!(
+            "hint: {name} is paused until {until} after a 429; to end the pause: crane tools reset {tool}{option}"
+        ))
+    });
+    for hint in hints.collect::<BTreeSet<String>>() {
+        output::note(&hint);
+    }
+}
+
 /// Prints where to look next. A request that fails only makes a hint less exact.
 pub(super) async fn print_hints(run: &Run, remote: &Remote) {
     let (client, option) = (&remote.client, &remote.option);
@@ -195,6 +244,7 @@ pub(super) async fn print_hints(run: &Run, remote: &Remote) {
         }
     }
     print_breaker_errors(run, client).await;
+    print_rate_causes(run, remote).await;
     if run.is_queued() {
         output::note(&match holder(run, client).await {
             Some(id) => format!("hint: run {id} holds the key: crane runs show {id}{option}"),

@@ -8,9 +8,10 @@ use super::super::failure::Failure;
 use super::super::place::Data;
 use super::super::session;
 use super::not_found;
+use super::reset::ResetEffect;
 use crate::config::Config;
 use crate::node::{self, Node};
-use crate::tool_view;
+use crate::{model_view, tool_view};
 
 /// The tools with their states in the data directory; without that directory as on a new node.
 pub(super) async fn views(data: &Data) -> Result<Vec<Tool>, Failure> {
@@ -87,10 +88,17 @@ fn is_stateful(name: &str, config: &Config) -> Result<bool, Failure> {
     Ok(spec.is_some_and(|spec| spec.stateful))
 }
 
-pub(super) async fn force(name: &str, mode: Mode, data: &Data) -> Result<Tool, Failure> {
+/// Forces the breaker. Returns the tool with its new state, and the effect that a reset has on its old state.
+pub(super) async fn force(
+    name: &str,
+    mode: Mode,
+    data: &Data,
+) -> Result<(Tool, ResetEffect), Failure> {
     session::with_node(data, async |node: &Node| {
+        let models = model_view::list(node.runtime());
+        let effect = ResetEffect::on_tool(&view_of(name, node)?, &models);
         node.runtime().force_breaker(name, mode);
-        view_of(name, node)
+        view_of(name, node).map(|tool| (tool, effect))
     })
     .await
 }

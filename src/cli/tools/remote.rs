@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::super::failure::Failure;
 use super::super::remote::attend;
 use super::not_found;
+use super::reset::ResetEffect;
 
 pub(super) async fn views(client: &Client) -> Result<Vec<Tool>, Failure> {
     attend(async { Ok(client.tools().await?) }).await
@@ -36,17 +37,25 @@ pub(super) async fn call(name: &str, input: &Value, client: &Client) -> Result<T
     .await
 }
 
-/// Forces the breaker and returns the tool with its new state.
-pub(super) async fn force(name: &str, mode: Mode, client: &Client) -> Result<Tool, Failure> {
+/// Forces the breaker. Returns the tool with its new state, and the effect that a reset has on its old state.
+pub(super) async fn force(
+    name: &str,
+    mode: Mode,
+    client: &Client,
+) -> Result<(Tool, ResetEffect), Failure> {
     let state = match mode {
         Mode::ForcedOpen => OrderedState::Open,
         Mode::ForcedClosed => OrderedState::Closed,
         Mode::Auto => OrderedState::Auto,
     };
     attend(async {
-        let forced = client.force_breaker(name, state).await;
-        about(name, forced, client).await?;
-        Ok(client.tool(name).await?)
+        let mut effect = ResetEffect::default();
+        if mode == Mode::Auto {
+            let before = about(name, client.tool(name).await, client).await?;
+            effect = ResetEffect::on_tool(&before, &client.models().await?);
+        }
+        about(name, client.force_breaker(name, state).await, client).await?;
+        Ok((client.tool(name).await?, effect))
     })
     .await
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crane_api_types::{Breaker, LastError, Tool};
-use crane_core::breaker::Mode;
+use crane_core::breaker::{Mode, State};
 use serde_json::Value;
 
 use crate::output::{self, Table};
@@ -24,7 +24,7 @@ pub(super) fn list(tools: &[Tool]) -> String {
     for tool in tools {
         table.row([
             tool.name.clone(),
-            breaker(&tool.breaker),
+            breaker_of_hosts(tool),
             tool.paused_until.map(output::seconds).unwrap_or_default(),
             kind(tool).to_owned(),
             timeout(tool),
@@ -51,7 +51,7 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
     if let Some(rate) = tool.rate_limit {
         lines.push(format!("rate limit   {rate}/s{each}"));
     }
-    lines.push(format!("breaker      {}", breaker(&tool.breaker)));
+    lines.push(format!("breaker      {}", breaker_of_hosts(tool)));
     for transition in tool.breaker.transitions.iter().rev() {
         let (from, to) = (transition.from.as_str(), transition.to.as_str());
         let (at, reason) = (transition.at, &transition.reason);
@@ -138,6 +138,18 @@ fn kind(tool: &Tool) -> &'static str {
 fn timeout(tool: &Tool) -> String {
     let timeout = Duration::try_from_secs_f64(tool.timeout_ms / 1_000.0);
     timeout.map(output::duration).unwrap_or_default()
+}
+
+/// The state of a tool's breaker, which is that of its worst host, and how many hosts are in that state.
+fn breaker_of_hosts(tool: &Tool) -> String {
+    let (state, text) = (tool.breaker.state, breaker(&tool.breaker));
+    let hosts = tool.origins.iter();
+    let count = hosts.filter(|host| host.breaker.state == state).count();
+    if count == 0 || state == State::Closed || tool.breaker.mode != Mode::Auto {
+        return text;
+    }
+    let all = output::counted(tool.origins.len(), "host");
+    format!("{text} for {count} of {all}")
 }
 
 /// The state of a breaker, and whether an operator has forced it.

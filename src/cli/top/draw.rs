@@ -145,6 +145,8 @@ fn figures(overview: &Overview) -> Vec<Line<'static>> {
             true,
         ));
     }
+    let hints = hints(overview).into_iter();
+    lines.extend(hints.map(|hint| line("Hint", vec![hint], false)));
     // Near the top, since a small screen cuts the last lines.
     let checks = overview.trouble.iter();
     let health = checks.map(|check| line("Health", vec![format!("{node}: {check}")], true));
@@ -233,6 +235,29 @@ fn pauses(overview: &Overview) -> Vec<String> {
         Some(format!("{name} (until {until} on {node})"))
     });
     paused.collect()
+}
+
+/// The commands that explain the breakers and pauses of this node's tools, and those that end a pause.
+fn hints(overview: &Overview) -> Vec<String> {
+    let (mut details, mut resets) = (Vec::new(), Vec::new());
+    for model in &overview.models {
+        if model.paused_until.is_some() {
+            resets.push(format!("crane models reset {}", model.name));
+        }
+    }
+    for tool in &overview.tools {
+        if tool.paused_until.is_some() {
+            resets.push(format!("crane tools reset {}", tool.name));
+        }
+        if tool.paused_until.is_some() || tool.breaker.state != State::Closed {
+            details.push(format!("crane tools show {}", tool.name));
+        }
+    }
+    [("for details", details), ("to end a pause", resets)]
+        .into_iter()
+        .filter(|(_, commands)| !commands.is_empty())
+        .map(|(purpose, commands)| format!("{purpose}: {}", commands.join(", ")))
+        .collect()
 }
 
 fn node_row(member: &Member) -> Row<'static> {

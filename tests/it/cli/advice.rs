@@ -86,12 +86,42 @@ fn forks_an_unknown_outcome_only_when_it_is_named() {
         assert_notes(&crane("runs retry last --repeat pay"), 1, "crane runs fork");
         let preview = crane("runs fork last --preview");
         assert!(preview.stdout.contains("is unknown: pay"), "{preview:?}");
+        let named = crane("runs fork last --repeat pay --preview");
+        assert!(named.stdout.ends_with("  pay\n"), "{named:?}");
         assert_notes(&crane("runs fork last"), 1, "add --repeat pay");
-        let stray = crane("runs fork last --repeat pay --repeat mail");
+        assert_notes(&crane("runs fork last --repeat pay"), 2, "by its id");
+        let source = crane("runs list -o ids").stdout;
+        let repeat = format!("runs fork {} --repeat pay", source.trim());
+        let stray = crane(&format!("{repeat} --repeat mail"));
         assert_notes(&stray, 2, "invalid --repeat mail");
         assert_eq!(crane("runs list -o ids").stdout.lines().count(), 1);
-        let fork = crane("runs fork last --repeat pay");
-        assert_notes(&fork, 0, "step pay is unknown");
+        assert_notes(&crane(&repeat), 0, "step pay is unknown");
+    }
+}
+
+#[test]
+fn repeats_a_call_in_a_second_fork_only_with_a_new_key() {
+    let home = Home::new();
+    home.file("p.yaml", PAYMENT);
+    let node = Serving::start(&home);
+    for place in [
+        "--data here".to_owned(),
+        format!("--server http://{}", node.address),
+    ] {
+        let crane = |line: &str| home.crane(&format!("{line} {place}"));
+        let ids = || crane("runs list -o ids").stdout;
+        assert_notes(&crane("run p.yaml"), 0, "repeated it: crane runs fork");
+        let source = ids().trim().to_owned();
+        let fork = |more: &str| crane(&format!("runs fork {source} --repeat pay{more}"));
+        assert_notes(&fork(""), 0, "step pay is unknown");
+        let first = ids().replace(&source, "");
+        let made = format!("fork {} has already been made", first.trim());
+        assert_notes(&fork(""), 0, &made);
+        assert_notes(&fork(" --label a=b"), 1, &made);
+        assert_eq!(ids().lines().count(), 2);
+        assert_notes(&fork(" --key second"), 0, "step pay is unknown");
+        assert_notes(&fork(" --key second"), 0, "has already been made");
+        assert_eq!(ids().lines().count(), 3);
     }
 }
 
@@ -116,7 +146,14 @@ fn stops_listing_an_unknown_outcome_when_it_is_checked() {
         assert!(!crane("runs list").stdout.contains("unknown"));
         let shown = crane("runs show last");
         assert!(shown.stdout.contains(": refunded\n"), "{shown:?}");
+        assert!(shown.stdout.contains(": unpaid\n"), "{shown:?}");
         assert!(!shown.stderr.contains("warning"), "{shown:?}");
+        crane("runs mark-checked last --withdraw");
+        assert_ne!(crane("runs list --unknown-outcomes -o ids").stdout, "");
+        let shown = crane("runs show last");
+        assert!(shown.stdout.contains("\nwithdrawn  "), "{shown:?}");
+        crane("runs mark-checked last");
+        assert_eq!(crane("runs list --unknown-outcomes -o ids").stdout, "");
     }
 }
 

@@ -136,7 +136,7 @@ fn reports_an_open_breaker_in_health_tools_and_top() {
     let health = crane("health");
     assert_eq!((health.code, &*health.stdout), (Some(0), "ready\n"));
     let shown = crane("tools show http");
-    for part in [" for each host\n", "127.0.0.1:1: breaker "] {
+    for part in [" for each host\n", "127.0.0.1:1: breaker ", "1 of 1 host"] {
         assert!(shown.stdout.contains(part), "{part}: {shown:?}");
     }
     assert_notes(
@@ -144,12 +144,14 @@ fn reports_an_open_breaker_in_health_tools_and_top() {
         0,
         "crane runs list --status running,waiting --text //127.0.0.1:1/",
     );
+    assert_notes(&shown, 0, "crane runs bulk pause --preview --status");
 
     let message = format!("{} the cause", "context ".repeat(30));
     let fails =
         json!({"id": "broken", "tool": "fail", "input": {"kind": "permanent", "message": message}});
     submit(&node, &json!({"steps": [fails]}), "failed");
     let top = crane("top").stdout;
+    assert!(top.contains("details: crane tools show http"), "{top}");
     assert_eq!(top.matches("open on local").count(), 1, "{top}");
     assert!(
         top.contains("broken: ") && top.contains("the cause"),

@@ -47,9 +47,7 @@ pub enum Rejected {
     #[error("the run has not ended; mark it as checked after its end")]
     CheckBeforeEnd,
     /// The run has this many marks, which is the limit.
-    #[error(
-        "the run was marked as checked {0} times, which is the limit; this comment is not saved"
-    )]
+    #[error("the run has {0} marks and can have no more; this one is not saved")]
     TooManyChecks(usize),
     /// No step has this address.
     #[error("the run has no step {0:?}")]

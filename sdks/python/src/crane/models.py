@@ -115,6 +115,9 @@ class OutcomeCheck(BaseModel):
     at: Annotated[AwareDatetime, Field(description="When it was recorded.")]
     by: Annotated[str | None, Field(description="The name of the person or token, if there is one.")] = None
     comment: Annotated[str | None, Field(description="What the person has found.")] = None
+    withdrawn: Annotated[
+        bool | None, Field(description="Whether this record withdraws the mark, so that the run is not checked.")
+    ] = None
 
 
 class PartCounts(BaseModel):
@@ -487,6 +490,10 @@ class Run(BaseModel):
     input: Annotated[dict[str, Any], Field(description="The plan's own input, with that of the request over it.")]
     labels: Annotated[dict[str, str], Field(description="Its labels.")]
     node: Annotated[str, Field(description="The node that owns it.")]
+    outcome_checks: Annotated[
+        list[OutcomeCheck] | None,
+        Field(description="All marks of this round, with corrections and withdrawals, oldest first, if there are any."),
+    ] = None
     outcomes_checked: OutcomeCheck | None = None
     parent: Annotated[str | None, Field(description="The run that has started it, if it is a child run.")] = None
     plan: RunPlan | None = None

@@ -36,6 +36,7 @@ async fn keeps_a_repeated_check_and_changes_nothing_else() {
     let first = pair.a.post(&mark, &json!({ "comment": "paid" })).await;
     assert_eq!(first.status, 200, "{first:?}");
     expected["outcomes_checked"] = first.json()["outcomes_checked"].clone();
+    expected["outcome_checks"] = json!([expected["outcomes_checked"]]);
     assert_eq!(expected["outcomes_checked"]["comment"], "paid");
     for bench in [&pair.a, &pair.b] {
         assert_eq!(unchecked(bench).await, 0);
@@ -46,7 +47,7 @@ async fn keeps_a_repeated_check_and_changes_nothing_else() {
 }
 
 #[tokio::test]
-async fn shows_the_latest_check_up_to_the_limit() {
+async fn keeps_all_checks_and_withdraws_also_at_the_limit() {
     let pair = Pair::new().await;
     let run = pair.a.ended(&payment("continue")).await;
     let mark = path(&run, "/mark-checked");
@@ -59,6 +60,16 @@ async fn shows_the_latest_check_up_to_the_limit() {
     let refused = pair.a.post(&mark, &json!({ "comment": "more" })).await;
     refused.refused(409, "conflict");
     assert_eq!(pair.a.post(&mark, &json!({})).await.status, 200);
+
+    for bench in [&pair.a, &pair.b] {
+        let withdrawn = bench.post(&mark, &json!({ "withdraw": true })).await.json();
+        assert_eq!(withdrawn.get("outcomes_checked"), None);
+        let checks = withdrawn["outcome_checks"].as_array().unwrap();
+        assert_eq!(checks.len(), crane_core::limits::CHECKS_PER_ROUND + 1);
+        assert_eq!(checks[0]["comment"], "finding 0");
+        assert_eq!(checks.last().unwrap()["withdrawn"], true);
+        assert_eq!(unchecked(bench).await, 1);
+    }
 }
 
 #[tokio::test]
