@@ -88,7 +88,7 @@ new_run() {
         *chat.1.person*) submit waiting '{id: chat, until: "true", steps: [{id: person, wait: {ask: When}}]}' ;;
         *signal* | *pause* | *cancel*) submit waiting '{id: a, wait: {signal: paid}}' ;;
         *"runs resume"* | */resume*) ;;
-        *--assume* | *--repeat*)
+        *--assume* | *--repeat* | *mark-checked*)
             rm -f paid
             submit failed '{id: pay, tool: pay, delivery: at_most_once, timeout: 2s}'
             touch paid
