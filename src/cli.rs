@@ -31,6 +31,7 @@ mod plan;
 mod plans;
 mod remote;
 mod request;
+mod resuming;
 mod run;
 mod runs;
 mod schedules;

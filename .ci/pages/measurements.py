@@ -53,7 +53,7 @@ def run(command):
 
 def main(text=""):
     for broken in ("test --workspace --test it", "bench --bench scale --", "bench --bench micro --"):
-        assert not run(f"cargo {broken} missing")[0], f"not noticed: {broken}"
+        assert not run(f"cargo {broken} no_such_name")[0], f"not noticed: {broken}"
     chosen = [command for command in dict.fromkeys(named()) if text in command]
     assert chosen, f"no page has a benchmark with {text!r}"
     by_make = output("make --dry-run bench").splitlines() if "make bench" in chosen else []

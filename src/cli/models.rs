@@ -113,7 +113,7 @@ async fn list(arguments: List) -> Result<u8, Failure> {
 pub(super) fn pause_hint(model: &LanguageModel, option: &str) -> Option<String> {
     let (name, until) = (&model.name, output::seconds(model.paused_until?));
     Some(format!(
-        "hint: model {name} is paused until {until} after a 429; to end the pause: crane models reset {name}{option}"
+        "hint: model {name} is paused until {until} after a 429, and steps then continue spread over time; to end the pause: crane models reset {name}{option}"
     ))
 }
 

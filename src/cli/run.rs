@@ -35,7 +35,6 @@ use crate::node::Node;
 use crate::output;
 use crate::plan_file::Document;
 
-pub(super) use resume::existing;
 pub(super) use stored::RunStored;
 
 /// Execute a plan or a prompt, with a live view, and print its result
@@ -247,7 +246,13 @@ async fn here(
         let screen = Screen::new(Live::of_one().verbose(is_verbose));
         if !submitted.created {
             note_repeat(id, status);
-            return Box::pin(resume::existing(node, submitted.run, &screen, data)).await;
+            return Box::pin(super::resuming::existing(
+                node,
+                submitted.run,
+                &screen,
+                data,
+            ))
+            .await;
         }
         let following = watch::to_the_end(node, id, Seq(0), &screen);
         Box::pin(screen.attend(node, data, following)).await

@@ -6,6 +6,7 @@
 mod bulk;
 mod control;
 mod fork;
+mod fork_key;
 mod last;
 mod list;
 mod local;
@@ -30,7 +31,6 @@ use list::{List, Listing};
 use retry::Retry;
 use send::{Answer, Approve, Decide, SendSignal, Sending};
 
-pub(super) use fork::repeat_command;
 pub(super) use local::find;
 pub(super) use reference::Reference;
 

@@ -14,7 +14,6 @@ use crane_core::{Run, RunId, RunStatus, Seq};
 
 use super::failure::{FAILED, Failure};
 use super::format::Shape;
-use super::runs::repeat_command;
 use super::screen::Screen;
 use crate::node::Node;
 use crate::output;
@@ -117,26 +116,35 @@ pub(super) fn report(run: &Run, node: &str, shape: Shape, option: &str) -> Resul
         (Shape::Text, Some(result)) => output::print_json(&result.to_value())?,
         (Shape::Text, None) => {}
     }
-    advise(run, option);
+    advise(run, option, None);
     Ok(code_of(run))
 }
 
 /// Prints the calls whose outcome is unknown, and how to continue a run that has failed or was cancelled.
-pub(super) fn advise(run: &Run, option: &str) {
+/// `fork` is a fork that is known to repeat those calls.
+pub(super) fn advise(run: &Run, option: &str, fork: Option<(RunId, RunStatus)>) {
     // The planner refuses the same prompt again.
     let is_hopeless = run.failure == Some(FailureReason::Planning);
     let can_retry =
         matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless;
     print_unknown_calls(run, can_retry);
+    if let Some((id, status)) = fork {
+        output::note(&format!(
+            "fork {id} has already been made to repeat {}, and is {}: crane runs show {id}{option}",
+            unknown_steps(run).join(", "),
+            status.as_str()
+        ));
+    }
     if can_retry {
         advice::print(run, option);
     } else if run.status().is_ended() && run.unchecked_calls().next().is_some() {
         // The workers come last, and this command starts none.
         let place = option.split(" --work ").next().unwrap_or_default();
-        output::note(&format!(
-            "When you have checked: crane runs mark-checked {}{place} --comment TEXT",
-            run.id
-        ));
+        let mark = mark_command(run.id, place);
+        output::note(&format!("When you have checked: {mark}"));
+        if fork.is_some() {
+            return;
+        }
         let unknown = unknown_steps(run);
         if let Some(fork) = repeat_command(run.id, option, &unknown) {
             output::note(&match unknown.len() {
@@ -145,6 +153,20 @@ pub(super) fn advise(run: &Run, option: &str) {
             });
         }
     }
+}
+
+/// The command for a fork that makes the `unknown` calls of a run again, if it surely does: a fork keeps the failed calls
+/// of a completed agent.
+pub(super) fn repeat_command(id: RunId, option: &str, unknown: &[String]) -> Option<String> {
+    let steps = unknown.join(" --repeat ");
+    let is_nested = steps.contains('.');
+    (!unknown.is_empty() && !is_nested)
+        .then(|| format!("crane runs fork {id}{option} --repeat {steps}"))
+}
+
+/// The command that marks the unknown outcomes of a run as checked.
+pub(super) fn mark_command(id: RunId, place: &str) -> String {
+    format!("crane runs mark-checked {id}{place} --comment TEXT")
 }
 
 /// The addresses of the calls whose outcome is unknown.

@@ -162,12 +162,12 @@ fn shows_a_pause_and_wakes_its_steps_at_a_reset() {
     assert!(paused_until().is_string());
     assert!(crane("models").stdout.contains("PAUSED UNTIL"));
     let top = crane("top").stdout;
-    for part in ["model fast (until 2", "crane models reset fast"] {
+    for part in ["model fast (until 2", "a 429)", "crane models reset fast"] {
         assert!(top.contains(part), "{part}: {top}");
     }
     for line in ["models", "models try fast", "runs show last"] {
         let ended = crane(line);
-        let hint = "after a 429; to end the pause: crane models reset fast";
+        let hint = "spread over time; to end the pause: crane models reset fast";
         assert!(ended.stderr.contains(hint), "{line}: {ended:?}");
     }
 

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use super::super::failure::Failure;
 use super::super::format::Shape;
 use super::super::place::Data;
+use super::super::resuming::{follow_one, without_paused};
 use super::super::runs::{self, Reference};
 use super::super::screen::Screen;
 use super::super::supervised::WorkOptions;
@@ -89,21 +90,6 @@ pub(super) async fn resume(
     Ok(runs.iter().map(watch::code_of).max().unwrap_or(0))
 }
 
-/// Resumes a run that an earlier command has created with the same key, unless it has ended.
-pub(in crate::cli) async fn existing(
-    node: &Node,
-    run: Run,
-    screen: &Screen,
-    data: &Data,
-) -> Result<Run, Failure> {
-    if run.status().is_ended() {
-        return watch::with_values(node, run).await;
-    }
-    without_paused(node, vec![(run.id, run.seq)], &data.option()).await?;
-    let following = Box::pin(follow_one(node, run.id, run.seq, screen));
-    Box::pin(screen.attend(node, data, following)).await
-}
-
 async fn one_unfinished(node: &Node, id: RunId) -> Result<(RunId, Seq), Failure> {
     let run = node
         .runtime()
@@ -117,28 +103,6 @@ async fn one_unfinished(node: &Node, id: RunId) -> Result<(RunId, Seq), Failure>
         )));
     }
     Ok((id, run.seq))
-}
-
-/// Leaves out paused runs, which would never end here; fails if there are no others.
-async fn without_paused(
-    node: &Node,
-    runs: Vec<(RunId, Seq)>,
-    option: &str,
-) -> Result<Vec<(RunId, Seq)>, Failure> {
-    let (mut others, mut notes) = (Vec::new(), Vec::new());
-    for (id, seen) in runs {
-        match node.runtime().load(id).await {
-            Ok(Some(run)) if run.is_paused() => notes.push(format!(
-                "run {id} is paused; to end the pause: crane runs resume {id}{option}"
-            )),
-            _ => others.push((id, seen)),
-        }
-    }
-    if others.is_empty() && !notes.is_empty() {
-        return Err(Failure::failed(notes.join("\n")));
-    }
-    notes.iter().for_each(|note| output::note(note));
-    Ok(others)
 }
 
 /// How several runs ended.
@@ -224,12 +188,4 @@ fn collect(joined: Option<Joined>, ended: &mut [Option<Run>]) -> Result<(), Fail
         joined.map_err(|error| Failure::failed(format!("cannot follow a run: {error}")))??;
     ended[position] = Some(run);
     Ok(())
-}
-
-async fn follow_one(node: &Node, id: RunId, seen: Seq, screen: &Screen) -> Result<Run, Failure> {
-    if let Some(run) = node.runtime().load(id).await? {
-        screen.resumes(&run);
-    }
-    node.runtime().resume(id);
-    watch::to_the_end(node, id, seen, screen).await
 }

@@ -8,8 +8,9 @@ use clap::Args;
 use crane_actors::submit::SubmitError;
 use crane_api_types::{ErrorType, ForkPreview, ForkRequest, OneOrMany};
 use crane_core::{Run, RunId, RunStatus, Seq};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::fork_key::default_key;
 use super::reference::Reference;
 use super::{local, remote};
 use crate::api::fork_request;
@@ -18,7 +19,7 @@ use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::place::Data;
 use crate::cli::remote::{Found, Place, Remote, attend};
-use crate::cli::run::existing;
+use crate::cli::resuming::existing;
 use crate::cli::screen::Screen;
 use crate::cli::supervised::WorkOptions;
 use crate::cli::{request, session, watch};
@@ -88,6 +89,8 @@ struct Forking {
     edits: ForkRequest,
     plan: Option<Document>,
     accepted: Cell<Option<RunId>>,
+    /// The source, if it has ended with unknown outcomes that nobody has marked as checked.
+    unchecked: Cell<Option<RunId>>,
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
@@ -114,11 +117,21 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         edits,
         plan,
         accepted: Cell::new(None),
+        unchecked: Cell::new(None),
     };
     let outcome = match &found {
         Found::Data(data) => Box::pin(forking.here(data)).await,
         Found::Server(server) => attend(Box::pin(forking.on_server(server))).await,
     };
+    let is_followed = forking.accepted.get().is_some() && !forking.arguments.detach;
+    if let (Ok(0), Some(source)) = (&outcome, forking.unchecked.get())
+        && is_followed
+    {
+        output::note(&format!(
+            "The source is still listed with an unknown outcome. To mark it: {}",
+            watch::mark_command(source, &found.option())
+        ));
+    }
     if let (Err(Failure::Interrupted), Some(id)) = (&outcome, forking.accepted.get()) {
         match found {
             Found::Data(data) => output::note(&format!(
@@ -140,19 +153,19 @@ impl Forking {
 
     /// `--key`, or else a key that keeps a repeated command from making the calls of `--repeat` once more.
     fn key(&self, source: &Run) -> Option<String> {
-        let steps = BTreeSet::from_iter(&self.arguments.repeat);
-        if self.arguments.key.is_some() || steps.is_empty() {
-            return self.arguments.key.clone();
+        let Arguments { key, repeat, .. } = &self.arguments;
+        if key.is_some() || repeat.is_empty() {
+            return key.clone();
         }
-        // A later round has other calls, and so has a later run with the same idempotency key.
-        let calls = json!([
-            source.id.to_string(),
-            source.created_at.0,
-            source.round.0,
-            steps
-        ]);
-        let hash = blake3::hash(calls.to_string().as_bytes());
-        Some(format!("fork-{}", hash.to_hex()))
+        Some(default_key(source, repeat))
+    }
+
+    /// Keeps the id of the source for the reminder to mark it, if `--repeat` calls for one.
+    fn remember_unchecked(&self, source: &Run) {
+        let is_unchecked = source.status().is_ended() && source.unchecked_calls().next().is_some();
+        if is_unchecked && !self.arguments.repeat.is_empty() {
+            self.unchecked.set(Some(source.id));
+        }
     }
 
     /// The failure when the run `id` has the key of this fork, and was made by another request.
@@ -203,6 +216,7 @@ impl Forking {
             let run = Box::pin(local::loaded(node, source)).await?;
             let has_unknown = run.unknown_calls().next().is_some();
             request.key = self.key(&run);
+            self.remember_unchecked(&run);
             drop(run);
             if self.needs_preview(has_unknown) {
                 let preview = node.runtime().preview(&request).await.map_err(refused)?;
@@ -256,7 +270,9 @@ impl Forking {
         if !self.arguments.repeat.is_empty() {
             // Only the events have the round.
             let folded = Box::pin(client.folded(source)).await;
-            key = self.key(&folded.map_err(watch::about(source))?);
+            let folded = folded.map_err(watch::about(source))?;
+            key = self.key(&folded);
+            self.remember_unchecked(&folded);
         }
         let forked = Box::pin(client.fork(source, &self.edits, key.as_deref())).await;
         if let (Err(error), Some(key)) = (&forked, &key)
@@ -302,19 +318,6 @@ fn note_existing(id: RunId, status: RunStatus) {
          --key with a new key",
         status.as_str()
     ));
-}
-
-/// The command for a fork that makes the `unknown` calls of a run again, if it surely does: a fork keeps the failed calls
-/// of a completed agent.
-pub(in crate::cli) fn repeat_command(
-    id: RunId,
-    option: &str,
-    unknown: &[String],
-) -> Option<String> {
-    let steps = unknown.join(" --repeat ");
-    let is_nested = steps.contains('.');
-    (!unknown.is_empty() && !is_nested)
-        .then(|| format!("crane runs fork {id}{option} --repeat {steps}"))
 }
 
 fn repeat_warning(unknown: &[String]) -> String {

@@ -186,12 +186,23 @@ pub(super) async fn loaded(node: &Node, id: RunId) -> Result<Run, Failure> {
     run.ok_or_else(|| watch::not_found(id))
 }
 
+/// The fork that repeats the unknown calls of a run, if it exists and can be read.
+async fn repeating_fork(node: &Node, run: &Run) -> Option<(RunId, RunStatus)> {
+    let id = super::fork_key::default_id(run)?;
+    Some((id, node.runtime().summary(id).await.ok()??.status))
+}
+
 pub(super) async fn show(arguments: &Show, data: &Data) -> Result<u8, Failure> {
     let Some(address) = &arguments.step else {
-        let run = load(data, &arguments.one.id).await?;
+        let (run, fork) = Box::pin(session::with_existing(data, async |node: &Node| {
+            let run = loaded(node, find(node, &arguments.one.id).await?).await?;
+            let fork = Box::pin(repeating_fork(node, &run)).await;
+            Ok((watch::with_values(node, run).await?, fork))
+        }))
+        .await?;
         let code = print_run(&run, arguments.one.output)?;
         if matches!(arguments.one.output, Format::Table) {
-            watch::advise(&run, &data.option());
+            watch::advise(&run, &data.option(), fork);
             if run.is_queued() {
                 output::note(&super::waiting::how_to_find_holder(&data.option()));
             }
@@ -308,7 +319,7 @@ pub(super) async fn retry(arguments: &Retry, data: &Data) -> Result<u8, Failure>
     let run = session::with_workers(data, &arguments.work, async |node, _| {
         let id = find(node, &arguments.id).await?;
         let before = loaded(node, id).await?;
-        let fork = super::fork::repeat_command(id, &option, &watch::unknown_steps(&before));
+        let fork = watch::repeat_command(id, &option, &watch::unknown_steps(&before));
         // Checked before the command is sent, since the command wakes the run, and an unfinished
         // run would start its steps.
         require_retryable(id, before.status(), Some(&option), fork.as_deref())?;

@@ -127,7 +127,8 @@ pub(super) async fn show(arguments: &Show, remote: &Remote) -> Result<u8, Failur
                     .await
                     .map_err(watch::about(id))?;
                 output::print(&show::run(&run))?;
-                watch::advise(&run, &remote.option);
+                let fork = Box::pin(repeating_fork(client, &run)).await;
+                watch::advise(&run, &remote.option, fork);
                 Box::pin(waiting::print_hints(&run, remote)).await;
             }
             Format::Json => output::print_json(&get(client, id).await?)?,
@@ -136,6 +137,12 @@ pub(super) async fn show(arguments: &Show, remote: &Remote) -> Result<u8, Failur
         Ok(0)
     })
     .await
+}
+
+/// The fork that repeats the unknown calls of a run, if it exists and the request succeeds.
+async fn repeating_fork(client: &Client, run: &crane_core::Run) -> Option<(RunId, RunStatus)> {
+    let id = super::fork_key::default_id(run)?;
+    Some((id, client.summary(id).await.ok()?.status))
 }
 
 /// The run, with the whole input and output of one step.
@@ -262,7 +269,7 @@ pub(super) async fn retry(arguments: &Retry, remote: &Remote) -> Result<u8, Fail
     let outcome = attend(async {
         let id = find(client, &arguments.id).await?;
         let before = get(client, id).await?;
-        let fork = super::fork::repeat_command(id, &remote.option, &before.unknown_outcomes);
+        let fork = watch::repeat_command(id, &remote.option, &before.unknown_outcomes);
         require_retryable(id, before.status, None, fork.as_deref())?;
         let run = client.folded(id).await.map_err(watch::about(id))?;
         let options = arguments.options(&run, &remote.option)?;

@@ -215,7 +215,7 @@ async fn print_rate_causes(run: &Run, remote: &Remote) {
         };
         let name = origin.as_deref().unwrap_or(tool);
         Some(format!(
-            "hint: {name} is paused until {until} after a 429; to end the pause: crane tools reset {tool}{option}"
+            "hint: {name} is paused until {until} after a 429, and steps then continue spread over time; to end the pause: crane tools reset {tool}{option}"
         ))
     });
     for hint in hints.collect::<BTreeSet<String>>() {

@@ -232,7 +232,7 @@ fn pauses(overview: &Overview) -> Vec<String> {
     let node = &overview.cluster.node;
     let paused = all.into_iter().filter_map(|(name, until)| {
         let until = output::seconds(until?);
-        Some(format!("{name} (until {until} on {node})"))
+        Some(format!("{name} (until {until} on {node}, after a 429)"))
     });
     paused.collect()
 }

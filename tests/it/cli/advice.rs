@@ -113,9 +113,17 @@ fn repeats_a_call_in_a_second_fork_only_with_a_new_key() {
         assert_notes(&crane("run p.yaml"), 0, "repeated it: crane runs fork");
         let source = ids().trim().to_owned();
         let fork = |more: &str| crane(&format!("runs fork {source} --repeat pay{more}"));
-        assert_notes(&fork(""), 0, "step pay is unknown");
+        let show = || crane(&format!("runs show {source}"));
+        assert_notes(&show(), 0, "crane runs fork");
+        let forked = fork("");
+        assert_notes(&forked, 0, "step pay is unknown");
+        assert_notes(&forked, 0, &format!("mark-checked {source}"));
         let first = ids().replace(&source, "");
         let made = format!("fork {} has already been made", first.trim());
+        let shown = show();
+        let named = format!("{made} to repeat pay, and is completed");
+        assert_notes(&shown, 0, &named);
+        assert!(!shown.stderr.contains("crane runs fork"), "{shown:?}");
         assert_notes(&fork(""), 0, &made);
         assert_notes(&fork(" --label a=b"), 1, &made);
         assert_eq!(ids().lines().count(), 2);

@@ -1,0 +1,28 @@
+//! The default idempotency key of `crane runs fork --repeat`, by which later commands find that fork.
+
+use std::collections::BTreeSet;
+
+use crane_core::{Run, RunId};
+use serde_json::json;
+
+use crate::cli::watch;
+
+/// The idempotency key of a fork that repeats these `steps` of `source`.
+pub(super) fn default_key(source: &Run, steps: &[String]) -> String {
+    // A later round has other calls, and so has a later run with the same idempotency key.
+    let calls = json!([
+        source.id.to_string(),
+        source.created_at.0,
+        source.round.0,
+        BTreeSet::from_iter(steps)
+    ]);
+    let hash = blake3::hash(calls.to_string().as_bytes());
+    format!("fork-{}", hash.to_hex())
+}
+
+/// The id that a fork with the default key has if it repeats all unknown calls of an ended run. Lists cannot select forks.
+pub(super) fn default_id(source: &Run) -> Option<RunId> {
+    source
+        .has_ended_with_unknown_calls()
+        .then(|| RunId::from_key("", &default_key(source, &watch::unknown_steps(source))))
+}
