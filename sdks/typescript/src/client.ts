@@ -2,6 +2,8 @@
 
 import { randomUUID } from 'node:crypto'
 import { type Connection, endpoints, path } from './http.js'
+import { decode } from './json/decode.js'
+import { encode } from './json/encode.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
@@ -124,7 +126,9 @@ export class Client {
       return this.#json('POST', target, { data: { ...rest, plan: steps ? { steps } : plan, plan_name: planName }, key })
     }
     const yaml = await readYaml(plan)
-    const others = Object.entries({ ...rest, planName }).filter(([, value]) => value && JSON.stringify(value) !== '{}')
+    const others = Object.entries({ ...rest, planName }).filter(
+      ([, value]) => value && encode(value, 'request') !== '{}',
+    )
     if (others.length) {
       throw new TypeError(
         `cannot send ${others.map(([name]) => name).join(' and ')} with a plan in YAML; ` +
@@ -160,13 +164,13 @@ export class Client {
     const seen = new Map<string, number>()
     for await (const { id, event, data } of this.#transport.follow(runPath(run, 'events'), after, signal)) {
       if (data && id) {
-        const stored = JSON.parse(data) as Event
+        const stored = decode(data) as Event
         if (event === 'step_started') seen.delete(stored.step ?? '')
         yield stored
       } else if (data && onText && event === 'step_delta') {
-        const delta = fresh(JSON.parse(data) as Delta, seen)
+        const delta = fresh(decode(data) as Delta, seen)
         if (delta.text) onText(delta)
-      } else if (data && event === 'step_progress') onProgress?.(JSON.parse(data) as Progress)
+      } else if (data && event === 'step_progress') onProgress?.(decode(data) as Progress)
     }
   }
 
@@ -178,7 +182,7 @@ export class Client {
     do {
       const page = query({ ...filter, limit: limit - runs.length, before: cursor }, labels)
       const { body, headers } = await this.#transport.request('GET', `/runs${page}`)
-      runs.push(...(JSON.parse(body) as Run[]))
+      runs.push(...(decode(body) as Run[]))
       // With `paused`, a request reads a bounded number of runs, so a short page may not be the last.
       cursor = headers['x-next']?.toString()
     } while (cursor && runs.length < limit)
@@ -268,7 +272,7 @@ export class Client {
     do {
       const page = query({ kind, before, limit: Math.min(limit - waits.length, 100) }, labels)
       const { body, headers } = await this.#transport.request('GET', `/waits${page}`)
-      waits.push(...(JSON.parse(body) as OpenWait[]))
+      waits.push(...(decode(body) as OpenWait[]))
       before = headers['x-next']?.toString()
     } while (before && waits.length < limit)
     return waits
@@ -311,7 +315,7 @@ export class Client {
     let before: string | undefined
     do {
       const { body, headers } = await this.#transport.request('GET', `/schedules${query({ before, limit: 100 })}`)
-      schedules.push(...(JSON.parse(body) as Schedule[]))
+      schedules.push(...(decode(body) as Schedule[]))
       before = headers['x-next']?.toString()
     } while (before)
     return schedules
@@ -341,7 +345,7 @@ export class Client {
   }
 
   async #json<T>(method: string, path: string, call?: Call): Promise<T> {
-    return JSON.parse((await this.#transport.request(method, path, call)).body) as T
+    return decode((await this.#transport.request(method, path, call)).body) as T
   }
 }
 

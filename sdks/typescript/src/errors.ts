@@ -87,24 +87,3 @@ export function isRetryable(error: unknown): error is ApiError | Unreachable {
   if (error instanceof ApiError) return error.status === 408 || error.status === 429 || error.status >= 500
   return error instanceof Unreachable
 }
-
-// The names and codes of Node and its `fetch`. An `AbortError` is how many clients end a request that takes too long.
-const UNANSWERED =
-  /^(TimeoutError|AbortError|ETIMEDOUT|ECONN(RESET|ABORTED)|EPIPE|UND_ERR_(SOCKET|(HEADERS|BODY)_TIMEOUT))$/
-
-/** The error, and all that are inside it if it is an `AggregateError`. */
-export function members(error: unknown): unknown[] {
-  return [error, ...(error instanceof AggregateError ? error.errors.flatMap(members) : [])]
-}
-
-/** Whether the error, one inside it or one of their causes is a timeout or a lost connection. */
-export function isUnanswered(error: unknown): boolean {
-  // The loop over a set also visits what is added meanwhile, and nothing twice.
-  const all = new Set(members(error))
-  for (const one of all) {
-    if (!(one instanceof Error)) continue
-    if (UNANSWERED.test(one.name) || ('code' in one && UNANSWERED.test(String(one.code)))) return true
-    for (const cause of members(one.cause)) all.add(cause)
-  }
-  return false
-}

@@ -3,6 +3,7 @@
 import http from 'node:http'
 import https from 'node:https'
 import { ApiError, CraneError, Unreachable } from './errors.js'
+import { HttpProxy } from './proxy.js'
 
 const CONNECT_MS = 3_000
 // Proxies close idle connections; a request that meets such a close has an unknown outcome.
@@ -14,6 +15,8 @@ export interface Connection {
   server?: string
   /** Default: CRANE_TOKEN. */
   token?: string
+  /** An HTTP proxy, such as http://user:password@proxy.internal:3128. Default: CRANE_PROXY; '' means no proxy. */
+  proxy?: string
 }
 
 /** A request to a path below /api/v1. */
@@ -44,9 +47,10 @@ export function backoff(failures: number): number {
 }
 
 /** Returns the nodes that a connection names; at least one. */
-export function endpoints({ server, token }: Connection): Endpoint[] {
+export function endpoints({ server, token, proxy }: Connection): Endpoint[] {
   const urls = server || process.env.CRANE_SERVER || 'http://127.0.0.1:8080'
-  return urls.split(',').map((url) => new Endpoint(url, token))
+  const through = (proxy ?? process.env.CRANE_PROXY ?? '').trim()
+  return urls.split(',').map((url) => new Endpoint(url, token, through ? new HttpProxy(through) : undefined))
 }
 
 /** A node's address, the token for it, and kept-alive connections. Requests throw `ApiError` or `Unreachable`. */
@@ -55,15 +59,23 @@ export class Endpoint {
   readonly token: string
   readonly isTls: boolean
   readonly #agent: http.Agent
+  /** What errors name. */
+  readonly #place: string
 
-  constructor(server: string, token?: string) {
+  constructor(
+    server: string,
+    token?: string,
+    readonly proxy?: HttpProxy,
+  ) {
     this.url = server.trim().replace(/\/+$/, '')
     this.token = (token ?? process.env.CRANE_TOKEN ?? '').trim()
     if (!/^https?:\/\//.test(this.url) || !URL.canParse(this.url)) {
       throw new CraneError(`invalid server "${this.url}"; use a URL such as http://127.0.0.1:8080`)
     }
     this.isTls = this.url.startsWith('https:')
-    this.#agent = new (this.isTls ? https : http).Agent({ keepAlive: true, timeout: IDLE_MS })
+    this.#place = proxy ? `${this.url} through the proxy ${proxy.origin}` : this.url
+    const options = { keepAlive: true, timeout: IDLE_MS }
+    this.#agent = proxy?.agent(new URL(this.url), options) ?? new (this.isTls ? https : http).Agent(options)
   }
 
   /** Returns the whole response. */
@@ -89,14 +101,18 @@ export class Endpoint {
     if (this.token) headers.authorization = `Bearer ${this.token}`
     return new Promise((resolve, reject) => {
       const options = { method, headers, signal, agent: this.#agent, timeout: Math.min(timeoutMs, CONNECT_MS) }
-      const request = (this.isTls ? https : http).request(`${this.url}/api/v1${path}`, options)
+      const target = new URL(`${this.url}/api/v1${path}`)
+      const forwarded = this.isTls ? undefined : this.proxy?.forward(target, headers)
+      const request = (this.isTls ? https : http).request(target, { ...options, ...forwarded })
       let sent = false
       request.on('socket', (socket) =>
         socket.connecting ? socket.once('connect', () => (sent = true)) : (sent = true),
       )
       request.setTimeout(timeoutMs, () => request.destroy(Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' })))
       request.on('response', (response) => resolve(response.setEncoding('utf8')))
-      request.on('error', (error) => reject(new Unreachable(this.url, error, sent)))
+      request.on('error', (error) =>
+        reject(error instanceof ApiError ? error : new Unreachable(this.#place, error, sent)),
+      )
       request.end(body)
     })
   }
@@ -106,10 +122,12 @@ export class Endpoint {
       const { statusCode = 500, headers } = response
       let body = ''
       response.on('data', (piece: string) => (body += piece))
-      response.on('error', (error) => reject(new Unreachable(this.url, error)))
+      response.on('error', (error) => reject(new Unreachable(this.#place, error)))
       response.on('end', () => {
-        if (statusCode < 300) resolve({ body, headers })
-        else reject(new ApiError(statusCode, body, Number(headers['retry-after']) * 1000 || 0))
+        if (statusCode < 300) return resolve({ body, headers })
+        const error = new ApiError(statusCode, body, Number(headers['retry-after']) * 1000 || 0)
+        const mayBeOfProxy = !this.isTls && error.errorType === 'http_error'
+        reject((mayBeOfProxy && this.proxy?.failure(this.#place, statusCode)) || error)
       })
     })
   }
@@ -118,7 +136,7 @@ export class Endpoint {
     try {
       yield* response
     } catch (error) {
-      throw new Unreachable(this.url, error as Error)
+      throw new Unreachable(this.#place, error as Error)
     }
   }
 }

@@ -49,7 +49,7 @@ export class Server {
 
   /** Returns a client of this server. */
   client(): Client {
-    return new Client({ server: this.url })
+    return new Client({ server: this.url, proxy: '' })
   }
 
   /** Starts the server. After `kill` it has the same address and data as before. */
@@ -79,7 +79,7 @@ export class Server {
   /** Serves a worker's tools for this server, and resolves when plans can name them. */
   attach(original: Worker): Promise<void> {
     return new Promise((onReady, fail) => {
-      const worker = new Worker({ ...original.options, server: this.url, graceMs: 0, onReady })
+      const worker = new Worker({ ...original.options, server: this.url, proxy: '', graceMs: 0, onReady })
       for (const [name, tool] of original.tools) worker.tools.set(name, tool)
       this.#workers.set(worker, worker.serve().catch(fail))
     })

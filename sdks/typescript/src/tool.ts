@@ -1,7 +1,9 @@
 // A function as a tool: its declaration, its input, and steps that call it. Nothing here uses the network.
 
 import { z } from 'zod'
-import { CraneError, Permanent } from './errors.js'
+import { CraneError } from './errors.js'
+import { checkInput } from './tool/input.js'
+import { checkOutput } from './tool/output.js'
 import { type Duration, duration, type Step } from './values.js'
 
 /** The attempt that a tool executes. */
@@ -86,8 +88,8 @@ export function defineTool<S extends z.ZodType, O>(name: string, options: ToolOp
     throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)
   }
   const call = async (value: z.input<S>, context = testContext()) => {
-    const result = await run(await check('input', input, value), context)
-    return output ? check('output', output, result) : result
+    const result = await run(await checkInput(input, value), context)
+    return output ? checkOutput(output, result) : result
   }
   return Object.assign(call, {
     asUndo: (input: unknown) => ({ tool: name, input }) as NonNullable<Step['undo']>,
@@ -103,13 +105,4 @@ export function defineTool<S extends z.ZodType, O>(name: string, options: ToolOp
       rate_limit: rateLimit,
     },
   })
-}
-
-async function check<S extends z.ZodType>(part: string, schema: S, value: unknown): Promise<z.output<S>> {
-  const parsed = await schema.safeParseAsync(value)
-  if (parsed.success) return parsed.data
-  const problems = parsed.error.issues.map(({ path, message }) =>
-    path.length ? `${path.join('.')}: ${message}` : message,
-  )
-  throw new Permanent(`invalid ${part}: ${problems.join('; ')}`)
 }

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ApiError, isRetryable, Unreachable } from './errors.js'
 import { backoff, type Endpoint, type Response } from './http.js'
+import { encode } from './json/encode.js'
 
 // The server may take 60 s for a request, and 60 s more for its `wait`.
 const REQUEST_MS = 130_000
@@ -39,7 +40,7 @@ export class Transport {
     const headers: Record<string, string> = {}
     if (key !== undefined) headers['idempotency-key'] = key
     if (yaml !== undefined) headers['content-type'] = 'application/yaml'
-    const request = { method, path, body: yaml ?? JSON.stringify(data), headers, signal, timeoutMs: REQUEST_MS }
+    const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs: REQUEST_MS }
     let giveUp: number | undefined
     for (let failures = 0; ; failures++) {
       const node = this.#current

@@ -6,6 +6,7 @@ import type { z } from 'zod'
 import { CraneError } from './errors.js'
 import type { Connection } from './http.js'
 import { defineTool, type Tool, type ToolOptions } from './tool.js'
+import { unreachable } from './tool/declaration.js'
 import { Instance } from './worker/instance.js'
 
 // Each request names all held tasks, and must have room for a result beside them.
@@ -38,6 +39,7 @@ export class Worker {
   tool<S extends z.ZodType, O>(name: string, options: ToolOptions<S, O>): Tool<z.input<S>, O> {
     if (this.tools.has(name)) throw new CraneError(`duplicate tool "${name}"; choose another name`)
     const tool = defineTool(name, options)
+    for (const problem of unreachable(options.input)) this.#log(`warning: tool "${name}": ${problem}`)
     this.tools.set(name, tool)
     return tool
   }
@@ -65,21 +67,23 @@ export class Worker {
    * Waits for a server that is unreachable. Throws `ApiError` if the server refuses the token or a declaration.
    */
   async serve(): Promise<void> {
-    const { server, token, name = defaultName(), slots = 64, graceMs = 25_000 } = this.options
+    const { server, token, proxy, name = defaultName(), slots = 64, graceMs = 25_000 } = this.options
     if (!this.tools.size) throw new CraneError('missing tools; call worker.tool before the worker starts')
     if (!Number.isInteger(slots) || slots < 1 || slots > MAX_SLOTS) {
       throw new CraneError(`invalid slots ${slots}; use 1 to ${MAX_SLOTS}, and more processes for more`)
     }
     const declarations = [...this.tools].map(([name, tool]): [string, string] => [
       name,
-      JSON.stringify(tool.declaration),
+      JSON.stringify(tool.declaration, (_, value: unknown) =>
+        typeof value === 'string' ? value.toWellFormed() : value,
+      ),
     ])
     this.#instance = new Instance(
-      { server, token, name, slots, declarations },
+      { server, token, proxy, name, slots, declarations },
       {
         call: (task, context) => this.tools.get(task.tool)!(task.input as never, context),
         isIdempotent: (tool) => this.tools.get(tool)?.declaration.idempotent !== false,
-        log: this.options.log ?? ((message) => console.error(`crane: ${message}`)),
+        log: (message) => this.#log(message),
         onReady: this.options.onReady,
       },
     )
@@ -89,6 +93,11 @@ export class Worker {
   /** Takes no more tasks, and releases those that do not end within `graceMs`. A second call releases them now. */
   stop(): void {
     this.#instance?.stop()
+  }
+
+  #log(message: string): void {
+    if (this.options.log) this.options.log(message)
+    else console.error(`crane: ${message}`)
   }
 }
 

@@ -1,6 +1,6 @@
 // What a worker holds and still has to report, and the requests that follow from it. No timers, no network.
 
-import { failure, type Task, type WorkResponse } from './protocol.js'
+import { substitute, type Task, type WorkResponse } from './protocol.js'
 
 const REQUEST_BYTES = 999_000
 
@@ -88,7 +88,7 @@ export class Ledger {
   isolate(batch: Batch, reason: string): void {
     for (const [task, result] of batch.results) {
       const isInvalid = this.#suspects.has(task)
-      this.results.set(task, isInvalid ? failure(task, 'permanent', `cannot send the result: ${reason}`) : result)
+      this.results.set(task, isInvalid ? substitute(task, result, reason) : result)
       this.#suspects.add(task)
     }
   }

@@ -38,7 +38,7 @@ export class Nodes {
     const urls = [...new Set([...configured, ...named.map((url) => url.replace(/\/+$/, ''))])]
     const server = urls[(urls.indexOf(node.url) + 1) % urls.length]!
     if (server !== node.url) {
-      this.current = new Endpoint(server, node.token)
+      this.current = new Endpoint(server, node.token, node.proxy)
       // This ends the open question, so that it moves as well.
       node.close()
     }

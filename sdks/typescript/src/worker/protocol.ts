@@ -4,6 +4,9 @@ import type { Connection } from '../http.js'
 
 const MESSAGE_CHARACTERS = 4_000
 
+/** Begins the message of a call that may have had its effect. */
+export const UNKNOWN = 'outcome unknown: '
+
 /** An attempt of a step. `input` is missing if it is too large for the response. */
 export interface Task {
   task: string
@@ -63,6 +66,22 @@ export type Notice =
   | { type: 'log'; message: string }
   | { type: 'refused'; status: number; body: string }
   | { type: 'closed' }
+
+/** Encodes the result of a call that has returned, and whose output cannot be used. */
+export function invalidOutput(task: string, reason: string): string {
+  return failure(task, 'permanent', `${UNKNOWN}the tool has returned an invalid output: ${reason}`)
+}
+
+/** Encodes what is sent in place of a result that the server refuses. It reports the same about the effect. */
+export function substitute(task: string, result: string, reason: string): string {
+  const { error } = JSON.parse(result) as { error?: { message: string } }
+  if (!error) return invalidOutput(task, `cannot send it: ${reason}`)
+  return failure(
+    task,
+    'permanent',
+    `${error.message.startsWith(UNKNOWN) ? UNKNOWN : ''}cannot send the result: ${reason}`,
+  )
+}
 
 /** Encodes the result of a failed attempt. */
 export function failure(task: string, kind: 'transient' | 'permanent', message: string, retryAfter?: string): string {

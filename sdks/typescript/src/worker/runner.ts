@@ -1,15 +1,16 @@
 // Executes a session's tasks on the program's own event loop.
 
 import { inspect } from 'node:util'
-import { isUnanswered, members, OutcomeUnknown, Permanent, Transient } from '../errors.js'
+import { OutcomeUnknown, Permanent, Transient } from '../errors.js'
+import { encode } from '../json/encode.js'
 import type { Context } from '../tool.js'
+import { encodeOutput, InvalidOutput } from '../tool/output.js'
 import { duration } from '../values.js'
-import { type Command, explain, failure, type Outcome, type Task } from './protocol.js'
+import { describe, isUnanswered, members } from './causes.js'
+import { type Command, explain, failure, invalidOutput, type Outcome, type Task, UNKNOWN } from './protocol.js'
 import { LONGEST_TIMER_MS } from './wakeup.js'
 
 const PROGRESS_BYTES = 64 * 1024
-// Tells the server that the call may have had its effect.
-const UNKNOWN = 'outcome unknown: '
 
 interface Job {
   task: Task
@@ -87,7 +88,9 @@ export class Runner {
       const value = await this.host.call(job.task, this.#context(job))
       const ifLate = this.#ifLate(job.task, 'succeeded')
       // A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
-      return job.isCancelled && !job.isStoppedByServer ? this.#drop(job, ifLate) : { output: encode(value), ifLate }
+      return job.isCancelled && !job.isStoppedByServer
+        ? this.#drop(job, ifLate)
+        : { output: encodeOutput(value), ifLate }
     } catch (error) {
       const ifLate = this.#ifLate(job.task, 'failed')
       if (!job.isCancelled) return { failure: this.#failure(job.task, error), ifLate }
@@ -121,35 +124,37 @@ export class Runner {
       get signal() {
         return controller.signal
       },
-      progress: (data = null) => {
-        const item = JSON.stringify({ task: task.task, data })
-        const bytes = Buffer.byteLength(item)
-        if (bytes > PROGRESS_BYTES) this.host.log(`progress of ${bytes} bytes is not sent; the limit is 64 KiB`)
-        else this.host.send({ type: 'progress', task: task.task, item })
-      },
+      progress: (data) => this.#progress(task.task, data),
     }
   }
 
+  #progress(task: string, data: unknown): void {
+    let item: string
+    try {
+      item = `{"task":${JSON.stringify(task)},"data":${encode(data, 'data') ?? 'null'}}`
+    } catch (error) {
+      return this.host.log(`progress is not sent: ${describe(error)}`)
+    }
+    const bytes = Buffer.byteLength(item)
+    if (bytes > PROGRESS_BYTES) this.host.log(`progress of ${bytes} bytes is not sent; the limit is 64 KiB`)
+    else this.host.send({ type: 'progress', task, item })
+  }
+
   #failure({ task, tool, step, run_id }: Task, error: unknown): string {
-    const unknown = members(error).find((one) => one instanceof OutcomeUnknown)
-    if (unknown) return failure(task, 'permanent', UNKNOWN + (unknown.message || unknown.name))
-    if (error instanceof Permanent) return failure(task, 'permanent', error.message || error.name)
-    if (error instanceof Transient) return failure(task, 'transient', error.message, duration(error.retryAfter))
+    const all = members(error)
+    if (error instanceof InvalidOutput) return invalidOutput(task, error.reason)
+    if (all.some((one) => one instanceof OutcomeUnknown || one instanceof InvalidOutput)) {
+      return failure(task, 'permanent', UNKNOWN + describe(error))
+    }
+    if (all.every((one) => one instanceof Permanent)) return failure(task, 'permanent', describe(error))
+    if (error instanceof Transient) return failure(task, 'transient', describe(error), duration(error.retryAfter))
     this.host.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
     const prefix = !this.host.isIdempotent(tool) && isUnanswered(error) ? UNKNOWN : ''
-    return failure(task, 'transient', prefix + (error instanceof Error ? String(error) : inspect(error)))
+    return failure(task, 'transient', prefix + describe(error))
   }
 }
 
 function cancel(job: Job, reason: string): void {
   job.isCancelled = true
   job.controller.abort(Object.assign(new Error(reason), { name: 'AbortError' }))
-}
-
-function encode(value: unknown): string {
-  try {
-    return JSON.stringify(value) ?? 'null'
-  } catch (error) {
-    throw new Permanent(`invalid output: ${error}; return JSON values`)
-  }
 }

@@ -6,9 +6,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ApiError } from '../errors.js'
 import { path } from '../http.js'
+import { decode } from '../json/decode.js'
 import type { Batch, Ledger } from './ledger.js'
 import type { Nodes } from './nodes.js'
-import { explain, failure, type Notice, type Outcome, type Task, type WorkResponse } from './protocol.js'
+import { explain, failure, invalidOutput, type Notice, type Outcome, type Task, type WorkResponse } from './protocol.js'
 import { Wakeup } from './wakeup.js'
 
 // A response that vanishes is noticed after the sum of both, well within a step's default timeout.
@@ -154,10 +155,12 @@ export class Session {
     timeoutMs += Math.floor(batch.body.length / BYTES_PER_MS)
     let response: WorkResponse
     try {
-      response = JSON.parse((await node.request({ method: 'POST', path: '/work', body: batch.body, timeoutMs })).body)
+      response = decode(
+        (await node.request({ method: 'POST', path: '/work', body: batch.body, timeoutMs })).body,
+      ) as WorkResponse
     } catch (error) {
       const status = error instanceof ApiError ? error.status : 0
-      if (status === 401 || status === 403) throw error
+      if ([401, 403, 407].includes(status)) throw error
       if ([400, 413, 422].includes(status)) this.ledger.isolate(batch, (error as Error).message)
       else this.ledger.restore(batch)
       await sleep(this.nodes.failed(node, error as Error))
@@ -188,7 +191,7 @@ export class Session {
   async #download(task: Task): Promise<void> {
     const [id, receivedAt] = [task.task, Date.now()]
     try {
-      const input: unknown = JSON.parse(await this.#transfer(id, 'GET', 'input'))
+      const input = decode(await this.#transfer(id, 'GET', 'input'))
       if (this.ledger.held.has(id)) this.send({ type: 'tasks', tasks: [{ ...task, input }], receivedAt })
       else this.finish(id, {})
     } catch (error) {
@@ -204,8 +207,8 @@ export class Session {
       this.#acknowledged.notify()
       this.finish(task, {})
     } catch (error) {
-      const message = `cannot send an output of ${Buffer.byteLength(output)} bytes: ${(error as Error).message}`
-      this.finish(task, { failure: failure(task, 'permanent', message) })
+      const reason = `cannot send its ${Buffer.byteLength(output)} bytes: ${(error as Error).message}`
+      this.finish(task, { failure: invalidOutput(task, reason) })
     }
   }
 

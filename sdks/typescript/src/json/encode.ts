@@ -1,0 +1,112 @@
+// Writes JSON that loses nothing in silence: a value is written with its content, or refused with its path and type.
+
+import { types } from 'node:util'
+import { hidesContent, isPlain, typeName } from './content.js'
+
+const CONVERT = 'convert it to plain objects, arrays, strings and numbers'
+
+/**
+ * Like `JSON.stringify`, but it also writes a `Map`, a `Set` and each `bigint` that `decode` returns, and replaces
+ * unpaired surrogates. Throws `TypeError` for a value whose content would be lost; its path begins with `name`.
+ */
+export function encode(value: unknown, name: string): string | undefined {
+  return new Writer(name).write(value, '')
+}
+
+class Writer {
+  readonly #path: (string | number)[]
+  readonly #parents = new Set<object>()
+
+  constructor(name: string) {
+    this.#path = [name]
+  }
+
+  write(value: unknown, key: string | number): string | undefined {
+    if (hasToJson(value)) value = value.toJSON(String(key))
+    switch (typeof value) {
+      case 'undefined':
+        return undefined
+      case 'string':
+        return quote(value)
+      case 'boolean':
+        return String(value)
+      case 'number':
+        return Number.isFinite(value) ? String(value) : this.#refuse(String(value), 'use null or a string')
+      case 'bigint':
+        // Any other one would arrive as another type: a small one as a number, a larger one as a string.
+        if (!Number.isSafeInteger(Number(value)) && value >= -(2n ** 63n) && value < 2n ** 64n) return String(value)
+        return this.#refuse('a BigInt', 'convert it with String() or Number()')
+      case 'function':
+      case 'symbol':
+        return this.#refuse(`a ${typeof value}`, CONVERT)
+      case 'object':
+        return value === null ? 'null' : this.#nested(value)
+    }
+  }
+
+  #nested(value: object): string {
+    if (this.#parents.has(value)) this.#refuse(`a circular reference to ${typeName(value)}`, 'leave it out')
+    this.#parents.add(value)
+    const json = this.#object(value)
+    this.#parents.delete(value)
+    return json
+  }
+
+  #object(value: object): string {
+    if (Array.isArray(value)) return this.#items(value)
+    const fields = Object.entries(value)
+    if (fields.length && isPlain(value)) return this.#fields(fields)
+    if (types.isBoxedPrimitive(value)) return this.write(value.valueOf(), '') ?? 'null'
+    if (!fields.length && value instanceof Set) return this.#items([...value])
+    if (!fields.length && value instanceof Map) {
+      if ([...value.keys()].every((key) => typeof key === 'string')) return this.#fields(value)
+      this.#refuse('a Map with keys that are not strings', 'convert it with Array.from()')
+    }
+    if (hidesContent(value)) this.#refuse(`${typeName(value)}, whose content JSON cannot show`, advice(value))
+    // The functions of a class's instance are its methods.
+    return this.#fields(fields.filter(([, field]) => typeof field !== 'function'))
+  }
+
+  #items(items: unknown[]): string {
+    const written: string[] = []
+    for (let index = 0; index < items.length; index++) written.push(this.#member(items[index], index) ?? 'null')
+    return `[${written.join(',')}]`
+  }
+
+  #fields(fields: Iterable<[string, unknown]>): string {
+    const written: string[] = []
+    for (const [key, field] of fields) {
+      const json = this.#member(field, key)
+      if (json !== undefined) written.push(`${quote(key)}:${json}`)
+    }
+    return `{${written.join(',')}}`
+  }
+
+  #member(value: unknown, key: string | number): string | undefined {
+    this.#path.push(key)
+    const json = this.write(value, key)
+    this.#path.pop()
+    return json
+  }
+
+  #refuse(what: string, remedy: string): never {
+    throw new TypeError(`${this.#path.join('.')} is ${what}; ${remedy}`)
+  }
+}
+
+// Most strings are short and need no escape, and the pattern finds that out faster than `JSON.stringify`.
+function quote(text: string): string {
+  return /^[ !#-[\]-\ud7ff]{0,64}$/.test(text) ? `"${text}"` : JSON.stringify(text.toWellFormed())
+}
+
+function hasToJson(value: unknown): value is { toJSON(key: string): unknown } {
+  const mayHave = typeof value === 'object' ? value !== null : typeof value === 'bigint' || typeof value === 'function'
+  return mayHave && typeof (value as { toJSON?: unknown }).toJSON === 'function'
+}
+
+function advice(value: object): string {
+  if (value instanceof Error) return 'throw it, or use its message'
+  if (value instanceof Promise) return 'await it'
+  if (Symbol.asyncIterator in value || Symbol.iterator in value) return 'collect its items in an array'
+  return `${CONVERT}, or give its class a method toJSON`
+}

@@ -1,0 +1,116 @@
+// Prints what programs can use of an SDK, as a tree in JSON. tests/compatibility compares it with a release.
+//   surface.ts FILE...    the source of each entry point
+
+import { dirname, parse, resolve } from 'node:path'
+import ts from 'typescript'
+
+interface Tree {
+  [name: string]: Tree
+}
+
+const REQUIRED = '(required)'
+
+const files = process.argv.slice(2).map((file) => resolve(file))
+const program = ts.createProgram(files, {
+  strict: true,
+  target: ts.ScriptTarget.ES2022,
+  module: ts.ModuleKind.NodeNext,
+  lib: ['lib.es2023.d.ts'],
+  types: [],
+})
+const checker = program.getTypeChecker()
+const modules = files.map((file) => {
+  const symbols = checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!)
+  return { name: parse(file).name, symbols }
+})
+const exported = new Map<ts.Type, string>()
+for (const symbol of modules.flatMap(({ symbols }) => symbols)) {
+  if (original(symbol).flags & ts.SymbolFlags.Type) exported.set(checker.getDeclaredTypeOfSymbol(symbol), symbol.name)
+}
+
+function original(symbol: ts.Symbol): ts.Symbol {
+  return symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol
+}
+
+function isOwn(node: ts.Node | undefined): boolean {
+  return !!node && node.getSourceFile().fileName.startsWith(dirname(files[0]!))
+}
+
+function isPublic({ declarations: [node] = [], name }: ts.Symbol): boolean {
+  if (!node || !isOwn(node) || name.startsWith('#')) return false
+  return !(ts.getCombinedModifierFlags(node) & ts.ModifierFlags.NonPublicAccessibilityModifier)
+}
+
+function isGenerated({ declarations }: ts.Symbol): boolean {
+  return !!declarations?.[0]?.getSourceFile().fileName.endsWith('/models.ts')
+}
+
+/** Whether a type stands in the tree by its name only. */
+function isListedElsewhere(type: ts.Type, isInput: boolean): boolean {
+  return exported.has(type) && (!isInput || type.isClass())
+}
+
+/** `isInput` is whether programs make such values. Only then does a new required member break them. */
+function describe(type: ts.Type, isInput: boolean, parents: ts.Type[]): Tree {
+  if (type.isUnion()) {
+    const options = type.types.filter((option) => !(option.flags & ts.TypeFlags.Undefined))
+    return Object.assign({}, ...options.map((option) => describe(option, isInput, parents))) as Tree
+  }
+  if (type.flags & ts.TypeFlags.BooleanLiteral) return { boolean: {} }
+  if (type.isLiteral()) return { [`=${checker.typeToString(type)}`]: {} }
+  if (type.flags & (ts.TypeFlags.String | ts.TypeFlags.Number)) return { [checker.typeToString(type)]: {} }
+  if (!(type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) || parents.includes(type)) return {}
+  if (parents.length && isListedElsewhere(type, isInput)) return { [exported.get(type)!]: {} }
+  const inside = [...parents, type]
+  if (checker.isArrayType(type) || ['Promise', 'AsyncGenerator'].includes(type.symbol?.name)) {
+    const [item] = checker.getTypeArguments(type as ts.TypeReference)
+    return { [type.symbol.name]: describe(item!, isInput, inside) }
+  }
+  const tree: Tree = {}
+  for (const member of type.getProperties().filter(isPublic)) {
+    // The inner parts of the API's own types are compared in its OpenAPI document.
+    if (parents.length && isGenerated(member)) continue
+    const isRequired = isInput && !(member.flags & ts.SymbolFlags.Optional)
+    tree[`.${member.name}`] = marked(describe(checker.getTypeOfSymbol(member), isInput, inside), isRequired)
+  }
+  for (const [kind, signatures] of Object.entries({
+    call: type.getCallSignatures(),
+    new: type.getConstructSignatures(),
+  })) {
+    // The first of several overloads is the one that existing calls get.
+    const [signature] = signatures
+    if (!signature || (signature.declaration && !isOwn(signature.declaration))) continue
+    tree[kind] = describeCall(signature, isInput, inside)
+  }
+  return tree
+}
+
+function describeCall(signature: ts.Signature, isCallback: boolean, parents: ts.Type[]): Tree {
+  const tree: Tree = {}
+  signature.parameters.forEach((parameter, index) => {
+    const node = parameter.valueDeclaration as ts.ParameterDeclaration
+    const isRequired = !isCallback && !checker.isOptionalParameter(node) && !node.dotDotDotToken
+    tree[`argument ${index + 1}`] = marked(
+      describe(checker.getTypeOfSymbol(parameter), !isCallback, parents),
+      isRequired,
+    )
+  })
+  const result = describe(signature.getReturnType(), isCallback, parents)
+  return Object.keys(result).length ? { ...tree, returns: result } : tree
+}
+
+function marked(tree: Tree, isRequired: boolean): Tree {
+  return isRequired ? { ...tree, [REQUIRED]: {} } : tree
+}
+
+const surface: Tree = {}
+for (const { name, symbols } of modules) {
+  const tree: Tree = (surface[name] = {})
+  for (const symbol of symbols) {
+    const { flags } = original(symbol)
+    if (flags & ts.SymbolFlags.Value) tree[symbol.name] = describe(checker.getTypeOfSymbol(original(symbol)), false, [])
+    if (flags & ts.SymbolFlags.Type)
+      tree[`type ${symbol.name}`] = describe(checker.getDeclaredTypeOfSymbol(symbol), false, [])
+  }
+}
+console.log(JSON.stringify(surface))
