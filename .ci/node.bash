@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Sourced by scripts that need a running node.
 #   start_node PROGRAM    starts one in a scratch directory, which it makes the current one, and sets url
-#   check_node            fails if it has ended meanwhile
+#   check_node            fails if it has ended or panicked meanwhile
 # The node and the directory go when the script ends.
 
 scratch=$(mktemp -d)
@@ -29,4 +29,6 @@ start_node() {
 
 check_node() {
     kill -0 "$node" || { echo "the node has ended" >&2; tail -n 50 log >&2; exit 1; }
+    # The tool `fail` panics when a plan asks for it.
+    if grep '"message":"panic"' "$scratch/log" | grep -v tools/src/fail.rs >&2; then exit 1; fi
 }

@@ -104,6 +104,7 @@ pub fn router(api: Api) -> Router {
             .layer((
                 tower::util::MapRequestLayer::new(compression::accept_plain),
                 compression::layer(),
+                tower::util::MapResponseLayer::new(compression::fuse),
                 middleware.clone(),
             ))
             .with_state(api)

@@ -46,6 +46,8 @@ mod load;
 mod nemesis;
 mod network;
 mod node;
+#[path = "../it/program/panics.rs"]
+mod panics;
 #[path = "../../store/src/postgres/tests/programs.rs"]
 mod programs;
 mod relaying;

@@ -255,5 +255,6 @@ impl Drop for Node {
             let _ = child.kill();
             let _ = child.wait();
         }
+        crate::panics::refuse_in(&self.log());
     }
 }

@@ -7,6 +7,7 @@
 )]
 
 pub(crate) mod browser;
+pub(crate) mod panics;
 pub(crate) mod process;
 pub(crate) mod serving;
 pub(crate) mod terminal;
@@ -101,8 +102,15 @@ impl Home {
     }
 }
 
+impl Drop for Home {
+    fn drop(&mut self) {
+        panics::refuse_in(&self.path("log"));
+    }
+}
+
 pub(crate) fn end(mut command: assert_cmd::Command) -> Ended {
     let output = command.timeout(PATIENCE).output().unwrap();
+    panics::refuse(&String::from_utf8_lossy(&output.stderr));
     Ended {
         code: output.status.code(),
         stdout: String::from_utf8(output.stdout).unwrap(),
@@ -178,6 +186,7 @@ impl Running {
     pub(crate) fn end(mut self) -> Ended {
         let mut stderr = String::new();
         self.stderr.read_to_string(&mut stderr).unwrap();
+        panics::refuse(&stderr);
         self.stdout.read_to_string(&mut self.printed).unwrap();
         Ended {
             code: self.child.wait().unwrap().code(),

@@ -11,6 +11,7 @@ mod browser;
 mod deployed;
 mod ends;
 mod life;
+mod panics;
 mod settings;
 mod slow;
 mod systemd;

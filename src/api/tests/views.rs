@@ -286,3 +286,26 @@ async fn compresses_large_responses_but_no_streams() {
         );
     }
 }
+
+#[tokio::test]
+async fn compresses_responses_that_are_sent_in_pieces() {
+    let bench = Bench::new().await;
+    let steps = json!([{ "id": "a", "tool": "echo" }]);
+    let body = json!({ "plan": { "steps": steps }, "input": { "text": "x".repeat(12_000) } });
+    let mut run = String::new();
+    for _ in 0..10 {
+        run = path_of(&bench, &body).await;
+    }
+    for path in ["/runs", &format!("{run}/events")] {
+        let request = |encoding: &str| {
+            let request = get(path).header("accept", "application/json");
+            let request = request.header("accept-encoding", encoding);
+            request.body(Body::empty()).unwrap()
+        };
+        let packed = bench.send(request("gzip")).await.into_body();
+        let packed = packed.collect().await.unwrap().to_bytes();
+        let text = std::io::read_to_string(flate2::read::GzDecoder::new(&*packed)).unwrap();
+        let plain = bench.send(request("identity")).await.into_body();
+        assert_eq!(plain.collect().await.unwrap().to_bytes(), text, "{path}");
+    }
+}

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Home, PATIENCE};
+use super::{Home, PATIENCE, panics};
 
 /// The last line that a node greets with begins so.
 const LAST: &str = "metrics:";
@@ -111,6 +111,7 @@ impl Drop for Process {
         // The process may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        panics::refuse_in(&self.log);
     }
 }
 

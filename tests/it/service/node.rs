@@ -58,6 +58,8 @@ impl<'a> Node<'a> {
 }
 
 fn spawn(home: &Home, address: SocketAddr) -> Child {
+    // The log of the start before is about to be replaced.
+    crate::program::panics::refuse_in(&home.path("log"));
     let line = format!("serve --data d --listen {address}");
     home.command(line.split_whitespace())
         .stdout(Stdio::null())
