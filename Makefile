@@ -3,6 +3,7 @@
 .PHONY: verify fix bench soak deny
 
 BENCH_RUNS = $(if $(filter 1,$(CRANE_BENCH_QUICK)),400,20000)
+BENCH_PROFILE = $(if $(filter 1,$(CRANE_BENCH_QUICK)),release,dist)
 
 verify:
 	cargo fmt --check
@@ -17,7 +18,7 @@ fix:
 
 # Measures this machine, in about fifteen minutes (docs/performance.md explains the figures).
 bench:
-	cargo run --release -- bench --shape chain:10,diamond,fanout:100 --concurrency 256 --runs $(BENCH_RUNS)
+	cargo run --profile $(BENCH_PROFILE) -- bench --shape chain:10,diamond,fanout:100 --concurrency 256 --runs $(BENCH_RUNS)
 	python3 benches/service.py
 	cargo bench --bench scale
 	cargo bench --bench micro

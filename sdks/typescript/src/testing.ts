@@ -1,16 +1,20 @@
 // Helpers for tests: call a tool without a server, or start a real server.
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve, sep } from 'node:path'
 import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
 import { Client } from './client.js'
 import { CraneError } from './errors.js'
 import { type Context, testContext, type Tool } from './tool.js'
 import { Worker } from './worker.js'
 
 const START_MS = 60_000
+/** The program, in a package that was built with it. */
+const CARRIED = fileURLToPath(new URL('../bin/crane', import.meta.url))
 
 /** Calls a tool as a worker does, with checked input and a context. */
 export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<Context> = {}): Promise<O> {
@@ -20,7 +24,8 @@ export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<Context>
 /**
  * Starts a server on a free port with temporary data, and `workers` for it. Call `close` at the end.
  *
- * The program `crane` is found by CRANE_BIN or on the PATH. `config` is the content of its crane.toml.
+ * The program `crane` is found by CRANE_BIN, in this package, or on the PATH. `config` is the content of its
+ * crane.toml.
  */
 export async function server({
   workers = [],
@@ -54,7 +59,7 @@ export class Server {
 
   /** Starts the server. After `kill` it has the same address and data as before. */
   async start(): Promise<void> {
-    const named = process.env.CRANE_BIN || 'crane'
+    const named = process.env.CRANE_BIN || (existsSync(CARRIED) ? CARRIED : 'crane')
     // The developer's own settings could point a test at a real database.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CRANE_')))
     const program = named.includes(sep) ? resolve(named) : named

@@ -1,0 +1,48 @@
+"""The build backend (PEP 517) of the repository's root: compiles the program, and makes the SDK's wheel with it.
+
+CRANE_BUILD_PROFILE selects Cargo's profile: `release` by default, or `dist`.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import hatchling.build
+
+ROOT = Path(__file__).resolve().parents[1]
+ONLY_THE_SDK = "the SDK alone needs no Rust: add #subdirectory=sdks/python to the URL"
+
+
+def compile_program() -> str:
+    """Returns the path of the program."""
+    if not shutil.which("cargo"):
+        sys.exit(
+            f"cannot find cargo, which builds the program crane; install Rust 1.95 (https://rustup.rs); {ONLY_THE_SDK}"
+        )
+    profile = os.environ.get("CRANE_BUILD_PROFILE") or "release"
+    command = ["cargo", "build", "--locked", "--profile", profile, "--bin", "crane"]
+    built = subprocess.run([*command, "--message-format", "json-render-diagnostics"], cwd=ROOT, stdout=subprocess.PIPE)
+    if built.returncode:
+        sys.exit(f"`{' '.join(command)}` has failed, see above; it needs Rust 1.95 and a C compiler; {ONLY_THE_SDK}")
+    return next(path for line in built.stdout.splitlines() if (path := json.loads(line).get("executable")))
+
+
+def build_wheel(
+    wheel_directory: str, config_settings: dict[str, str] | None = None, metadata_directory: str | None = None
+) -> str:
+    """Writes the wheel into the directory, and returns its name."""
+    destination = os.path.abspath(wheel_directory)
+    with tempfile.TemporaryDirectory() as files:
+        subprocess.run([ROOT / "packaging/wheel-files", compile_program(), files], check=True)
+        os.environ["CRANE_WHEEL_FILES"] = files
+        os.chdir(ROOT / "sdks/python")
+        return hatchling.build.build_wheel(destination, config_settings, metadata_directory)
+
+
+def build_sdist(sdist_directory: str, config_settings: dict[str, str] | None = None) -> str:
+    """Refuses: the source of the program is the repository."""
+    sys.exit("the program has no source distribution; build a wheel with --wheel, or the SDK's from sdks/python")
