@@ -18,6 +18,7 @@ mod error;
 mod expression;
 mod guard;
 mod members;
+mod mentions;
 mod missing;
 mod names;
 mod order;
@@ -42,6 +43,7 @@ pub use secret::SecretRef;
 pub use template::{Condition, Template};
 
 pub(crate) use compile::{Compiler, Uses};
+pub(crate) use mentions::named_steps;
 pub(crate) use names::Known;
 pub(crate) use path::StepName;
 pub(crate) use used::{InputNames, StepReads};

@@ -24,6 +24,7 @@ mod known;
 mod links;
 mod list;
 mod nesting;
+mod outdated;
 mod repeat;
 mod resolve;
 mod retry;
@@ -120,6 +121,8 @@ pub struct Plan {
     pub schedule: Option<Box<Schedule>>,
     /// How many of its runs may be active for one key.
     pub concurrency: Option<Box<Concurrency>>,
+    /// What cannot be evaluated in a plan of an earlier version.
+    refusals: outdated::Refusals,
 }
 
 impl Plan {
@@ -148,7 +151,11 @@ impl Plan {
     /// # Errors
     /// What is wrong, when the text is not a valid plan (it never was, or another version stored it).
     pub fn load(source: &Json) -> Result<Self, Vec<Finding>> {
-        check::compile(&source.to_value(), source.clone(), None)
+        let written = source.to_value();
+        match outdated::is_marked(&written) {
+            true => outdated::load(&written, source),
+            false => check::compile(&written, source.clone(), None),
+        }
     }
 
     /// The names in `given` that the plan neither declares nor uses: a slip in a name would let the

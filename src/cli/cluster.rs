@@ -31,6 +31,8 @@ pub(super) enum Command {
 pub(super) enum NodeCommand {
     /// Shut a node down: running steps may finish, other nodes take over
     Drain(Drain),
+    /// Remove a node for good; the same as `crane cluster remove`
+    Remove(members::Remove),
 }
 
 #[derive(Debug, Args)]
@@ -90,10 +92,11 @@ async fn run_status(status: Status) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Shuts a node down.
+/// Shuts a node down, or removes it.
 pub(super) async fn run_node(command: NodeCommand) -> Result<u8, Failure> {
     match command {
         NodeCommand::Drain(drain) => run_drain(drain).await,
+        NodeCommand::Remove(remove) => members::remove(remove).await,
     }
 }
 

@@ -33,7 +33,7 @@ use growing::Growing;
 pub use events::{Records, decode, decode_from, encode, records, slice};
 
 /// The version of every stored form. It changes when a form does otherwise than by growing; the codec
-/// then reads both. (1 was the form before the first release.)
+/// then reads both. Version 1 is migrated: see `format1`.
 const VERSION: u16 = 2;
 
 /// Largest stored value in bytes; settable limits of what one event contains must stay below it.
@@ -170,7 +170,7 @@ fn body<'a>(what: &'static str, bytes: &'a [u8]) -> Result<&'a [u8], Error> {
 }
 
 /// The value at the start of `bytes`, and how many bytes it takes.
-fn read<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, usize), DecodeError> {
+pub(crate) fn read<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, usize), DecodeError> {
     bincode::serde::borrow_decode_from_slice(bytes, CONFIG)
 }
 
@@ -182,7 +182,7 @@ fn known(version: u16, what: &'static str) -> Result<(), Error> {
     Err(Error::unknown_version(what, version, VERSION))
 }
 
-fn damaged(what: &str, offset: usize, detail: String) -> Error {
+pub(crate) fn damaged(what: &str, offset: usize, detail: String) -> Error {
     Error::Corrupt {
         file: what.to_owned(),
         offset: offset as u64,

@@ -27,6 +27,7 @@ pub(crate) mod horizon;
 mod journal;
 pub(crate) mod layout;
 mod live;
+mod migration;
 mod open;
 mod payloads;
 mod queue;

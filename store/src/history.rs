@@ -33,6 +33,7 @@ use crane_core::RunId;
 use crane_core::event::Labels;
 
 pub use reader::HistoryReader;
+pub(crate) use verify::each_record;
 pub use verify::{Damage, verify};
 pub use writer::History;
 

@@ -31,6 +31,7 @@ pub mod faults;
 #[cfg(not(any(test, feature = "testing")))]
 #[path = "faults/none.rs"]
 mod faults;
+mod format1;
 pub mod history;
 pub mod leases;
 mod lifecycle;

@@ -32,6 +32,7 @@
 mod batch;
 mod connect;
 mod describe;
+mod format1;
 mod historian;
 mod merge;
 mod migrate;

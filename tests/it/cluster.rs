@@ -8,6 +8,7 @@
 mod agents;
 mod console;
 mod damaged;
+mod format1;
 mod label_budgets;
 mod names;
 mod operate;

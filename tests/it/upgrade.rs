@@ -5,6 +5,8 @@
     reason = "helpers of a test may panic like the test"
 )]
 
+pub(crate) mod format1;
+
 use std::process::Command;
 
 use serde_json::{Value, json};

@@ -126,6 +126,7 @@ fn checked(
         budget,
         schedule,
         concurrency,
+        refusals: Default::default(),
     })
 }
 

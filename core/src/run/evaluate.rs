@@ -25,7 +25,14 @@ impl Run {
         what: &str,
         template: &Template,
     ) -> Result<Json, ToolError> {
+        self.check_refusal(Some(step))?;
         self.fill(&Inside::step(self, step), what, template)
+    }
+
+    /// Fails a step, or (`None`) the output, that only an earlier version could evaluate.
+    fn check_refusal(&self, step: Option<StepIndex>) -> Result<(), ToolError> {
+        let plan = self.plan.as_deref();
+        plan.map_or(Ok(()), |plan| plan.check_refusal(step))
     }
 
     /// Whether a poll is done that has given this output.
@@ -52,6 +59,7 @@ impl Run {
     /// The `output` of the plan that is carried out in this part; `None` when it leaves the result to the
     /// last step.
     pub(super) fn output_of_plan(&self, part: PartIndex) -> Result<Option<Json>, ToolError> {
+        self.check_refusal(None)?;
         let plan = self.plan.as_deref();
         let body = plan.and_then(|plan| self.graph.steps_of(plan, part));
         let Some(output) = body.and_then(|(_, body)| body.output.as_ref()) else {

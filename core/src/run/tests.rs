@@ -14,6 +14,7 @@ mod hostile;
 mod interruption;
 mod links;
 mod loops;
+mod outdated;
 mod parts;
 mod pauses;
 mod payloads;

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use super::applier::STAGING;
 use super::copy::{self, Receiver, Sender};
 use super::layout::{
-    At, PARTS, create_parts, is_replicated, is_store, remove_all, replace_file, write_format,
+    At, FORMAT_1, PARTS, create_parts, has_format, is_replicated, is_store, remove_all,
+    replace_file, set_format, write_format,
 };
 use super::{EmbeddedStore, Finding, horizon, verify};
 use crate::{Backup, Error};
@@ -108,7 +109,10 @@ pub fn restore(backup: &Path, dir: &Path) -> Result<Backup, Error> {
     let is_content = |name: &Path| contents().any(|part| name.starts_with(part));
     let size = transfer(backup, dir, is_content)?;
     create_parts(dir)?;
-    write_format(dir, false)?;
+    match has_format(backup, FORMAT_1) {
+        true => set_format(dir, FORMAT_1)?,
+        false => write_format(dir, false)?,
+    }
     Ok(size)
 }
 

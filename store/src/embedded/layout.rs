@@ -9,6 +9,7 @@
 //!   history/     segments of ended runs
 //!   payloads/    large inputs and outputs
 //!   outgoing/    copies that are being sent to a backup or to another node
+//!   migration/   the new store, while one of format 1 is being migrated
 //!
 //!   in a cluster without a database also:
 //!   HORIZON      runs that ended before this time are gone
@@ -35,6 +36,10 @@ use crate::faults::Faults;
 const FORMAT: &str = "crane store 2\n";
 /// The version of a directory that belongs to a cluster, which only its replica may change.
 const REPLICATED_FORMAT: &str = "crane store 2, replicated\n";
+/// The version of the first release, which is migrated when it is opened.
+pub(crate) const FORMAT_1: &str = "crane store 1\n";
+/// The version of a directory whose migrated parts are being moved into place.
+pub(crate) const MIGRATING_FORMAT: &str = "crane store 2, migrating\n";
 /// The directories with the contents of a store.
 pub(crate) const PARTS: [&str; 5] = ["journal", "snapshots", "export", "history", "payloads"];
 /// The mode of directories with inputs and outputs of runs: only their owner has access.
@@ -103,7 +108,12 @@ pub fn is_store(dir: &Path) -> bool {
 
 /// Whether the store in `dir` belongs to a cluster without a database.
 pub fn is_replicated(dir: &Path) -> bool {
-    fs::read_to_string(dir.join(FORMAT_FILE)).is_ok_and(|format| format == REPLICATED_FORMAT)
+    has_format(dir, REPLICATED_FORMAT)
+}
+
+/// Whether the store in `dir` has this version.
+pub(crate) fn has_format(dir: &Path, format: &str) -> bool {
+    fs::read_to_string(dir.join(FORMAT_FILE)).is_ok_and(|found| found == format)
 }
 
 /// Makes `dir` the directory of a store, with or without a cluster.
@@ -113,6 +123,11 @@ pub(crate) fn write_format(dir: &Path, is_replicated: bool) -> Result<(), Error>
     } else {
         FORMAT
     };
+    set_format(dir, format)
+}
+
+/// Gives the store in `dir` this version.
+pub(crate) fn set_format(dir: &Path, format: &str) -> Result<(), Error> {
     replace_file(&dir.join(FORMAT_FILE), format)
 }
 
@@ -348,7 +363,7 @@ fn check_format(root: &Path, faults: &Faults) -> Result<(), Error> {
 }
 
 fn expect_format(root: &Path, found: &str) -> Result<(), Error> {
-    if [FORMAT, REPLICATED_FORMAT].contains(&found) {
+    if [FORMAT, REPLICATED_FORMAT, FORMAT_1, MIGRATING_FORMAT].contains(&found) {
         return Ok(());
     }
     let (root, found, known) = (root.display(), found.trim(), FORMAT.trim());

@@ -18,7 +18,7 @@ use super::recovery::{self, Recovered};
 use super::segments::Segments;
 use super::shared::{ClockHolder, Rows, Shared};
 use super::store::EmbeddedStore;
-use super::{Mutex, Options, RwLock, copy, horizon, readers, record, threads};
+use super::{Mutex, Options, RwLock, copy, horizon, migration, readers, record, threads};
 use crate::Error;
 use crate::metrics::Metrics;
 
@@ -67,6 +67,7 @@ impl EmbeddedStore {
         is_replica: bool,
     ) -> Result<(Self, Option<Journal>), Error> {
         let metrics = Metrics::default();
+        migration::run(options)?;
         let begun = (options.now)();
         copy::remove_leftovers(&options.dir)?;
         super::layout::remove_all(&options.dir.join(super::backup::FILES))?;

@@ -52,7 +52,7 @@ pub(crate) fn load(layout: &Layout, options: &Options, has_journal: bool) -> Res
 }
 
 /// Whether a rebuild would cure `error`.
-fn is_damage(error: &Error) -> bool {
+pub(super) fn is_damage(error: &Error) -> bool {
     match error {
         Error::Corrupt { .. } => true,
         // What the system refuses (rights, space, memory, files that may be open, a failing disk) is not

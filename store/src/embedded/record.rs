@@ -57,7 +57,8 @@ pub(crate) struct Image<'a> {
     pub(crate) expected: Seq,
     /// Number of events.
     pub(crate) count: u32,
-    summary: &'a [u8],
+    /// The run's summary after these events, undecoded.
+    pub(super) summary: &'a [u8],
     labels: &'a [u8],
     /// The events, as the codec encoded them.
     pub(crate) events: &'a [u8],

@@ -302,6 +302,14 @@ impl Snapshots {
         .map_err(|_| damaged(&self.dir, "sled panicked while it read the rows"))?
     }
 
+    /// Checks the checksum of every row.
+    pub(super) fn check_rows(&self) -> Result<(), Error> {
+        catch_unwind(AssertUnwindSafe(|| {
+            self.each(|key, row| self.check(key, row).map(drop))
+        }))
+        .map_err(|_| damaged(&self.dir, "sled panicked while it read the rows"))?
+    }
+
     /// Hands every row to `visit` as it is stored.
     pub(crate) fn each(
         &self,
@@ -374,7 +382,7 @@ impl Snapshots {
     }
 
     /// The value of a row whose checksum is right.
-    fn check<'a>(&self, key: &[u8], row: &'a [u8]) -> Result<&'a [u8], Error> {
+    pub(super) fn check<'a>(&self, key: &[u8], row: &'a [u8]) -> Result<&'a [u8], Error> {
         let mut fields = Fields(row);
         let crc = fields.u32();
         let version = fields.array().map(u16::from_le_bytes);

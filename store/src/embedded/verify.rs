@@ -5,20 +5,21 @@
 //! event; that a run is in one place as one run; that every payload which an event names is there, with
 //! its hash and a reference of that run. The store must not be open.
 
-mod copy;
+pub(super) mod copy;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crane_core::{Epoch, Event, RunId, Seq, Timestamp};
 
 use super::frame::Frame;
-use super::layout::{At, Layout};
+use super::layout::{At, FORMAT_1, Layout, has_format, remove_all};
 use super::live::RunMap;
 use super::payloads::{PayloadDir, file};
 use super::record::{self, Image, Record};
 use super::snapshots::{Cursor, Snapshots};
-use super::{backup, export, horizon, scan, segments};
+use super::{Options, backup, export, horizon, migration, scan, segments};
 use crate::named::NamedPayloads;
 use crate::{Error, codec, history};
 use copy::{copy_dir, copy_place};
@@ -55,13 +56,17 @@ pub struct Report {
     pub findings: Vec<Finding>,
 }
 
-/// Verifies the store in `dir`.
+/// Verifies the store in `dir`. One of format 1 is migrated into a temporary directory, and that is verified.
 ///
 /// # Errors
 /// [`Error::InUse`] when it is open, [`Error::Io`] when it cannot be read, [`Error::Corrupt`] when
 /// it is not the directory of a store this program knows. Damage inside is a finding.
 pub fn verify(dir: &Path) -> Result<Report, Error> {
     let layout = Layout::inspect(dir)?;
+    if has_format(dir, FORMAT_1) {
+        return verify_migrated(dir);
+    }
+    migration::finish(dir, &Default::default())?;
     let mut check = Check::default();
     check.report.findings = backup::missing_files(dir)?;
     check.history(&layout.history(), horizon::read(dir)?)?;
@@ -84,6 +89,20 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     }
     check.report.runs = check.known.len();
     Ok(check.report)
+}
+
+fn verify_migrated(dir: &Path) -> Result<Report, Error> {
+    // At this time no run is old enough for retention.
+    let mut options = Options::new(dir, Arc::new(|| Timestamp(0)));
+    options.retention.bytes = u64::MAX;
+    let work = copy_place();
+    let verified = migration::convert(&options, &work).and_then(|migrated| verify(&migrated));
+    remove_all(&work)?;
+    verified.or_else(|error| {
+        let mut check = Check::default();
+        check.damage(error)?;
+        Ok(check.report)
+    })
 }
 
 /// What is known of a run so far.

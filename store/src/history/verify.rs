@@ -26,6 +26,35 @@ pub struct Damage {
 /// # Errors
 /// [`Error::Io`] when the directory or a file cannot be read.
 pub fn verify(dir: &Path, mut on_run: impl FnMut(FinishedRun)) -> Result<Vec<Damage>, Error> {
+    each_frame(dir, &mut |frame, place, path| {
+        on_run(reader::take_run(frame.to_vec(), place, path)?);
+        Ok(())
+    })
+}
+
+/// As [`verify`], with the head and the events of each record undecoded. An error of `visit` ends it.
+pub(crate) fn each_record(
+    dir: &Path,
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Error>,
+) -> Result<Vec<Damage>, Error> {
+    let mut failure = None;
+    let damages = each_frame(dir, &mut |frame, place, path| {
+        let (head, events) = segment::split_run(&frame[frame::HEADER..])
+            .ok_or_else(|| segment::corrupt(path, place.offset, "a run has no head"))?;
+        // Kept apart, since it may look like damage of this segment.
+        failure = visit(head, events).err();
+        match failure {
+            Some(_) => Err(Error::Fatal("reading was stopped".into())),
+            None => Ok(()),
+        }
+    });
+    failure.map_or(damages, Err)
+}
+
+/// Gets the checked frame of a run, with its place and its file.
+type OnFrame<'a> = dyn FnMut(&[u8], Place, &Path) -> Result<(), Error> + 'a;
+
+fn each_frame(dir: &Path, on_run: &mut OnFrame<'_>) -> Result<Vec<Damage>, Error> {
     let mut damages = Vec::new();
     let ids = match segment::list(dir) {
         Ok(ids) => ids,
@@ -46,7 +75,7 @@ pub fn verify(dir: &Path, mut on_run: impl FnMut(FinishedRun)) -> Result<Vec<Dam
         let path = segment::path(dir, *id);
         let bytes = fs::read(&path).map_err(io_error("reading", &path))?;
         let is_last = Some(id) == ids.last();
-        let damage = verify_segment(&bytes, &path, *id, is_last, &mut on_run);
+        let damage = verify_segment(&bytes, &path, *id, is_last, on_run);
         if let Err(Error::Corrupt {
             file,
             offset,
@@ -70,7 +99,7 @@ fn verify_segment(
     path: &Path,
     segment: NonZeroU32,
     is_last: bool,
-    on_run: &mut dyn FnMut(FinishedRun),
+    on_run: &mut OnFrame<'_>,
 ) -> Result<(), Error> {
     let mut at = 0;
     let mut is_sealed = false;
@@ -91,11 +120,7 @@ fn verify_segment(
         };
         at += frame.size();
         match frame.kind {
-            Kind::Run => on_run(reader::take_run(
-                bytes[offset as usize..at].to_vec(),
-                place,
-                path,
-            )?),
+            Kind::Run => on_run(&bytes[offset as usize..at], place, path)?,
             Kind::Mark | Kind::Index => {}
             Kind::Trailer => is_sealed = true,
         }

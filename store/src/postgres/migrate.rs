@@ -4,11 +4,15 @@
 //! under an advisory lock, so that nodes which start together do not meet. (A library for this
 //! would bring a macro, a file walker and a TOML parser for what is a loop.) A database that a newer
 //! program has migrated is refused; one that an older one has migrated is brought forward while its
-//! nodes run, so migrations only ever add.
+//! nodes run, so migrations only ever add. The exception is format 1, whose nodes must have stopped.
+
+use std::time::Duration;
 
 use crc32c::crc32c;
+use tokio_postgres::Client;
 
 use super::connect::Connector;
+use super::format1;
 use super::problem::Problem;
 use crate::Error;
 
@@ -28,8 +32,8 @@ macro_rules! migrations {
 pub(crate) const MIGRATIONS: &[Migration] =
     migrations!["001_schema", "002_views", "003_waits", "004_payloads"];
 
-/// The first step of the schema before the first release, whose events have another form.
-const OUTDATED: &str = "001_tables";
+/// Pause between two looks at the leases of the nodes of format 1.
+const LEASE_POLL: Duration = Duration::from_millis(250);
 
 /// Key of the advisory lock: `crane` as a number.
 const LOCK: i64 = 0x0063_7261_6e65;
@@ -39,7 +43,32 @@ pub(crate) async fn migrate(connector: &Connector, upto: usize) -> Result<(), Pr
     let conn = connector.connect_bare().await?;
     super::server::check(&conn, true, &connector.place).await?;
     let client = &conn.client;
-    client.batch_execute("BEGIN").await?;
+    let mut awaited = Vec::new();
+    loop {
+        begin(client, connector).await?;
+        let holders = leave_format_1(client, connector).await?;
+        if holders.is_empty() {
+            return apply(client, connector, upto).await;
+        }
+        client.batch_execute("ROLLBACK").await?;
+        if holders != awaited {
+            tracing::warn!(place = %connector.place, nodes = holders.join(", "),
+                "nodes of an older version use the database; stop them all, then this node migrates it from format 1");
+            awaited = holders;
+        }
+        tokio::time::sleep(LEASE_POLL).await;
+    }
+}
+
+/// Opens the transaction in Crane's schema, when no other node has one.
+async fn begin(client: &Client, connector: &Connector) -> Result<(), Problem> {
+    // It sees what another node has migrated meanwhile, and takes as long as the data requires.
+    client
+        .batch_execute(
+            "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = 0; \
+             SET LOCAL lock_timeout = 0",
+        )
+        .await?;
     client
         .execute("SELECT pg_advisory_xact_lock($1)", &[&LOCK])
         .await?;
@@ -66,6 +95,30 @@ pub(crate) async fn migrate(connector: &Connector, upto: usize) -> Result<(), Pr
             )
             .await?;
     }
+    Ok(())
+}
+
+/// Converts a schema of format 1, unless nodes hold a lease in it. Returns those.
+async fn leave_format_1(client: &Client, connector: &Connector) -> Result<Vec<String>, Problem> {
+    if !format1::is_found(client).await? {
+        return Ok(Vec::new());
+    }
+    let holders = format1::exclude_nodes(client).await?;
+    if holders.is_empty() {
+        tracing::warn!(place = %connector.place,
+            "migrating the database from format 1; older versions cannot read it afterwards");
+        let first = &MIGRATIONS[0];
+        format1::convert(client, first.sql).await?;
+        let rename = "UPDATE migrations SET name = $1, checksum = $2 WHERE version = 1";
+        client
+            .execute(rename, &[&first.name, &first.checksum()])
+            .await?;
+    }
+    Ok(holders)
+}
+
+/// Applies the steps that are missing, and commits.
+async fn apply(client: &Client, connector: &Connector, upto: usize) -> Result<(), Problem> {
     let applied = client
         .query(
             "SELECT name, checksum FROM migrations ORDER BY version",
@@ -116,15 +169,6 @@ fn verify(
     };
     if step.name == name && step.checksum() == checksum {
         return Ok(());
-    }
-    if name == OUTDATED {
-        let schema = connector.schema();
-        let text = format!(
-            "the data in schema {schema} of {place} was written by an older version of crane, and \
-             this version cannot read it; to start empty, run DROP SCHEMA {schema} CASCADE; to keep \
-             the runs, use the version of crane that wrote them"
-        );
-        return Err(Error::Unsuitable(text.into()));
     }
     let text = format!(
         "the schema of {place} was made by something else: its step {} is {name:?}; give Crane a \

@@ -24,8 +24,9 @@ use tokio_postgres::Row;
 use super::connect::{Conn, Connector, Purpose};
 use super::problem::Problem;
 use super::types::{Uuid, big, status_of, unsigned};
-use super::{Options, payloads, sql};
+use super::{Options, format1, payloads, sql};
 pub use crate::embedded::{Finding, Report};
+use crate::format1::Converter;
 use crate::named::{NamedPayload, NamedPayloads};
 use crate::{Error, codec};
 
@@ -58,7 +59,11 @@ pub async fn verify(options: Options) -> Result<Report, Error> {
 }
 
 async fn check(conn: &Conn) -> Result<Report, Problem> {
-    let mut check = Check::default();
+    let is_format_1 = format1::is_found(&conn.client).await?;
+    let mut check = Check {
+        format_1: is_format_1.then(Converter::default),
+        ..Check::default()
+    };
     check.owners(&conn.query(sql::SHARDS, &[]).await?)?;
     let mut rows = Box::pin(conn.stream(sql::EVERYTHING, &[]).await?);
     let mut current: Option<RunCheck> = None;
@@ -89,6 +94,9 @@ async fn check(conn: &Conn) -> Result<Report, Problem> {
         let Uuid(run) = row.try_get(0)?;
         check.find(run, "runs", "it is there more than once".to_owned());
     }
+    if is_format_1 {
+        return Ok(check.report);
+    }
     for row in conn.query(sql::RECEIPT_TWINS, &[]).await? {
         let (table, key): (String, String) = (row.try_get(0)?, row.try_get(1)?);
         let detail = format!("the write {key:?} to {table} is there more than once");
@@ -117,6 +125,8 @@ async fn check_payload(
 
 #[derive(Default)]
 struct Check {
+    /// Reads the events of a schema that has not been migrated yet.
+    format_1: Option<Converter>,
     named: NamedPayloads,
     report: Report,
     /// Which incarnation writes in which epoch of which shard; `None` for one that nobody owns.
@@ -233,7 +243,12 @@ impl Check {
 
     fn events(&mut self, run: &mut RunCheck, after: i64, seq: i64, bytes: &[u8]) {
         run.order.skip_to(Seq(unsigned(after)));
-        for record in codec::records(bytes) {
+        let records: Vec<_> = match self.format_1.as_mut().map(|old| old.records(bytes)) {
+            None => codec::records(bytes).collect(),
+            Some(Ok(records)) => records.into_iter().map(Ok).collect(),
+            Some(Err(error)) => vec![Err(error)],
+        };
+        for record in records {
             let record = match record {
                 Ok(record) => record,
                 Err(error) => {

@@ -11,15 +11,15 @@ use super::*;
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
 /// The ports of three nodes, each of which has all of them as its seeds.
-struct Ports([u16; 3]);
+pub(super) struct Ports([u16; 3]);
 
 impl Ports {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self(NAMES.map(|_| free_port()))
     }
 
     /// Writes the configuration of a node; returns the name of the file.
-    fn config(&self, name: &str, home: &Home) -> String {
+    pub(super) fn config(&self, name: &str, home: &Home) -> String {
         let seeds = self.0.map(|port| format!("127.0.0.1:{port}"));
         let listen = &seeds[NAMES.iter().position(|known| *known == name).unwrap()];
         let config = format!(

@@ -132,6 +132,8 @@ fn adds_a_waiting_node_and_removes_it() {
     crane(home, &format!("cluster add {} {server}", free_address()), 1);
     let unknown = crane(home, &format!("cluster remove x {server}"), 1);
     assert!(unknown.stderr.contains("unknown node x"), "{unknown:?}");
+    let unknown = crane(home, &format!("node remove x {server}"), 1);
+    assert!(unknown.stderr.contains("unknown node x"), "{unknown:?}");
     crane(home, &format!("cluster remove b {server}"), 0);
     b.wait_for_exit();
     a.wait_for_voters(1);

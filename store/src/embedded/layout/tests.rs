@@ -7,16 +7,16 @@ use super::*;
 fn a_directory_of_another_format_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join(FORMAT_FILE);
-    fs::write(&file, "crane store 1\n").unwrap();
+    fs::write(&file, "crane store 9\n").unwrap();
     for error in [
         Layout::open(dir.path(), &Faults::default()).unwrap_err(),
         Layout::inspect(dir.path()).unwrap_err(),
     ] {
         let text = error.to_string();
-        assert!(text.contains("\"crane store 1\""), "{text}");
+        assert!(text.contains("\"crane store 9\""), "{text}");
         assert!(text.contains("delete that directory"), "{text}");
     }
-    assert_eq!(fs::read_to_string(&file).unwrap(), "crane store 1\n");
+    assert_eq!(fs::read_to_string(&file).unwrap(), "crane store 9\n");
     assert!(!dir.path().join("journal").exists());
 }
 

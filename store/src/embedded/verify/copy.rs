@@ -17,7 +17,7 @@ pub(super) fn copy_place() -> PathBuf {
 }
 
 /// Copies a directory with everything in it to a new one that only this user can read.
-pub(super) fn copy_dir(from: &Path, to: &Path) -> Result<(), Error> {
+pub(in crate::embedded) fn copy_dir(from: &Path, to: &Path) -> Result<(), Error> {
     // A directory that exists may belong to another user.
     remove_all(to)?;
     let created = fs::DirBuilder::new().mode(PRIVATE).create(to);

@@ -224,6 +224,16 @@ impl Server {
         name
     }
 
+    /// Loads what `pg_dump` has written.
+    pub(crate) fn restore(&self, database: &str, dump: &[u8]) {
+        let dump = String::from_utf8_lossy(dump);
+        // Older versions of psql lack these two commands.
+        let is_known =
+            |line: &&str| !line.starts_with("\\restrict") && !line.starts_with("\\unrestrict");
+        let lines: Vec<&str> = dump.lines().filter(is_known).collect();
+        self.psql(database, &lines.join("\n"));
+    }
+
     /// Carries out SQL; what it prints.
     pub(crate) fn psql(&self, database: &str, sql: &str) -> String {
         let mut child = self

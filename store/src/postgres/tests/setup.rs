@@ -185,12 +185,6 @@ async fn a_newer_or_foreign_schema_is_refused() {
     database.sql("DELETE FROM migrations WHERE version = 99; UPDATE migrations SET checksum = 1");
     let text = refusal(database.options("a")).await;
     assert_says(&text, &["made by something else", "001_schema"]);
-    database.sql("UPDATE migrations SET name = '001_tables' WHERE version = 1");
-    let text = refusal(database.options("a")).await;
-    assert_says(
-        &text,
-        &["older version of crane", "DROP SCHEMA \"crane\" CASCADE"],
-    );
 }
 
 #[tokio::test]
