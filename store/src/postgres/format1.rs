@@ -44,7 +44,7 @@ pub(super) async fn is_found(client: &Client) -> Result<bool, Problem> {
     Ok(client.query_opt(sql, &[&name, &checksum]).await?.is_some())
 }
 
-/// Returns the nodes that hold a lease. If there are none, no node can take one until the transaction ends.
+/// Returns the nodes that hold a lease. After an empty list, no node can take one until the transaction ends.
 pub(super) async fn exclude_nodes(client: &Client) -> Result<Vec<String>, Problem> {
     // Looks without the lock first, which would hold up their renewals.
     let holders = lease_holders(client).await?;

@@ -156,7 +156,7 @@ impl<'a> Source<'a> {
         Ok(())
     }
 
-    /// Takes in events of the journal; `false` if they do not follow those that are known.
+    /// Adds events of the journal; `false` if they do not follow those that are known.
     fn append(&mut self, run: RunId, image: &Image<'_>, summary: Summary) -> bool {
         let (base, known) = match (self.live.get(&run), self.history.get(&run)) {
             (Some(live), _) => (live.base, live.summary.seq),

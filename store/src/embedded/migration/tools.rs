@@ -23,14 +23,14 @@ pub(super) struct Tools {
 }
 
 impl Tools {
-    /// Takes in an item of sled.
+    /// Adds an item of sled.
     pub(super) fn load(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
         let (write, order) = format1::tool_item(key, value)?;
         self.put(write, order);
         Ok(())
     }
 
-    /// Takes in a write of the journal.
+    /// Adds a write of the journal.
     pub(super) fn apply(&mut self, write: RowWrite) {
         self.put(write, self.next_order);
     }
