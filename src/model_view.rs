@@ -81,6 +81,7 @@ fn model(view: ModelView) -> LanguageModel {
             input: price.input.dollars(),
             cached: price.cached.dollars(),
             output: price.output.dollars(),
+            cache_write: price.cache_write.map(|price| price.dollars()),
         }),
         requests_per_minute: view.settings.requests_per_minute,
         tokens_per_minute: view.settings.tokens_per_minute,

@@ -6,7 +6,8 @@
 //!                     └───────── report <──────────┴──────────── settle <──────────────┘
 //! ```
 //!
-//! Architecture Invariant: a call is at most one request. Only the run repeats it or asks another model.
+//! Architecture Invariant: a provider works on at most one request of a call. A request whose form it has refused
+//! goes the whole way again in the form that was learned from that; only the run repeats anything else.
 
 mod call;
 pub(crate) mod entry;

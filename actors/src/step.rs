@@ -120,7 +120,7 @@ impl StepState {
             actor: myself.get_id(),
             step: work.start.step,
             attempt: work.start.attempt,
-            timeout: work.timeout(),
+            timeout: work.timeout(&self.services),
             needs_durable_permit: work.needs_durable_permit,
         });
         let report = work.attempt(&self.services, recorder).await;

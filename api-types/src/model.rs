@@ -52,6 +52,9 @@ pub struct ModelPrice {
     pub cached: f64,
     /// Of output, reasoning included.
     pub output: f64,
+    /// Of input that is written to the cache, if that has a price of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache_write: Option<f64>,
 }
 
 /// What a model is asked when it is tried.

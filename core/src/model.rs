@@ -6,6 +6,7 @@
 
 pub(crate) mod conversation;
 pub(crate) mod grant;
+pub(crate) mod media;
 mod specs;
 pub(crate) mod task;
 
@@ -56,14 +57,34 @@ pub struct Price {
     pub cached: Usd,
     /// Of output, reasoning included.
     pub output: Usd,
+    /// Of input that is written to the cache; `None` if it costs as much as other input.
+    #[serde(default)]
+    pub cache_write: Option<Usd>,
 }
 
 impl Price {
-    /// What these tokens cost, rounded up.
+    /// What these tokens cost if none is written to the cache, rounded up.
     pub fn of(&self, usage: &TokenUsage) -> Usd {
+        self.with_writes(usage, 0)
+    }
+
+    /// What an answer costs, if its usage is known.
+    pub fn of_answer(&self, answer: &Completion) -> Option<Usd> {
+        Some(self.with_writes(&answer.usage?, answer.receipt.cache_write))
+    }
+
+    /// The most that a call with this estimate costs: any of its input may be written to the cache.
+    pub fn at_most(&self, estimate: &TokenUsage) -> Usd {
+        self.of(estimate)
+            .max(self.with_writes(estimate, estimate.input))
+    }
+
+    fn with_writes(&self, usage: &TokenUsage, written: u64) -> Usd {
         let cached = usage.cached.min(usage.input);
+        let written = written.min(usage.input - cached);
         let parts = [
-            (usage.input - cached, self.input),
+            (usage.input - cached - written, self.input),
+            (written, self.cache_write.unwrap_or(self.input)),
             (cached, self.cached),
             (usage.output, self.output),
         ];
@@ -215,6 +236,19 @@ pub struct Completion {
     pub stop: StopReason,
     /// `None` if the provider has not reported it.
     pub usage: Option<TokenUsage>,
+    /// What else the provider reports.
+    pub receipt: Receipt,
+}
+
+/// What a provider reports of an answer beside its usage.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Receipt {
+    /// Its id for the response.
+    pub id: Option<String>,
+    /// Its name for the model that has answered, often with a version.
+    pub model: Option<String>,
+    /// The part of the input that it has written to its cache.
+    pub cache_write: u64,
 }
 
 /// Why an answer ends.
@@ -249,8 +283,8 @@ named!(StopReason, or StopReason::End);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelFailure {
     /// Its kind is `RateLimited`, `Transient` (overloaded or unreachable), `OutOfMoney`, `ContextFull`, `Permanent`
-    /// (refused), `Disconnected` or `Timeout` (broken), `Unavailable` (not called: breaker or pause) or `Budget` (not
-    /// called: the budget of a label).
+    /// (refused), `Disconnected` or `Timeout` (broken), `InvalidAnswer` (the provider has found a mistake of the
+    /// model), `Unavailable` (not called: breaker or pause) or `Budget` (not called: the budget of a label).
     pub error: ToolError,
     /// Whether the provider may charge for it: it has neither refused the request nor missed it for certain.
     pub is_billed: bool,

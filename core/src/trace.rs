@@ -5,9 +5,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::event::{Accepted, Labels, WaitKind};
+use crate::event::{Accepted, Labels, Settlement, WaitKind};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepId, StepIndex, ToolName};
-use crate::model::{StopReason, TokenUsage};
+use crate::model::{Receipt, StopReason, TokenUsage};
 use crate::money::Usd;
 use crate::time::Timestamp;
 
@@ -129,6 +129,8 @@ pub struct Span {
     pub outcome: SpanOutcome,
     /// The cost of its calls of models, if that is known.
     pub cost: Option<Usd>,
+    /// The id of its conversation, for an `llm` step, an agent, and the calls of an agent.
+    pub conversation: Option<String>,
 }
 
 /// What a span stands for.
@@ -157,7 +159,28 @@ pub enum Operation {
         usage: Option<TokenUsage>,
         /// Why the answer ends, if there is one.
         stop: Option<StopReason>,
+        /// Whether the answer calls tools.
+        has_calls: bool,
+        /// What else the provider has reported.
+        receipt: Receipt,
     },
+}
+
+impl Operation {
+    /// A request to the model of this name that has ended so.
+    pub fn of_model(name: Arc<str>, end: &Settlement) -> Self {
+        Self::Model {
+            name,
+            usage: end.usage,
+            stop: end.stop,
+            has_calls: end.has_calls,
+            receipt: Receipt {
+                id: end.response_id.clone(),
+                model: end.response_model.clone(),
+                cache_write: end.cache_write_tokens,
+            },
+        }
+    }
 }
 
 /// How a span ended.

@@ -180,7 +180,7 @@ groups:
       - alert: CraneModelFails
         expr: >-
           sum by (job, model)
-          (rate(crane_model_calls_total{outcome=~"overloaded|refused|broken"}[5m]))
+          (rate(crane_model_calls_total{outcome=~"overloaded|refused|broken|invalid"}[5m]))
           / sum by (job, model) (rate(crane_model_calls_total[5m])) > 0.2
         for: 5m
         labels: { severity: warning }

@@ -143,6 +143,11 @@ impl<'a> Decoder<'a> {
         }
         // Servers that do not count report zeros, and a budget must not take such a call for free.
         let usage = self.draft.usage.filter(|usage| usage.total() > 0);
-        Ok(Completion { reply, stop, usage })
+        Ok(Completion {
+            reply,
+            stop,
+            usage,
+            receipt: self.draft.receipt,
+        })
     }
 }

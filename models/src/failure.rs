@@ -22,6 +22,16 @@ const OUT_OF_MONEY: &[&str] = &[
     "insufficient balance",
     "insufficient credits",
     "credits are depleted",
+    "used all available credits",
+];
+/// These mean an empty account unless the error speaks of a rate, whose message may advise to raise them.
+const SPENDING_LIMIT: &[&str] = &["spending limit", "api usage limits"];
+const RATE: &[&str] = &["rate_limit", "rate limit", "per min", "per second"];
+/// Groq checks calls and JSON itself, and reports a slip of the model as an error.
+const SLIP: &[&str] = &[
+    "tool_use_failed",
+    "json_validate_failed",
+    "output_parse_failed",
 ];
 const LIMITED: &[&str] = &["rate_limit", "resource_exhausted"];
 const CONTEXT_FULL: &[&str] = &[
@@ -35,6 +45,10 @@ const CONTEXT_FULL: &[&str] = &[
     "prompt is too long",
     "input is too long",
     "input token count",
+    "maximum prompt length",
+    "too_many_prompt_tokens",
+    "exceeded model token limit",
+    "range of input length",
 ];
 /// llama.cpp reports a history that it cannot read with 500.
 const UNREADABLE: &[&str] = &[
@@ -46,6 +60,10 @@ const INVALID: &[&str] = &[
     "invalid_prompt",
     "authentication_error",
     "permission_error",
+    "_policy",
+    "policy_violation",
+    "content_filter",
+    "data_residency",
 ];
 
 /// A failure of a request on which the provider may have worked.
@@ -69,6 +87,12 @@ pub(crate) fn broken(message: impl Into<String>) -> ModelFailure {
     billed(ErrorKind::Disconnected, message)
 }
 
+/// An answer that the provider has ended since the model has made a mistake in it.
+pub(crate) fn slip(reason: &str) -> ModelFailure {
+    let kind = ErrorKind::InvalidAnswer;
+    billed(kind, format!("{}: it ends with {reason}", title(kind)))
+}
+
 /// Fails if an answer has more of something than it may.
 pub(crate) fn check_size(size: usize, limit: usize, unit: &str) -> Result<(), ModelFailure> {
     if size <= limit {
@@ -88,8 +112,7 @@ pub(crate) fn of_response(
     now: Timestamp,
 ) -> ModelFailure {
     let json: Value = serde_json::from_str(body).unwrap_or_default();
-    let json = json.get(0).unwrap_or(&json);
-    let error = json.get("error").unwrap_or(json);
+    let error = error_in(&json);
     let kind = match (
         kind(Some(status.into()), body),
         header(headers, "x-should-retry"),
@@ -112,6 +135,8 @@ pub(crate) fn of_response(
             detail(error, body)
         ),
     );
+    // The model has written that answer.
+    failure.is_billed = kind == ErrorKind::InvalidAnswer;
     failure.error.retry_after = retry_after(headers, now).or_else(|| retry_delay(error));
     failure
 }
@@ -129,7 +154,10 @@ fn kind(status: Option<u64>, text: &str) -> ErrorKind {
     let text = text.to_lowercase();
     let has = |phrases: &[&str]| phrases.iter().any(|phrase| text.contains(phrase));
     match status {
+        // First, since such an error quotes the answer, which may have any of the other phrases.
+        None | Some(400 | 422) if has(SLIP) => ErrorKind::InvalidAnswer,
         _ if status == Some(402) || has(OUT_OF_MONEY) => ErrorKind::OutOfMoney,
+        _ if has(SPENDING_LIMIT) && !has(RATE) => ErrorKind::OutOfMoney,
         Some(413) => ErrorKind::ContextFull,
         _ if status == Some(429) || has(LIMITED) => ErrorKind::RateLimited,
         _ if has(CONTEXT_FULL) => ErrorKind::ContextFull,
@@ -145,6 +173,7 @@ fn title(kind: ErrorKind) -> &'static str {
         ErrorKind::OutOfMoney => "out of money",
         ErrorKind::RateLimited => "rate limited",
         ErrorKind::ContextFull => "context full",
+        ErrorKind::InvalidAnswer => "invalid answer",
         ErrorKind::Transient => "provider overloaded or failing",
         _ => "request refused",
     }
@@ -152,6 +181,23 @@ fn title(kind: ErrorKind) -> &'static str {
 
 /// The provider's own words. They are not shortened here, since a part of a key would not be hidden.
 fn detail(error: &Value, whole: &str) -> String {
+    // OpenRouter passes on the error of the provider behind it.
+    let raw = match &error["metadata"]["raw"] {
+        Value::Null => return message(error, whole),
+        Value::String(raw) => raw.clone(),
+        other => other.to_string(),
+    };
+    let cause = serde_json::from_str(&raw).unwrap_or_default();
+    message(error, whole) + &message(error_in(&cause), &raw)
+}
+
+/// The error in the body of a response.
+fn error_in(body: &Value) -> &Value {
+    let body = body.get(0).unwrap_or(body);
+    body.get("error").unwrap_or(body)
+}
+
+fn message(error: &Value, whole: &str) -> String {
     let message = error["message"]
         .as_str()
         .or(error.as_str())

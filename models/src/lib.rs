@@ -3,13 +3,15 @@
 //! ```text
 //!   ModelRequest ── wire: body ──> client: POST ──> decoder: events ── wire: read ──> Draft ──> Completion
 //!                                     └── an error, also inside of a stream ── failure ──> ModelFailure
+//!                                     └── a refusal ── differences ──> the form of later requests
 //! ```
 //!
 //! Architecture Invariant: only `client` does I/O, and it sends one request for a call. The same conversation
-//! gives the same bytes, so that the provider's prompt cache is hit.
+//! gives the same bytes until the provider refuses them, so that its prompt cache is hit.
 
 mod client;
 mod decoder;
+mod differences;
 mod failure;
 mod parts;
 mod provider;
@@ -18,7 +20,7 @@ mod schema;
 pub mod testing;
 mod wire;
 
-pub use client::HttpModel;
+pub use client::{HttpModel, Timeouts};
 pub use provider::{Provider, Wire};
 
 #[cfg(test)]

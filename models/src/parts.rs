@@ -32,7 +32,7 @@ impl Part {
     /// A call whose arguments are a string, as it was written, or any other JSON.
     pub(crate) fn call(name: &Value, arguments: &Value, extra: Extra) -> Self {
         let arguments = match arguments {
-            Value::String(text) if !text.trim().is_empty() => text.clone(),
+            Value::String(text) if !matches!(text.trim(), "" | "null") => text.clone(),
             Value::String(_) | Value::Null => "{}".to_owned(),
             other => other.to_string(),
         };

@@ -38,7 +38,42 @@ pub(crate) fn parameters(schema: &Value) -> Value {
     }
     members.insert("type".to_owned(), "object".into());
     members.entry("properties").or_insert_with(|| json!({}));
-    Value::Object(members)
+    let mut schema = Value::Object(members);
+    add_items(&mut schema);
+    schema
+}
+
+/// Gives each array of a schema `items`, without which providers refuse the whole request.
+fn add_items(schema: &mut Value) {
+    let is_array = has_type(schema, "array");
+    let members = match schema {
+        Value::Object(members) => members,
+        Value::Array(schemas) => return schemas.iter_mut().for_each(add_items),
+        _ => return,
+    };
+    for (keyword, value) in members.iter_mut() {
+        match (keyword.as_str(), value) {
+            (
+                "properties" | "patternProperties" | "dependentSchemas" | "dependencies" | "$defs"
+                | "definitions",
+                Value::Object(named),
+            ) => named.values_mut().for_each(add_items),
+            // These hold data, which may look like a schema.
+            ("const" | "default" | "enum" | "example" | "examples", _) => {}
+            (_, inner) => add_items(inner),
+        }
+    }
+    if is_array {
+        members.entry("items").or_insert_with(|| json!({}));
+    }
+}
+
+fn has_type(schema: &Value, name: &str) -> bool {
+    let kind = &schema["type"];
+    kind == name
+        || kind
+            .as_array()
+            .is_some_and(|kinds| kinds.contains(&name.into()))
 }
 
 /// The format of an answer for OpenAI: strict if the schema qualifies as it is.
@@ -65,12 +100,7 @@ pub(crate) fn closed(schema: &Value, allows_optional: bool) -> Option<Value> {
         }
     }
     let kind = &schema["type"];
-    let is = |name: &str| {
-        kind == name
-            || kind
-                .as_array()
-                .is_some_and(|kinds| kinds.contains(&name.into()))
-    };
+    let is = |name: &str| has_type(schema, name);
     if is("object") {
         let properties = schema["properties"].as_object()?;
         let required = schema["required"].as_array().map_or(&[][..], Vec::as_slice);

@@ -1,19 +1,21 @@
 //! Wires and client against the fake provider. `formats` has literal requests and responses.
 
+mod answers;
+mod differences;
 mod formats;
 
 use std::time::Duration;
 
 use crane_actors::models::{Model, ModelContext};
 use crane_core::model::{
-    CallResult, Completion, Message, ModelFailure, ModelRequest, Reply, StopReason, TokenUsage,
-    ToolOffer,
+    CallResult, Completion, Message, ModelFailure, ModelRequest, Receipt, Reply, StopReason,
+    TokenUsage, ToolOffer,
 };
 use crane_core::tool::ErrorKind;
 use serde_json::json;
 
 use crate::testing::{FakeProvider, Hold, ProviderFault as Fault, Scripted};
-use crate::{HttpModel, Provider, Wire};
+use crate::{HttpModel, Provider, Timeouts, Wire};
 
 fn question() -> ModelRequest {
     let schema = json!({"type": "object", "properties": {"x": {"type": "number"}}});
@@ -89,7 +91,12 @@ async fn reads_the_same_answer_however_a_provider_deviates() {
         Fault::NoDone,
     ];
     for fault in faults {
-        let fake = always(rich().usage(usage).with_fault(fault.clone()));
+        let fake = always(
+            rich()
+                .usage(usage)
+                .cache_write(30)
+                .with_fault(fault.clone()),
+        );
         for wire in Wire::ALL {
             let answer = ask(fake.provider("m", wire), &question()).await.unwrap();
             let calls: Vec<_> = answer
@@ -104,11 +111,14 @@ async fn reads_the_same_answer_however_a_provider_deviates() {
                 "{wire:?} {fault:?}"
             );
             assert_eq!(answer.reply.text, "I will compüte.");
-            let reasoning = if wire == Wire::Anthropic { 0 } else { 5 };
-            assert_eq!(
-                answer.usage,
-                (fault != Fault::NoUsage).then_some(TokenUsage { reasoning, ..usage })
-            );
+            assert_eq!(answer.usage, (fault != Fault::NoUsage).then_some(usage));
+            let has_writes = fault != Fault::NoUsage && wire != Wire::Gemini;
+            let receipt = Receipt {
+                id: Some(format!("response-{}", fake.count() - 1)),
+                model: Some("m-1".into()),
+                cache_write: if has_writes { 30 } else { 0 },
+            };
+            assert_eq!(answer.receipt, receipt, "{wire:?} {fault:?}");
             let opaque = answer.reply.opaque.unwrap().parts.to_string();
             assert!(
                 !opaque.contains("will") && !opaque.contains("17"),
@@ -287,6 +297,36 @@ async fn streams_text_and_gives_up_when_the_provider_is_silent() {
             (failure.error.kind, failure.is_billed),
             (ErrorKind::Timeout, true)
         );
+        tokio::time::resume();
+    }
+}
+
+#[tokio::test]
+async fn waits_as_long_as_the_silence_of_its_model_allows() {
+    let hour = Timeouts {
+        silence: Duration::from_secs(3_600),
+        ..Timeouts::default()
+    };
+    for (timeouts, seconds) in [(Timeouts::default(), 300), (hour, 3_600)] {
+        let fake = always(rich().held_after(1, &Hold::default()));
+        let model = HttpModel::new(fake.provider("m", Wire::OpenAi)).with_timeouts(timeouts);
+        let mut last_byte = None;
+        let mut on_text = |_: &str| {
+            tokio::time::pause();
+            last_byte = Some(tokio::time::Instant::now());
+        };
+        let request = question();
+        let answer = model
+            .complete(&request, ModelContext::default(), &mut on_text)
+            .await;
+        assert!(
+            answer
+                .unwrap_err()
+                .error
+                .message
+                .contains("setting silence")
+        );
+        assert_eq!(last_byte.unwrap().elapsed().as_secs(), seconds);
         tokio::time::resume();
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod draft;
 pub(crate) mod gemini;
 mod openai;
 mod responses;
+mod think;
 
 use crane_core::model::{ModelFailure, ModelRequest};
 use serde_json::Value;

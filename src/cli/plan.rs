@@ -107,8 +107,15 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
         .filter(|spec| !spec.idempotent)
         .map(|spec| spec.name)
         .collect();
+    let catalog = request::catalog(&config, declared.clone())?;
+    let has_tool_limit = |model: &str| {
+        let configured = config.models.models.get(model);
+        configured.is_some_and(|(_, provider)| provider.wire == crane_models::Wire::OpenAi)
+    };
     let warn = |plan: &Plan| {
-        for warning in document.locate(&warnings::of(plan, &document.value, &once)) {
+        let mut all = warnings::of(plan, &document.value, &once);
+        all.extend(plan.model_warnings(&catalog, &has_tool_limit));
+        for warning in document.locate(&all) {
             output::note(&format!("warning: {}", warning.line_of(&document.file)));
         }
     };

@@ -153,18 +153,23 @@ pub(super) fn server_limits() -> Limits {
     }
 }
 
+/// The built-in tools, the declared ones and the models.
+pub(super) fn catalog(config: &Config, declared: Vec<Arc<dyn Tool>>) -> Result<ToolSet, Failure> {
+    let tools = crane_tools::standard(config.tools.clone())
+        .into_iter()
+        .chain(declared);
+    ToolSet::new(tools)
+        .and_then(|tools| tools.with_models(&config.models.options()))
+        .map_err(|error| Failure::failed(error.to_string()))
+}
+
 /// The plan in a document, or all its errors.
 pub(super) fn check_plan(
     document: &Document,
     config: &Config,
     declared: Vec<Arc<dyn Tool>>,
 ) -> Result<Result<Plan, Vec<Located>>, Failure> {
-    let tools = crane_tools::standard(config.tools.clone())
-        .into_iter()
-        .chain(declared);
-    let catalog = ToolSet::new(tools)
-        .and_then(|tools| tools.with_models(&config.models.options()))
-        .map_err(|error| Failure::failed(error.to_string()))?;
+    let catalog = catalog(config, declared)?;
     let secrets = Secrets::new(config.secrets.clone());
     let checked = Plan::check(&document.value, &catalog, &config.limits).and_then(|plan| {
         let findings = plan.check_secrets(|name, tool| secrets.check(name, tool));

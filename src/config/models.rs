@@ -1,18 +1,23 @@
 //! `[models]`, `[models.NAME]` and `[budgets.labels.NAME]`.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crane_actors::models::{LabelBudget, Model, ModelOptions, ModelSettings};
 use crane_core::model::{ModelSpec, Price};
 use crane_core::money::Usd;
-use crane_models::{HttpModel, Provider, Wire};
+use crane_models::{HttpModel, Provider, Timeouts, Wire};
 
 use super::reader::{Reader, Section};
 use super::secrets::is_name;
 
 /// Longest name of a model, or of a label with a budget, in bytes.
 const NAME_BYTES: usize = 64;
+/// What `timeout` and `silence` may be.
+const TIMES: RangeInclusive<Duration> =
+    Duration::from_millis(100)..=Duration::from_secs(24 * 3_600);
 const SECRET: &str = "secret://";
 
 /// The models of a node.
@@ -20,6 +25,8 @@ const SECRET: &str = "secret://";
 pub struct ModelsConfig {
     /// By the name that plans use.
     pub models: BTreeMap<Arc<str>, (ModelSettings, Provider)>,
+    /// Their timeouts, by the same names.
+    pub timeouts: BTreeMap<Arc<str>, Timeouts>,
     /// The models of a step that names none, in the order of failover.
     pub default: Vec<Arc<str>>,
     /// `[budgets.labels]`
@@ -30,7 +37,9 @@ impl ModelsConfig {
     /// The models with their clients, which connect at their first call.
     pub fn options(&self) -> ModelOptions {
         let models = self.models.iter().map(|(name, (settings, provider))| {
-            let client: Arc<dyn Model> = Arc::new(HttpModel::new(provider.clone()));
+            let timeouts = self.timeouts.get(name).copied().unwrap_or_default();
+            let client: Arc<dyn Model> =
+                Arc::new(HttpModel::new(provider.clone()).with_timeouts(timeouts));
             (name.clone(), (settings.clone(), client))
         });
         ModelOptions {
@@ -72,6 +81,10 @@ pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
     });
     ModelsConfig {
         models: models.collect(),
+        timeouts: names
+            .iter()
+            .map(|name| (name.as_str().into(), timeouts(reader, name)))
+            .collect(),
         default,
         labels: labels(reader),
     }
@@ -142,6 +155,15 @@ fn model(reader: &mut Reader, place: &str) -> Option<(ModelSettings, Provider)> 
     ))
 }
 
+fn timeouts(reader: &mut Reader, name: &str) -> Timeouts {
+    let (place, default) = (format!("models.{name}"), Timeouts::default());
+    let mut section = reader.section(&place);
+    Timeouts {
+        total: section.duration("timeout", default.total, TIMES),
+        silence: section.duration("silence", default.silence, TIMES),
+    }
+}
+
 /// The name of the secret. An error never repeats a value that may be the key itself.
 fn key(text: &str, secrets: &[String]) -> Result<String, String> {
     let name = text.strip_prefix(SECRET).ok_or(
@@ -156,7 +178,8 @@ fn price(reader: &mut Reader, place: &str) -> Option<Price> {
     let input = dollars(&mut section, "input", None);
     let cached = dollars(&mut section, "cached", input);
     let output = dollars(&mut section, "output", None);
-    if cached.or(output).is_some() {
+    let cache_write = dollars(&mut section, "cache_write", None);
+    if cached.or(output).or(cache_write).is_some() {
         require(reader, place, "input", "0.25");
         require(reader, place, "output", "2.00");
     }
@@ -164,6 +187,7 @@ fn price(reader: &mut Reader, place: &str) -> Option<Price> {
         input: input?,
         cached: cached?,
         output: output?,
+        cache_write,
     })
 }
 

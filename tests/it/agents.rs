@@ -10,6 +10,7 @@ mod conversations;
 mod crashes;
 mod examples;
 mod forks;
+mod providers;
 
 use crane_models::Wire;
 use crane_models::testing::{Asked, FakeProvider, Hold, ProviderFault, Scripted};

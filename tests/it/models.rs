@@ -100,6 +100,8 @@ fn explains_mistakes_in_models_without_repeating_a_key() {
         ("[models.a]\nurl = 'http://a/v1?key=sk-123'", "credentials"),
         ("[models.a]\nprice = { input = 1 }", "missing output"),
         ("[models.a]\nprice = { input = -0.5 }", "got -0.5"),
+        ("[models.a]\nprice = { cache_write = 1 }", "missing input"),
+        ("[models.a]\nsilence = '0s'", "models.a.silence"),
         ("[models.a]\ncontex = 1", "did you mean"),
         ("[models.\"gpt-4.1\"]\nwire = 'openai'", "without dots"),
         ("[models.default]\nwire = 'openai'", "cannot be named"),

@@ -78,7 +78,7 @@ fn models_have_usage_and_cost_but_no_content() {
             1 => Scripted::call("echo", json!({"v": "PRIVATE"})),
             _ => Scripted::text("PRIVATE"),
         };
-        answer.tokens(100, 50)
+        answer.tokens(100, 50).cache_write(40)
     });
     let settings = provider.toml("m", Wire::Anthropic)
         + "price = { input = 1, output = 2 }\n[planner]\nmodel = [\"m\"]\n";
@@ -107,6 +107,9 @@ fn models_have_usage_and_cost_but_no_content() {
             "traceparent": asked.headers["traceparent"], "gen_ai.operation.name": "chat",
             "gen_ai.provider.name": "anthropic", "gen_ai.request.model": asked.model,
             "gen_ai.usage.input_tokens": 100, "gen_ai.usage.output_tokens": 50, "crane.cost_usd": 0.0002,
+            "gen_ai.response.id": format!("response-{}", asked.number), "gen_ai.response.model": "m-1",
+            "gen_ai.usage.cache_creation.input_tokens": 40,
+            "gen_ai.response.finish_reasons": [if position == 1 { "tool_calls" } else { "stop" }],
         });
         for (name, value) in wanted.as_object().unwrap() {
             assert_eq!(spans[position][name], *value, "{name}");
@@ -118,6 +121,16 @@ fn models_have_usage_and_cost_but_no_content() {
     );
     assert_eq!(receiver.span(&id, "run")["crane.label.team"], "red");
     assert!(!json!(spans).to_string().contains("PRIVATE"));
+    assert_eq!(spans[2]["gen_ai.tool.call.id"], "solve.1.1");
+    for span in &spans[1..5] {
+        assert_eq!(span["gen_ai.conversation.id"], format!("{id}/solve"));
+    }
+    let step = json!({"id": "a", "tool": "llm", "input": {"prompt": "Hello"}});
+    let id = node.submit(&json!({"plan": {"steps": [step]}, "labels": {"conversation": "chat-7"}}));
+    assert_eq!(
+        receiver.span(&id, "chat m")["gen_ai.conversation.id"],
+        "chat-7"
+    );
 }
 
 #[test]

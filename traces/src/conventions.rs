@@ -6,13 +6,27 @@ use std::sync::Arc;
 
 use crane_actors::models::ModelLocation;
 use crane_core::Timestamp;
-use crane_core::model::{StopReason, TokenUsage};
+use crane_core::model::{Receipt, StopReason, TokenUsage};
 use crane_core::trace::{Operation, Span, SpanOutcome};
 use reqwest::Url;
 
 use crate::otlp::{self, AnyValue, ArrayValue, KeyValue, Value};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The providers that have a name of their own in the conventions, by the end of their hosts.
+const PROVIDERS: &[(&str, &str)] = &[
+    (".groq.com", "groq"),
+    (".mistral.ai", "mistral_ai"),
+    (".deepseek.com", "deepseek"),
+    (".x.ai", "x_ai"),
+    (".perplexity.ai", "perplexity"),
+    (".openai.azure.com", "azure.ai.openai"),
+    (".cognitiveservices.azure.com", "azure.ai.openai"),
+    (".ai.azure.com", "azure.ai.inference"),
+    ("aiplatform.googleapis.com", "gcp.vertex_ai"),
+    (".generativelanguage.googleapis.com", "gcp.gemini"),
+    (".anthropic.com", "anthropic"),
+];
 
 /// The node that spans come from.
 #[derive(Clone, Debug, Default)]
@@ -59,6 +73,12 @@ impl SpanSource {
             attributes.string("crane.step", step);
             if is_call {
                 attributes.number("crane.attempt", attempt.0);
+            }
+        }
+        if let Some(conversation) = &span.conversation {
+            attributes.string("gen_ai.conversation.id", conversation);
+            if let (Operation::Tool(_), Some((step, _))) = (&span.operation, &span.step) {
+                attributes.string("gen_ai.tool.call.id", step);
             }
         }
         if let Some(cost) = span.cost {
@@ -114,9 +134,16 @@ impl SpanSource {
             Operation::Tool(name) => {
                 attributes.gen_ai("execute_tool", "gen_ai.tool.name", name.as_str())
             }
-            Operation::Model { name, usage, stop } => {
+            Operation::Model {
+                name,
+                usage,
+                stop,
+                has_calls,
+                receipt,
+            } => {
                 attributes.string("crane.model", name);
-                attributes.answer(*usage, *stop);
+                attributes.answer(*usage, receipt);
+                attributes.finish_reason(*stop, *has_calls);
                 let location = self.models.get(name);
                 if let Some(location) = location {
                     attributes.provider(location);
@@ -158,12 +185,7 @@ impl Attributes {
     }
 
     fn provider(&mut self, location: &ModelLocation) {
-        let provider = match location.wire.as_str() {
-            "openai-responses" => "openai",
-            "gemini" => "gcp.gemini",
-            wire => wire,
-        };
-        self.string("gen_ai.provider.name", provider);
+        self.string("gen_ai.provider.name", provider_name(location));
         if let Ok(url) = Url::parse(&location.url)
             && let Some((host, port)) = url.host_str().zip(url.port_or_known_default())
         {
@@ -172,14 +194,28 @@ impl Attributes {
         }
     }
 
-    fn answer(&mut self, usage: Option<TokenUsage>, stop: Option<StopReason>) {
+    fn answer(&mut self, usage: Option<TokenUsage>, receipt: &Receipt) {
+        if let Some(id) = &receipt.id {
+            self.string("gen_ai.response.id", id);
+        }
+        if let Some(model) = &receipt.model {
+            self.string("gen_ai.response.model", model);
+        }
         if let Some(usage) = usage {
             self.number("gen_ai.usage.input_tokens", usage.input);
             self.number("gen_ai.usage.output_tokens", usage.output);
             self.number("gen_ai.usage.cache_read.input_tokens", usage.cached);
+            self.number(
+                "gen_ai.usage.cache_creation.input_tokens",
+                receipt.cache_write,
+            );
             self.number("gen_ai.usage.reasoning.output_tokens", usage.reasoning);
         }
+    }
+
+    fn finish_reason(&mut self, stop: Option<StopReason>, has_calls: bool) {
         let reason = match stop {
+            Some(StopReason::End) if has_calls => "tool_calls",
             Some(StopReason::End) => "stop",
             Some(StopReason::Length) => "length",
             Some(StopReason::Refusal) => "content_filter",
@@ -195,6 +231,53 @@ impl Attributes {
     }
 }
 
+/// The provider by its host if that is known, and otherwise by the wire.
+fn provider_name(location: &ModelLocation) -> &str {
+    let url = Url::parse(&location.url).ok();
+    let host = format!(
+        ".{}",
+        url.as_ref().and_then(Url::host_str).unwrap_or_default()
+    );
+    let known = PROVIDERS.iter().find(|(end, _)| host.ends_with(end));
+    match (known, location.wire.as_str()) {
+        (Some((_, name)), _) => name,
+        (None, "openai-responses") => "openai",
+        (None, "gemini") => "gcp.gemini",
+        (None, wire) => wire,
+    }
+}
+
 fn nanoseconds(at: Timestamp) -> u64 {
     u64::try_from(at.0).unwrap_or(0).saturating_mul(1_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_a_provider_by_its_host_or_else_by_its_wire() {
+        for (wire, host, name) in [
+            ("openai", "api.groq.com", "groq"),
+            ("openai", "api.mistral.ai", "mistral_ai"),
+            ("anthropic", "api.deepseek.com", "deepseek"),
+            ("openai-responses", "api.x.ai", "x_ai"),
+            ("openai", "mine.openai.azure.com", "azure.ai.openai"),
+            ("openai", "mine.services.ai.azure.com", "azure.ai.inference"),
+            (
+                "gemini",
+                "us-east1-aiplatform.googleapis.com",
+                "gcp.vertex_ai",
+            ),
+            ("openai-responses", "api.minimax.ai", "openai"),
+            ("gemini", "localhost", "gcp.gemini"),
+        ] {
+            let location = ModelLocation {
+                wire: wire.to_owned(),
+                url: format!("https://{host}/v1"),
+                model: "m".to_owned(),
+            };
+            assert_eq!(provider_name(&location), name, "{host}");
+        }
+    }
 }

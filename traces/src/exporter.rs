@@ -181,6 +181,7 @@ mod tests {
             operation: Operation::Wait(WaitKind::Time),
             outcome: SpanOutcome::Completed,
             cost: None,
+            conversation: None,
         };
         exporter.export(vec![span; limits::SPAN_QUEUE + 3]);
         assert_eq!(dropped.load(Ordering::Relaxed), 3);

@@ -5,7 +5,7 @@ use crane_core::tool::ErrorKind;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 
 /// The outcomes of requests, as labels.
-const OUTCOMES: [&str; 8] = [
+const OUTCOMES: [&str; 9] = [
     "success",
     "limited",
     "overloaded",
@@ -13,6 +13,7 @@ const OUTCOMES: [&str; 8] = [
     "context_full",
     "refused",
     "broken",
+    "invalid",
     "cancelled",
 ];
 
@@ -71,11 +72,14 @@ impl CountedRequest<'_> {
             Err(ErrorKind::OutOfMoney) => "out_of_money",
             Err(ErrorKind::ContextFull) => "context_full",
             Err(ErrorKind::Permanent) => "refused",
+            Err(ErrorKind::InvalidAnswer) => "invalid",
             Err(_) => "broken",
         };
-        let Ok(Completion {
-            usage: Some(usage), ..
-        }) = result
+        let Ok(
+            answer @ Completion {
+                usage: Some(usage), ..
+            },
+        ) = result
         else {
             return;
         };
@@ -83,8 +87,8 @@ impl CountedRequest<'_> {
         for (counter, tokens) in self.metrics.tokens.iter().zip(tokens) {
             counter.increment(tokens);
         }
-        if let Some(price) = price {
-            self.metrics.cost.increment(price.of(usage).dollars());
+        if let Some(cost) = price.and_then(|price| price.of_answer(answer)) {
+            self.metrics.cost.increment(cost.dollars());
         }
     }
 }

@@ -22,14 +22,14 @@ use crate::tools::gates::Endpoint;
 use crate::waiting::WaitRecorder;
 
 /// On whose behalf a model is called, and how long that may take.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Calling<'a> {
     /// The attempt that makes the call; `None` outside of a step.
     pub(crate) origin: Option<&'a Origin>,
     /// The labels of the run, whose budgets pay for the call.
     pub(crate) labels: &'a Labels,
     pub(crate) trace: Option<TraceContext>,
-    /// Longest time of the request, up to [`limits::MODEL_REQUEST_TIME`].
+    /// Longest time of the request, up to the timeout of the model.
     pub(crate) timeout: Option<Duration>,
     pub(crate) wait_limit: WaitLimit,
     /// Records a long wait in the run; `None` outside of a step.
@@ -46,7 +46,7 @@ pub(crate) struct ModelCalled {
     pub(crate) put_off: Option<PutOff>,
 }
 
-/// Waits until the model may be called, sends one request and reports its outcome.
+/// Waits until the model may be called, sends the request and reports its outcome.
 pub(crate) async fn call(
     services: &Services,
     term: Option<&ShardTerm>,
@@ -89,24 +89,46 @@ async fn admit_and_send(
         ),
         None => None,
     };
-    let (permit, mut reservation) = admit_and_reserve(services, term, &entry, call, how).await?;
-    reservation.spend();
-    let result = send(services, &entry, call, how, key.as_deref(), on_text).await;
-    let used = match &result {
+    let (mut how, mut took, mut resends) = (*how, Duration::ZERO, 0);
+    loop {
+        let (permit, mut reservation) =
+            admit_and_reserve(services, term, &entry, call, &how).await?;
+        reservation.spend();
+        let lessons = entry.model.lessons();
+        let result = send(services, &entry, call, &how, key.as_deref(), on_text).await;
+        let last = report(permit, call, &result);
+        reservation.settle(Some(&result)).await;
+        took += last;
+        let is_refused = result
+            .as_ref()
+            .is_err_and(|failure| !failure.is_billed && failure.error.kind == ErrorKind::Permanent);
+        if !is_refused || entry.model.lessons() == lessons || resends == limits::MODEL_RESENDS {
+            return Ok(ModelCalled {
+                result,
+                took,
+                put_off: None,
+            });
+        }
+        resends += 1;
+        how.timeout = how.timeout.map(|timeout| timeout.saturating_sub(last));
+    }
+}
+
+/// Reports to the gate how a request has ended. Returns its time.
+fn report(
+    permit: CallPermit,
+    call: &ModelCall,
+    result: &Result<Completion, ModelFailure>,
+) -> Duration {
+    let used = match result {
         Ok(completion) => completion.usage.unwrap_or(call.estimate),
         Err(failure) if failure.is_billed => call.estimate,
         Err(_) => TokenUsage::default(),
     };
     permit.used(Some(used.total()));
-    let took = permit.finish(match &result {
+    permit.finish(match result {
         Ok(_) => CallOutcome::Success.into(),
         Err(failure) => verdict_of(&failure.error),
-    });
-    reservation.settle(&used).await;
-    Ok(ModelCalled {
-        result,
-        took,
-        put_off: None,
     })
 }
 
@@ -135,7 +157,9 @@ async fn admit_and_reserve(
             let now = clock.now();
             services.sleeping.add(how.origin, gate, refused, now);
         })?;
-        let reserved = ledger.reserve(call, price, how.labels, how.origin).await;
+        let reserved = ledger
+            .reserve(call, price, how.labels, how.origin, entry.model.timeout())
+            .await;
         // The write may have taken longer than the lease lasts.
         let unused = match reserved {
             Ok(Some(reservation)) if term.is_none_or(ShardTerm::may_call) => {
@@ -147,7 +171,7 @@ async fn admit_and_reserve(
         permit.used(None);
         drop(permit);
         if let Some(reservation) = unused? {
-            reservation.settle(&TokenUsage::default()).await;
+            reservation.settle(None).await;
         }
     }
 }
@@ -185,7 +209,7 @@ async fn send(
     let timeout = how
         .timeout
         .unwrap_or(Duration::MAX)
-        .min(limits::MODEL_REQUEST_TIME);
+        .min(entry.model.timeout());
     let answer = entry.model.complete(&call.request, context, &mut on_piece);
     let mut result = tokio::time::timeout(timeout, answer)
         .await
@@ -194,7 +218,7 @@ async fn send(
                 .metrics
                 .timeouts
                 .increment(u64::from(how.origin.is_some()));
-            let message = format!("no complete answer within {timeout:?}");
+            let message = format!("no complete answer within {timeout:?}; if the model needs longer, raise the timeout of the step or of the model");
             Err(ModelFailure {
                 error: ToolError::new(ErrorKind::Timeout, message),
                 is_billed: true,
@@ -207,6 +231,7 @@ async fn send(
                 on_text(filter.rest());
             }
             secrets.mask_reply(&mut completion.reply);
+            secrets.mask_receipt(&mut completion.receipt);
         }
         Err(failure) => {
             failure.error = named(&call.model, &secrets.mask_error(failure.error.clone()))

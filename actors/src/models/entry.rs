@@ -1,6 +1,7 @@
 //! A model of this node, with the gate and the actor that it has like a tool.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crane_core::limits;
 use crane_core::tool::{ToolError, ToolSpec};
@@ -24,15 +25,15 @@ pub(crate) struct ModelEntry {
     pub(crate) metrics: ModelMetrics,
 }
 
-/// Declares the permits and the breaker of the model of this name. No catalog lists it.
-pub(crate) struct ModelGate(pub(crate) Arc<str>);
+/// Declares the permits and the breaker of the model of this name and timeout. No catalog lists it.
+pub(crate) struct ModelGate(pub(crate) Arc<str>, pub(crate) Duration);
 
 impl Tool for ModelGate {
     fn spec(&self) -> ToolSpec {
         let name = format!("{GATE_PREFIX}{}", self.0);
         let mut spec = ToolSpec::new(&name, "A language model", Value::Bool(false));
         spec.concurrency = limits::MODEL_PERMITS;
-        spec.timeout = limits::MODEL_REQUEST_TIME;
+        spec.timeout = self.1;
         spec.breaker.slow_call = spec.timeout;
         spec.breaker.permit_deadline = spec.timeout;
         spec

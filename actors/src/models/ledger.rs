@@ -11,12 +11,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crane_core::budget::DAILY_BUDGET;
 use crane_core::event::Labels;
-use crane_core::model::{ModelCall, Price, TokenUsage};
+use crane_core::model::{Completion, ModelCall, ModelFailure, Price};
 use crane_core::money::Usd;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Json, Timestamp, limits};
@@ -76,7 +77,8 @@ struct Charge {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Booking {
-    Reserve,
+    /// For a request that may take so long.
+    Reserve(Duration),
     Settle(Usd),
 }
 
@@ -145,13 +147,14 @@ impl Ledger {
         price: Option<Price>,
         labels: &Labels,
         origin: Option<&Origin>,
+        timeout: Duration,
     ) -> Result<Option<LabelReservation>, ToolError> {
         let mut reservation = LabelReservation {
             charge: self.charge(call, price, labels, origin)?,
             cost: Usd(0),
         };
         let shortfall = match &reservation.charge {
-            Some(charge) => charge.book(Booking::Reserve).await?,
+            Some(charge) => charge.book(Booking::Reserve(timeout)).await?,
             None => None,
         };
         if shortfall.is_some() {
@@ -189,7 +192,7 @@ impl Ledger {
             key,
             accounts,
             price,
-            amount: price.of(&call.estimate),
+            amount: price.at_most(&call.estimate),
         }))
     }
 
@@ -275,7 +278,7 @@ impl Charge {
     async fn try_book(&self, booking: Booking) -> Result<Option<Shortfall>, Error> {
         let (store, now) = (self.ledger.store.as_ref(), self.ledger.clock.now());
         let mut write = RowWrite::new(Table::shared(TABLE), BTreeMap::new());
-        let reserves = booking == Booking::Reserve;
+        let reserves = matches!(booking, Booking::Reserve(_));
         let stored = store.row(&write.table, &self.key).await?;
         if stored.is_some() == reserves {
             return Ok(None);
@@ -290,12 +293,12 @@ impl Charge {
             let stored = store.row(&write.table, &account.key).await?;
             let mut balance = stored.as_ref().map_or_else(Balance::default, Balance::read);
             match booking {
-                Booking::Reserve => {
+                Booking::Reserve(timeout) => {
                     if let Some(shortfall) = account.shortfall(&balance, self.amount, now) {
                         return Ok(Some(shortfall));
                     }
                     balance.reserved = balance.reserved.saturating_add(amount);
-                    balance.open_until = now.after(limits::MODEL_REQUEST_TIME).0;
+                    balance.open_until = balance.open_until.max(now.after(timeout).0);
                 }
                 Booking::Settle(cost) => {
                     balance.reserved = balance.reserved.saturating_sub(amount);
@@ -356,10 +359,14 @@ impl LabelReservation {
         self.cost = self.charge.as_ref().map_or(Usd(0), |charge| charge.amount);
     }
 
-    /// Replaces the reservation with the cost of these tokens.
-    pub(crate) async fn settle(mut self, used: &TokenUsage) {
+    /// Replaces the reservation with the cost of its request; `None` if that was not sent.
+    pub(crate) async fn settle(mut self, result: Option<&Result<Completion, ModelFailure>>) {
         if let Some(charge) = &self.charge {
-            self.cost = charge.price.of(used);
+            self.cost = match result {
+                Some(Ok(answer)) => charge.price.of_answer(answer).unwrap_or(charge.amount),
+                Some(Err(failure)) if failure.is_billed => charge.amount,
+                Some(Err(_)) | None => Usd(0),
+            };
             charge.settle(self.cost).await;
             self.charge = None;
         }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
-use crane_core::Timestamp;
 use crane_core::model::{Completion, ModelFailure, ModelRequest, ModelSpec};
 use crane_core::money::Usd;
 use crane_core::trace::TraceContext;
+use crane_core::{Timestamp, limits};
 use futures_util::future::BoxFuture;
 
 /// Receives the text of an answer in pieces, as they arrive.
@@ -17,6 +18,17 @@ pub type OnText<'a> = &'a mut (dyn FnMut(&str) + Send);
 pub trait Model: fmt::Debug + Send + Sync + 'static {
     /// Where the model is, for operators.
     fn location(&self) -> ModelLocation;
+
+    /// Longest time of one request; the caller ends it then.
+    fn timeout(&self) -> Duration {
+        limits::MODEL_REQUEST_TIME
+    }
+
+    /// How often it has learned from a refusal to send requests in another form. If this number grows while a
+    /// request is refused, the caller sends that request again.
+    fn lessons(&self) -> u64 {
+        0
+    }
 
     /// Sends exactly one request. The future may be dropped at any await. The caller hides secrets in the
     /// result, and shortens errors.

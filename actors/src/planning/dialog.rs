@@ -191,7 +191,7 @@ impl Dialog<'_> {
             purpose: Purpose::Plan,
             request_bytes: call.request.bytes() as u64,
             reserved_tokens: call.estimate.total(),
-            reserved_usd: price.map(|price| price.of(&call.estimate)),
+            reserved_usd: price.map(|price| price.at_most(&call.estimate)),
             ..Reservation::default()
         })))
         .await?;
@@ -206,23 +206,18 @@ impl Dialog<'_> {
         };
         let called = models::call(self.services, self.term, call, how, &mut |_| ()).await;
         let end = match &called.result {
-            Ok(Completion { usage, stop, .. }) => Settlement {
-                is_billed: true,
-                usage: *usage,
-                cost_usd: price.zip(*usage).map(|(price, usage)| price.of(&usage)),
-                stop: Some(*stop),
-                ..Settlement::default()
-            },
+            Ok(answer) => Settlement::of_answer(answer, price),
             Err(failure) => Settlement {
                 is_billed: failure.is_billed,
                 failure: Some(failure.error.kind),
                 ..Settlement::default()
             },
         };
-        self.record(PlannerCall::Ends(Box::new(end))).await?;
+        self.record(PlannerCall::Ends(Box::new(end.clone())))
+            .await?;
         let result = called.result.map_err(|failure| failure.error);
         self.services
-            .export(Vec::from_iter(self.span(&call.model, start, &result)));
+            .export(Vec::from_iter(self.span(&call.model, start, &end)));
         let completion = result?;
         self.services
             .metrics
@@ -240,16 +235,8 @@ impl Dialog<'_> {
     }
 
     /// The span of that request. It is made here, since the request has no step.
-    fn span(
-        &self,
-        model: &Arc<str>,
-        start: Timestamp,
-        result: &Result<Completion, ToolError>,
-    ) -> Option<Span> {
+    fn span(&self, model: &Arc<str>, start: Timestamp, end: &Settlement) -> Option<Span> {
         let (run, round) = self.round?;
-        let answer = result.as_ref().ok();
-        let usage = answer.and_then(|answer| answer.usage);
-        let price = self.services.tools.model(model)?.settings.spec.price;
         Some(Span {
             context: self.trace(start)?,
             parent: Some(SpanKey::Round(round).id(run)),
@@ -258,16 +245,13 @@ impl Dialog<'_> {
             step: None,
             start,
             end: self.services.clock.now(),
-            operation: Operation::Model {
-                name: model.clone(),
-                usage,
-                stop: answer.map(|answer| answer.stop),
+            operation: Operation::of_model(model.clone(), end),
+            outcome: match end.failure {
+                None => SpanOutcome::Completed,
+                Some(kind) => SpanOutcome::Failed(kind.as_str()),
             },
-            outcome: match result {
-                Ok(_) => SpanOutcome::Completed,
-                Err(error) => SpanOutcome::Failed(error.kind.as_str()),
-            },
-            cost: price.zip(usage).map(|(price, usage)| price.of(&usage)),
+            cost: end.cost_usd,
+            conversation: None,
         })
     }
 
@@ -281,7 +265,11 @@ impl Dialog<'_> {
 
 /// When a model may be asked again after this error; `None` for never.
 fn pause_after(error: &ToolError, attempt: u32) -> Option<Duration> {
-    let passes = error.kind.is_retryable() || error.kind == ErrorKind::Unavailable;
+    let passes = error.kind.is_retryable()
+        || matches!(
+            error.kind,
+            ErrorKind::Unavailable | ErrorKind::InvalidAnswer
+        );
     let pause = error
         .retry_after
         .unwrap_or(Duration::from_secs(attempt.into()));

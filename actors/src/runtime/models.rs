@@ -122,9 +122,12 @@ impl Runtime {
         };
         let ModelCalled { result, took, .. } =
             models::call(&self.services, None, &call, how, &mut |_| {}).await;
-        let usage = result.as_ref().ok().and_then(|completion| completion.usage);
+        let answer = result.as_ref().ok();
         Some(ModelTried {
-            cost: spec.price.zip(usage).map(|(price, usage)| price.of(&usage)),
+            cost: spec
+                .price
+                .zip(answer)
+                .and_then(|(price, answer)| price.of_answer(answer)),
             result: result.map_err(|failure| failure.error),
             took,
         })

@@ -2,7 +2,7 @@
 
 use std::mem::take;
 
-use crane_core::model::Reply;
+use crane_core::model::{Receipt, Reply};
 use crane_core::tool::{ErrorKind, ToolError};
 
 use super::{Secrets, Source};
@@ -24,6 +24,13 @@ impl Secrets {
         let value = value.trim();
         self.remember(value);
         Ok(value.to_owned())
+    }
+
+    /// Hides every secret and link in the names that a provider gives to an answer.
+    pub(crate) fn mask_receipt(&self, receipt: &mut Receipt) {
+        for name in receipt.id.iter_mut().chain(&mut receipt.model) {
+            *name = self.mask_text(take(name));
+        }
     }
 
     /// Hides every secret and link in an answer.

@@ -96,10 +96,18 @@ impl Work {
     }
 
     /// The longest time of the call.
-    pub(super) fn timeout(&self) -> Duration {
-        let tool = self.tool.as_ref().filter(|_| self.start.model.is_none());
-        let declared = tool.map_or(limits::MODEL_REQUEST_TIME, |tool| tool.spec().timeout);
-        self.start.timeout.unwrap_or(declared)
+    pub(super) fn timeout(&self, services: &Services) -> Duration {
+        let declared = match &self.start.model {
+            Some(call) => services
+                .tools
+                .model(&call.model)
+                .map(|entry| entry.model.timeout()),
+            None => self.tool.as_ref().map(|tool| tool.spec().timeout),
+        };
+        self.start
+            .timeout
+            .or(declared)
+            .unwrap_or(limits::MODEL_REQUEST_TIME)
     }
 
     /// How long the attempt may still wait for its tool or model.
@@ -198,7 +206,7 @@ impl Work {
         if called.reached {
             tool.metrics.duration.record(called.took);
         }
-        let left = self.timeout().saturating_sub(called.took);
+        let left = self.timeout(services).saturating_sub(called.took);
         let is_taken = matches!(called.result, Ok(tool::Outcome::Later));
         Report {
             taken_until: is_taken.then(|| services.clock.now().after(left)),

@@ -1,6 +1,7 @@
 //! Calls of models in paused time: gates, rates and keys. `budgets` has the budgets of labels.
 
 mod budgets;
+mod resends;
 mod restarts;
 
 use std::sync::atomic::AtomicUsize;
@@ -30,6 +31,7 @@ const PRICE: Price = Price {
     input: Usd(0),
     cached: Usd(0),
     output: Usd(1_000_000_000_000_000),
+    cache_write: None,
 };
 
 fn tokens(output: u64) -> TokenUsage {
@@ -115,6 +117,17 @@ impl Rig {
         clock: Clock,
         change: impl FnOnce(&mut ModelSettings),
     ) -> Self {
+        let model = Arc::new(Parrot::default());
+        let runtime = Self::runtime(store, clock, model.clone(), change).await;
+        Self { runtime, model }
+    }
+
+    async fn runtime(
+        store: Arc<MemoryStore>,
+        clock: Clock,
+        model: Arc<dyn Model>,
+        change: impl FnOnce(&mut ModelSettings),
+    ) -> Runtime {
         let spec = ModelSpec {
             context: None,
             max_output: None,
@@ -127,9 +140,8 @@ impl Rig {
             tokens_per_minute: None,
         };
         change(&mut settings);
-        let model = Arc::new(Parrot::default());
         let mut models = ModelOptions::default();
-        models.models.insert("m".into(), (settings, model.clone()));
+        models.models.insert("m".into(), (settings, model));
         for (label, required) in [("customer", true), ("team", false)] {
             models.labels.insert(
                 label.into(),
@@ -158,10 +170,7 @@ impl Rig {
             restore: Restore::All,
             shards: 1,
         };
-        Self {
-            runtime: Runtime::start(options).await.unwrap(),
-            model,
-        }
+        Runtime::start(options).await.unwrap()
     }
 
     async fn call(&self, call: ModelCall, labels: &[(&str, &str)]) -> ModelCalled {

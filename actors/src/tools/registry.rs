@@ -98,7 +98,10 @@ impl ToolSet {
     /// As [`ToolSet::new`].
     pub fn with_models(mut self, options: &ModelOptions) -> Result<Self, Error> {
         for (name, (settings, model)) in &options.models {
-            let gate = compile(Arc::new(ModelGate(name.clone())), &Self::default())?;
+            let gate = compile(
+                Arc::new(ModelGate(name.clone(), model.timeout())),
+                &Self::default(),
+            )?;
             gate.gates
                 .limit_per_minute(settings.requests_per_minute, settings.tokens_per_minute);
             let entry = ModelEntry {

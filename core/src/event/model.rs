@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::budget::Amounts;
 use crate::ids::ToolName;
 use crate::json::Json;
-use crate::model::{StopReason, TokenUsage};
+use crate::model::{Completion, Price, StopReason, TokenUsage};
 use crate::money::Usd;
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
@@ -78,6 +78,18 @@ pub struct Settlement {
     pub not_before: Option<Timestamp>,
     /// An answer that the model is asked to repair: `{text, problem}`.
     pub rejected: Option<Json>,
+    /// The provider's id for the response.
+    #[serde(default)]
+    pub response_id: Option<String>,
+    /// The provider's name for the model that has answered.
+    #[serde(default)]
+    pub response_model: Option<String>,
+    /// The input tokens that the provider has written to its cache.
+    #[serde(default)]
+    pub cache_write_tokens: u64,
+    /// Whether the answer calls tools.
+    #[serde(default)]
+    pub has_calls: bool,
 }
 
 impl Reservation {
@@ -88,6 +100,21 @@ impl Reservation {
 }
 
 impl Settlement {
+    /// The end of a request that a model with this price has answered.
+    pub fn of_answer(answer: &Completion, price: Option<Price>) -> Self {
+        Self {
+            is_billed: true,
+            usage: answer.usage,
+            cost_usd: price.and_then(|price| price.of_answer(answer)),
+            stop: Some(answer.stop),
+            response_id: answer.receipt.id.clone(),
+            response_model: answer.receipt.model.clone(),
+            cache_write_tokens: answer.receipt.cache_write,
+            has_calls: !answer.reply.calls.is_empty(),
+            ..Self::default()
+        }
+    }
+
     /// What a request with this reservation costs in the end.
     pub(crate) fn cost(&self, reserved: Amounts) -> Amounts {
         match self.usage {

@@ -4,6 +4,8 @@
 pub const AGENT_TURNS: u32 = 50;
 /// Most tools of an agent.
 pub const AGENT_TOOLS: usize = 512;
+/// Most tools that OpenAI takes in one request of Chat Completions.
+pub const CHAT_COMPLETIONS_TOOLS: usize = 128;
 /// Turns in a row with nothing but failed calls, after which an agent fails.
 pub const USELESS_TURNS: usize = 3;
 /// Most calls in one answer of a model.

@@ -4,10 +4,18 @@ use std::time::Duration;
 
 /// Calls of one model that may run at once on a node.
 pub const MODEL_PERMITS: usize = 4_096;
-/// Longest time of one request to a model.
+/// Longest time of one request to a model that has no `timeout` of its own.
 pub const MODEL_REQUEST_TIME: Duration = Duration::from_secs(600);
-/// Longest time in which the provider of a model sends no byte.
-pub const MODEL_SILENCE: Duration = Duration::from_secs(60);
+/// Longest time in which the provider of a model sends no byte, if the model has no `silence` of its own.
+pub const MODEL_SILENCE: Duration = Duration::from_secs(300);
+/// The same once the outcome is known: for the usage behind an answer, and for the text of an error.
+pub const MODEL_TRAILER: Duration = Duration::from_secs(60);
+/// How often one call sends its request again, in a form that it has learned from a refusal.
+pub const MODEL_RESENDS: usize = 8;
+/// Most differences that a node remembers of one model; each schema that the model has refused is one.
+pub const MODEL_LESSONS: usize = 1_024;
+/// Longest id of a response, and longest name of its model, that is kept; in bytes.
+pub const MODEL_NAME_BYTES: usize = 256;
 /// How long a response may stay open behind its last event, for its connection to be used again.
 pub const MODEL_LINGER: Duration = Duration::from_millis(50);
 /// Largest response of a provider, in bytes. A stream has some 300 bytes for each token.

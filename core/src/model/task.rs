@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::grant::Grant;
-use super::{Message, Models, Reply};
+use super::{Message, Models, Reply, media};
 use crate::ids::RunId;
 use crate::json::Json;
 use crate::limits;
@@ -105,11 +105,14 @@ impl ModelTask {
     }
 }
 
-/// A string as it is, anything else as JSON.
+/// A string as it is, anything else as JSON without its media.
 fn text_of(value: Value) -> String {
     match value {
         Value::String(text) => text,
-        other => other.to_string(),
+        mut other => {
+            media::leave_out(&mut other);
+            other.to_string()
+        }
     }
 }
 

@@ -20,7 +20,7 @@ use crate::ids::ToolName;
 use crate::limits::{self, Limits};
 use crate::model::grant::Grantable;
 use crate::model::task::NO_PROMPT;
-use crate::model::{AGENT, LLM, Models};
+use crate::model::{AGENT, LLM, Models, media};
 use crate::tool::ToolCatalog;
 
 impl Reader<'_> {
@@ -236,6 +236,34 @@ impl Plan {
             });
         }
         first
+    }
+
+    /// What the `llm` and `agent` steps of a valid plan send that a model cannot use: media, and too many tools for
+    /// the models of which `has_tool_limit` holds.
+    pub fn model_warnings(
+        &self,
+        catalog: &dyn ToolCatalog,
+        has_tool_limit: &dyn Fn(&str) -> bool,
+    ) -> Vec<Finding> {
+        let mut warnings = Vec::new();
+        self.visit(&mut |path, _, step| {
+            let (input, agent) = (&step.written_input, self.agent(step));
+            let mut warn = |field: &str, message| warnings.push(Finding { path: format!("{path}.input.{field}"), message });
+            for field in ["messages", "prompt"] {
+                let is_sent = (step.is_model_call() || agent.is_some()) && !input[field].is_string();
+                if is_sent && media::leave_out(&mut input[field].clone()) {
+                    warn(field, "a model gets only text, so a note stands in place of the image or file in here".to_owned());
+                }
+            }
+            let grants = agent.and_then(|agent| Grantable { catalog, plan: self, agent }.all(entries(input)).ok());
+            let (count, most) = (grants.map_or(0, |grants| grants.len()), limits::CHAT_COMPLETIONS_TOOLS);
+            let models = catalog.models().named(&input["model"]).ok();
+            if count > most && models.is_none_or(|names| names.iter().any(|name| has_tool_limit(name))) {
+                warn("tools", format!("{count} tools match, and OpenAI takes at most {most} on the wire openai; use narrower patterns"));
+            }
+        });
+        warnings.truncate(limits::FINDINGS);
+        warnings
     }
 
     /// What is wrong with the input of an `llm` or `agent` step, by field.

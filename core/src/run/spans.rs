@@ -3,12 +3,15 @@
 
 use super::{Hold, Run, StepState, StepStatus};
 use crate::budget::BudgetKind;
-use crate::event::{Event, Record, WaitKind};
+use crate::event::{Event, Record, Settlement, WaitKind};
 use crate::ids::{Round, StepIndex};
 use crate::money::Usd;
 use crate::plan::Action;
 use crate::tool::ErrorKind;
 use crate::trace::{Operation, Span, SpanKey, SpanOutcome};
+
+/// The label by which the runs of a chat name their conversation.
+const CONVERSATION_LABEL: &str = "conversation";
 
 impl Run {
     /// Sets whether turns return their spans ([`super::Turn::spans`]).
@@ -52,6 +55,7 @@ impl Run {
             },
             outcome,
             cost: self.cost_so_far(None),
+            conversation: None,
         })
     }
 
@@ -119,7 +123,21 @@ impl Run {
             operation,
             outcome,
             cost,
+            conversation: self.conversation_id(step),
         })
+    }
+
+    /// The id of the conversation that a step holds or is a part of.
+    fn conversation_id(&self, step: StepIndex) -> Option<String> {
+        let holder = match self.agent_of(step) {
+            Some(agent) => agent,
+            None if self.is_agent(step) || self.model_use(step).is_some() => step,
+            None => return None,
+        };
+        match self.accepted.as_ref()?.labels.get(CONVERSATION_LABEL) {
+            Some(named) => Some(named.clone()),
+            None => Some(format!("{}/{}", self.id, self.address(holder)?)),
+        }
     }
 
     /// What an attempt has called, and its cost. A request to a model is settled in the turn that ends its attempt.
@@ -133,15 +151,15 @@ impl Run {
             return Some((Operation::Tool(self.tool(step)?.clone()), None));
         };
         let settled = earlier.iter().rev().find_map(|record| match &record.event {
-            Event::ModelSettled(settled) if record.step == end.step => Some(settled),
+            Event::ModelSettled(settled) if record.step == end.step => Some(&**settled),
             _ => None,
         });
-        let operation = Operation::Model {
-            name: used.model.clone(),
-            usage: settled.and_then(|settled| settled.usage),
-            stop: settled.and_then(|settled| settled.stop),
-        };
-        Some((operation, settled.and_then(|settled| settled.cost_usd)))
+        let unsettled = Settlement::default();
+        let settled = settled.unwrap_or(&unsettled);
+        Some((
+            Operation::of_model(used.model.clone(), settled),
+            settled.cost_usd,
+        ))
     }
 
     /// What a step waits for, unless that is only the pause between two attempts.

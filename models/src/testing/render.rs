@@ -20,6 +20,10 @@ pub(super) struct Rendered {
 
 struct Rendering<'a> {
     answer: &'a Scripted,
+    /// `response-NUMBER`, by the number of the request.
+    id: String,
+    /// The name that was asked for, with `-1` as its version.
+    model: String,
     text: String,
     signature: String,
     usage: Option<TokenUsage>,
@@ -40,6 +44,8 @@ pub(super) fn answer(asked: &Asked, answer: &Scripted) -> Rendered {
     };
     let rendering = Rendering {
         answer,
+        id: format!("response-{}", asked.number),
+        model: format!("{}-1", asked.model),
         text,
         signature: signer(asked) + answer.reasoning.as_deref().unwrap_or_default(),
         usage: (!answer.has(&ProviderFault::NoUsage)).then_some(answer.usage.unwrap_or(counted)),
@@ -80,8 +86,7 @@ impl Rendering<'_> {
 
     fn openai(&self, out: &mut Rendered) {
         let answer = self.answer;
-        let chunk =
-            |delta: Value| json!({"choices": [{"index": 0, "delta": delta}], "usage": null});
+        let chunk = |delta: Value| json!({"id": self.id, "model": self.model, "choices": [{"index": 0, "delta": delta}], "usage": null});
         let reasoning = answer.reasoning.as_ref().map(|_| &self.signature);
         out.start = vec![
             json!({}),
@@ -125,7 +130,7 @@ impl Rendering<'_> {
         let usage = self.usage.map(|usage| {
             json!({
                 "prompt_tokens": usage.input,
-                "prompt_tokens_details": {"cached_tokens": usage.cached},
+                "prompt_tokens_details": {"cached_tokens": usage.cached, "cache_write_tokens": answer.cache_write},
                 "completion_tokens": usage.output,
                 "completion_tokens_details": {"reasoning_tokens": usage.reasoning},
             })
@@ -140,8 +145,7 @@ impl Rendering<'_> {
         }
         let message =
             json!({"content": self.text, "reasoning_content": reasoning, "tool_calls": calls});
-        out.whole =
-            json!({"choices": [{"message": message, "finish_reason": reason}], "usage": usage});
+        out.whole = json!({"id": self.id, "model": self.model, "choices": [{"message": message, "finish_reason": reason}], "usage": usage});
     }
 
     fn responses(&self, out: &mut Rendered) {
@@ -185,7 +189,7 @@ impl Rendering<'_> {
         let usage = self.usage.map(|usage| {
             json!({
                 "input_tokens": usage.input,
-                "input_tokens_details": {"cached_tokens": usage.cached},
+                "input_tokens_details": {"cached_tokens": usage.cached, "cache_write_tokens": answer.cache_write},
                 "output_tokens": usage.output,
                 "output_tokens_details": {"reasoning_tokens": usage.reasoning},
             })
@@ -194,7 +198,7 @@ impl Rendering<'_> {
             "" => ("completed", Value::Null),
             reason => ("incomplete", json!({"reason": reason})),
         };
-        out.whole = json!({"status": status, "incomplete_details": details, "output": items, "usage": usage});
+        out.whole = json!({"id": self.id, "model": self.model, "status": status, "incomplete_details": details, "output": items, "usage": usage});
         out.end
             .push(json!({"type": format!("response.{status}"), "response": out.whole}));
     }
@@ -206,14 +210,20 @@ impl Rendering<'_> {
         let stop = |index: usize| json!({"type": "content_block_stop", "index": index});
         let usage = |output: u64| {
             let usage = self.usage?;
-            let plain = usage.input.saturating_sub(usage.cached);
-            Some(
-                json!({"input_tokens": plain, "cache_read_input_tokens": usage.cached, "output_tokens": output}),
-            )
+            let plain = usage
+                .input
+                .saturating_sub(usage.cached + answer.cache_write);
+            Some(json!({
+                "input_tokens": plain,
+                "cache_read_input_tokens": usage.cached,
+                "cache_creation_input_tokens": answer.cache_write,
+                "output_tokens": output,
+                "output_tokens_details": {"thinking_tokens": usage.reasoning.min(output)},
+            }))
         };
         let output = self.usage.map_or(0, |usage| usage.output);
         out.start = vec![
-            json!({"type": "message_start", "message": {"usage": usage(output.min(1))}}),
+            json!({"type": "message_start", "message": {"id": self.id, "model": self.model, "usage": usage(output.min(1))}}),
             json!({"type": "ping"}),
         ];
         let mut blocks = Vec::new();
@@ -250,12 +260,14 @@ impl Rendering<'_> {
             out.calls.push(stop(index));
             blocks.push(block(parsed(arguments)));
         }
+        let details = json!({"thinking_tokens": self.usage.map_or(0, |usage| usage.reasoning)});
+        let at_end = json!({"output_tokens": output, "output_tokens_details": details});
         let reason = self.reason(["end_turn", "tool_use", "max_tokens", "refusal"]);
         out.end = vec![
-            json!({"type": "message_delta", "delta": {"stop_reason": reason}, "usage": {"output_tokens": output}}),
+            json!({"type": "message_delta", "delta": {"stop_reason": reason}, "usage": at_end}),
             json!({"type": "message_stop"}),
         ];
-        out.whole = json!({"type": "message", "content": blocks, "stop_reason": reason, "usage": usage(output)});
+        out.whole = json!({"type": "message", "id": self.id, "model": self.model, "content": blocks, "stop_reason": reason, "usage": usage(output)});
     }
 
     fn gemini(&self, out: &mut Rendered) {
@@ -271,7 +283,7 @@ impl Rendering<'_> {
         let response = |parts: Vec<Value>, reason: Option<&str>| {
             let candidate =
                 json!({"content": {"role": "model", "parts": parts}, "finishReason": reason});
-            json!({"candidates": [candidate], "usageMetadata": usage})
+            json!({"responseId": self.id, "modelVersion": self.model, "candidates": [candidate], "usageMetadata": usage})
         };
         let mut parts = Vec::new();
         let mut chunk = |part: Value, reason| {

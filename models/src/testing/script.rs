@@ -154,6 +154,7 @@ pub struct Scripted {
     pub(super) calls: Vec<(String, String)>,
     pub(super) reasoning: Option<String>,
     pub(super) usage: Option<TokenUsage>,
+    pub(super) cache_write: u64,
     pub(super) stop: StopReason,
     pub(super) fault: Option<ProviderFault>,
     pub(super) delay: Duration,
@@ -209,6 +210,12 @@ impl Scripted {
             output,
             ..TokenUsage::default()
         })
+    }
+
+    /// Sets how many tokens of the input are written to the cache. The wire `gemini` has no place for that.
+    pub fn cache_write(mut self, tokens: u64) -> Self {
+        self.cache_write = tokens;
+        self
     }
 
     /// Sets why the answer ends.

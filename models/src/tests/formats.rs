@@ -7,7 +7,7 @@ use super::*;
 use crate::decoder::Decoder;
 use crate::{failure, schema};
 
-fn provider(wire: Wire) -> Provider {
+pub(super) fn provider(wire: Wire) -> Provider {
     Provider {
         wire,
         url: "https://api.openai.com/v1".parse().unwrap(),
@@ -15,7 +15,7 @@ fn provider(wire: Wire) -> Provider {
     }
 }
 
-fn decode(wire: Wire, response: &str, piece: usize) -> Result<Completion, ModelFailure> {
+pub(super) fn decode(wire: Wire, response: &str, piece: usize) -> Result<Completion, ModelFailure> {
     let (provider, mut on_text) = (provider(wire), |_: &str| {});
     let mut decoder = Decoder::new(&provider, &mut on_text);
     response
@@ -25,13 +25,13 @@ fn decode(wire: Wire, response: &str, piece: usize) -> Result<Completion, ModelF
     decoder.finish()
 }
 
-fn body_after(wire: Wire, reply: Reply) -> Value {
+pub(super) fn body_after(wire: Wire, reply: Reply) -> Value {
     let mut request = question();
     extend(&mut request, reply);
     (wire.format().body)(&provider(wire), &request)
 }
 
-fn of_deltas(deltas: &[Value]) -> Reply {
+pub(super) fn of_deltas(deltas: &[Value]) -> Reply {
     let events: Vec<_> = deltas
         .iter()
         .map(|delta| format!("data: {}\n\n", json!({"choices": [{"delta": delta}]})))
@@ -175,4 +175,48 @@ fn reads_a_pause_in_all_its_forms() {
             "{value}"
         );
     }
+}
+
+#[test]
+fn ids_of_calls_are_nine_letters_or_digits_on_the_wire_openai() {
+    let (mut request, mut ids) = (question(), std::collections::BTreeSet::new());
+    let calls = [0, 1].map(|index| json!({"index": index, "function": {"name": "add"}}));
+    for _ in 0..60 {
+        extend(&mut request, of_deltas(&[json!({"tool_calls": calls})]));
+    }
+    let body = (Wire::OpenAi.format().body)(&provider(Wire::OpenAi), &request);
+    for turn in body["messages"].as_array().unwrap()[2..].chunks(3) {
+        for place in [0, 1] {
+            let id = turn[0]["tool_calls"][place]["id"].as_str().unwrap();
+            assert!(
+                id.len() == 9 && id.bytes().all(|byte| byte.is_ascii_alphanumeric()),
+                "{id}"
+            );
+            assert_eq!(turn[1 + place]["tool_call_id"], id);
+            ids.insert(id);
+        }
+    }
+    assert_eq!(ids.len(), 120);
+}
+
+#[test]
+fn every_array_in_the_schema_of_a_tool_has_items() {
+    let schema = |array: Value, nullable: Value| {
+        json!({
+            "type": "object",
+            "properties": {
+                "default": array,
+                "rows": {"type": "array", "items": array},
+                "either": {"anyOf": [nullable, {"type": "object", "additionalProperties": array}]},
+                "shape": {"type": "object", "default": {"type": "array"}, "enum": [{"type": "array"}]},
+            },
+            "$defs": {"list": array},
+        })
+    };
+    let written = schema(json!({"type": "array"}), json!({"type": ["array", "null"]}));
+    let sent = schema(
+        json!({"type": "array", "items": {}}),
+        json!({"type": ["array", "null"], "items": {}}),
+    );
+    assert_eq!(schema::parameters(&written), sent);
 }

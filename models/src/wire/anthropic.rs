@@ -79,7 +79,11 @@ fn block(part: Part) -> Option<Value> {
 pub(super) fn read(draft: &mut Draft, event: &Value) -> Result<(), ModelFailure> {
     let (place, delta) = (&event["index"], &event["delta"]);
     match string(&event["type"]) {
-        "message_start" => add_usage(draft, &event["message"]["usage"]),
+        "message_start" => {
+            let message = &event["message"];
+            draft.identify(&message["id"], &message["model"]);
+            add_usage(draft, &message["usage"]);
+        }
         "content_block_start" => {
             draft.text.push_str(string(&event["content_block"]["text"]));
             draft.put(place, event["content_block"].clone());
@@ -107,6 +111,7 @@ pub(super) fn read(draft: &mut Draft, event: &Value) -> Result<(), ModelFailure>
             draft.is_over = true;
         }
         "message" | "" if event["content"].is_array() => {
+            draft.identify(&event["id"], &event["model"]);
             draft.items = (0..).zip(list(&event["content"]).iter().cloned()).collect();
             add_usage(draft, &event["usage"]);
             draft.stop = Some(stop(string(&event["stop_reason"]))?);
@@ -122,6 +127,7 @@ fn stop(reason: &str) -> Result<StopReason, ModelFailure> {
             ErrorKind::ContextFull,
             "context full before the end of the answer",
         )),
+        "schema_enforcement_failed" => Err(failure::slip(reason)),
         "max_tokens" => Ok(StopReason::Length),
         "refusal" => Ok(StopReason::Refusal),
         _ => Ok(StopReason::End),
@@ -143,11 +149,14 @@ fn add_usage(draft: &mut Draft, usage: &Value) {
         count(&draft.notes[key])
     });
     let input = plain.saturating_add(written).saturating_add(cached);
+    let thinking = count(&usage["output_tokens_details"]["thinking_tokens"]);
+    let reasoning = thinking.max(draft.usage.map_or(0, |before| before.reasoning));
+    draft.receipt.cache_write = written;
     draft.usage = Some(TokenUsage {
         input,
         cached,
         output,
-        reasoning: 0,
+        reasoning,
     });
 }
 

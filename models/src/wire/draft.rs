@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use crane_core::limits;
-use crane_core::model::{ModelFailure, StopReason, TokenUsage};
+use crane_core::model::{ModelFailure, Receipt, StopReason, TokenUsage};
 use serde_json::{Value, json};
 
+use super::think::ThinkBlock;
 use crate::failure;
 
 /// What has arrived of an answer.
@@ -13,11 +14,14 @@ use crate::failure;
 pub(crate) struct Draft {
     /// The text that was streamed.
     pub(crate) text: String,
+    /// What came before it, on the wire `openai`.
+    pub(crate) think: ThinkBlock,
     /// Blocks, items, parts or calls in the form of the wire, by their place.
     pub(crate) items: BTreeMap<u64, Value>,
     /// What else the wire remembers between events: an object, or null.
     pub(crate) notes: Value,
     pub(crate) usage: Option<TokenUsage>,
+    pub(crate) receipt: Receipt,
     /// Set once the answer is whole; its usage may still follow.
     pub(crate) stop: Option<StopReason>,
     /// Whether the last event has arrived.
@@ -28,6 +32,15 @@ impl Draft {
     pub(crate) fn check_size(&self) -> Result<(), ModelFailure> {
         failure::check_size(self.items.len(), limits::MODEL_ANSWER_PARTS, "parts")?;
         failure::check_size(self.text.len(), limits::MODEL_EVENT_BYTES, "bytes of text")
+    }
+
+    /// Notes how the provider names the response and its model. What is too long for a name is left out.
+    pub(crate) fn identify(&mut self, id: &Value, model: &Value) {
+        for (known, given) in [(&mut self.receipt.id, id), (&mut self.receipt.model, model)] {
+            if known.is_none() && (1..=limits::MODEL_NAME_BYTES).contains(&string(given).len()) {
+                *known = Some(string(given).to_owned());
+            }
+        }
     }
 
     /// The item at this place; the last one if the event does not name a place.

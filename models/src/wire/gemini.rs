@@ -12,6 +12,21 @@ use crate::{failure, schema};
 const SIGNATURE: &str = "thoughtSignature";
 /// The documented signature for calls that another model has made.
 pub(crate) const FOREIGN_CALL: &str = "skip_thought_signature_validator";
+/// The ends of an answer that a filter has stopped.
+const FILTERED: &[&str] = &[
+    "SAFETY",
+    "PROHIBITED_CONTENT",
+    "BLOCKLIST",
+    "SPII",
+    "RECITATION",
+    "LANGUAGE",
+    "MODEL_ARMOR",
+    "IMAGE_SAFETY",
+    "IMAGE_PROHIBITED_CONTENT",
+    "IMAGE_RECITATION",
+    "ESCALATION",
+    "PUP_LIMITED_DISABLED",
+];
 
 pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     let source = provider.source();
@@ -75,6 +90,7 @@ fn answer(parts: Vec<Part>) -> Vec<Value> {
 }
 
 pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure> {
+    draft.identify(&chunk["responseId"], &chunk["modelVersion"]);
     let usage = &chunk["usageMetadata"];
     if let Some(input) = usage["promptTokenCount"].as_u64() {
         let reasoning = count(&usage["thoughtsTokenCount"]);
@@ -114,9 +130,10 @@ pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure>
         "" if chunk["promptFeedback"]["blockReason"].is_string() => Some(StopReason::Refusal),
         "" | "FINISH_REASON_UNSPECIFIED" => draft.stop,
         "STOP" => Some(StopReason::End),
-        "MAX_TOKENS" => Some(StopReason::Length),
-        "SAFETY" | "PROHIBITED_CONTENT" | "BLOCKLIST" | "SPII" | "RECITATION" | "LANGUAGE" => {
-            Some(StopReason::Refusal)
+        "MAX_TOKENS" | "CONTINUATION" => Some(StopReason::Length),
+        _ if FILTERED.contains(&reason) => Some(StopReason::Refusal),
+        "MALFORMED_FUNCTION_CALL" | "UNEXPECTED_TOOL_CALL" | "TOO_MANY_TOOL_CALLS" => {
+            return Err(failure::slip(reason));
         }
         "MISSING_THOUGHT_SIGNATURE" => return ended(ErrorKind::Permanent),
         _ => return ended(ErrorKind::Disconnected),

@@ -1,5 +1,7 @@
 //! OpenAI Chat Completions, and the servers that imitate it more or less.
 
+use std::collections::HashMap;
+
 use crane_core::model::{Message, ModelFailure, ModelRequest, StopReason, TokenUsage};
 use serde_json::{Value, json};
 
@@ -10,6 +12,20 @@ use crate::{failure, schema};
 
 /// Where servers put reasoning. Some refuse a turn with calls that comes back without it.
 const REASONING: [&str; 3] = ["reasoning_content", "reasoning", "reasoning_details"];
+/// Where the opaque parts have reasoning that came at the start of the text. It goes back to that place.
+const THINK: &str = "think";
+
+/// The ids of a conversation's calls as nine letters and digits, the only form that Mistral takes. They are
+/// numbered in their order, so that they stay the same while the conversation grows.
+#[derive(Default)]
+struct CallIds(HashMap<String, usize>);
+
+impl CallIds {
+    fn of(&mut self, id: &str) -> String {
+        let next = self.0.len() + 1;
+        format!("c{:08}", self.0.entry(id.to_owned()).or_insert(next))
+    }
+}
 
 pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     let (source, is_openai) = (provider.source(), provider.is_openai());
@@ -20,11 +36,12 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     });
     let system = schema::instructions(request, format.is_some())
         .map(|text| json!({"role": "system", "content": text}));
+    let mut ids = CallIds::default();
     let messages = request.messages.iter().map(|message| match message {
         Message::User(text) => json!({"role": "user", "content": filled(text)}),
-        Message::Assistant(reply) => assistant(split(reply, &source)),
+        Message::Assistant(reply) => assistant(split(reply, &source), &mut ids),
         Message::Tool(result) => {
-            json!({"role": "tool", "tool_call_id": result.id, "content": result.text})
+            json!({"role": "tool", "tool_call_id": ids.of(&result.id), "content": result.text})
         }
     });
     let mut body =
@@ -54,7 +71,7 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     body
 }
 
-fn assistant(parts: Vec<Part>) -> Value {
+fn assistant(parts: Vec<Part>, ids: &mut CallIds) -> Value {
     let mut message = json!({"role": "assistant", "content": null});
     let mut calls = Vec::new();
     for part in parts {
@@ -63,11 +80,16 @@ fn assistant(parts: Vec<Part>) -> Value {
             Part::Call(call, extra) => {
                 let function = json!({"name": call.name, "arguments": call.arguments});
                 calls.push(with(
-                    json!({"id": call.id, "type": "function", "function": function}),
+                    json!({"id": ids.of(&call.id), "type": "function", "function": function}),
                     extra,
                 ));
             }
-            Part::Other(reasoning) => message = with(message, pick(&reasoning, &REASONING)),
+            Part::Other(reasoning) => {
+                if let Some(block) = reasoning[THINK].as_str() {
+                    grow(&mut message, "content", block);
+                }
+                message = with(message, pick(&reasoning, &REASONING));
+            }
         }
     }
     if !calls.is_empty() {
@@ -77,21 +99,16 @@ fn assistant(parts: Vec<Part>) -> Value {
 }
 
 pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure> {
-    let usage = &chunk["usage"];
-    if let Some(input) = usage["prompt_tokens"].as_u64() {
-        // Some servers count reasoning only in the total.
-        let rest = count(&usage["total_tokens"]).saturating_sub(input);
-        draft.usage = Some(TokenUsage {
-            input,
-            cached: count(&usage["prompt_tokens_details"]["cached_tokens"]),
-            output: count(&usage["completion_tokens"]).max(rest),
-            reasoning: count(&usage["completion_tokens_details"]["reasoning_tokens"]),
-        });
-    }
+    draft.identify(&chunk["id"], &chunk["model"]);
+    // Groq has it in a field of its own if the request has no `stream_options`.
+    add_usage(draft, &chunk["x_groq"]["usage"]);
+    add_usage(draft, &chunk["usage"]);
     let choice = &chunk["choices"][0];
     let is_whole = choice["delta"].is_null() && choice["message"].is_object();
     let delta = &choice[if is_whole { "message" } else { "delta" }];
-    draft.text.push_str(&text_of(&delta["content"]));
+    draft
+        .think
+        .push(&text_of(&delta["content"]), &mut draft.text);
     draft.text.push_str(string(&delta["refusal"]));
     for field in REASONING.into_iter().chain(["refusal"]) {
         if !string(&delta[field]).is_empty() {
@@ -118,6 +135,29 @@ pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure>
         _ => Some(StopReason::End),
     };
     Ok(())
+}
+
+fn add_usage(draft: &mut Draft, usage: &Value) {
+    let Some(input) = usage["prompt_tokens"].as_u64() else {
+        return;
+    };
+    let details = &usage["prompt_tokens_details"];
+    // The fields of OpenAI, Mistral, Moonshot and DeepSeek.
+    let cached = [
+        &details["cached_tokens"],
+        &usage["num_cached_tokens"],
+        &usage["cached_tokens"],
+        &usage["prompt_cache_hit_tokens"],
+    ];
+    // Some servers count reasoning only in the total.
+    let rest = count(&usage["total_tokens"]).saturating_sub(input);
+    draft.receipt.cache_write = count(&details["cache_write_tokens"]);
+    draft.usage = Some(TokenUsage {
+        input,
+        cached: cached.into_iter().map(count).fold(0, u64::max),
+        output: count(&usage["completion_tokens"]).max(rest),
+        reasoning: count(&usage["completion_tokens_details"]["reasoning_tokens"]),
+    });
 }
 
 /// OpenRouter streams each block of reasoning in pieces, and wants it back as one.
@@ -190,9 +230,13 @@ fn begins_another(call: &Value, piece: &Value) -> bool {
 }
 
 pub(super) fn parts(draft: &Draft) -> Vec<Part> {
-    let reasoning = pick(&draft.notes, &REASONING);
+    let is_interrupted = draft.stop != Some(StopReason::End) || !draft.items.is_empty();
+    let (block, held) = draft.think.held(is_interrupted);
+    let mut reasoning = pick(&draft.notes, &REASONING);
+    reasoning.extend((!block.is_empty()).then(|| (THINK.to_owned(), block.into())));
     let reasoning = (!reasoning.is_empty()).then(|| Part::Other(reasoning.into()));
-    let text = (!draft.text.is_empty()).then(|| Part::Text(draft.text.clone(), Extra::new()));
+    let text = draft.text.clone() + held;
+    let text = (!text.is_empty()).then(|| Part::Text(text, Extra::new()));
     // Gemini has its signatures in `extra_content` on this wire.
     let calls = draft.items.values().map(|call| {
         Part::call(

@@ -125,7 +125,9 @@ fn end(draft: &mut Draft, response: &Value) {
             draft.items.insert(place, whole.unwrap_or(item).clone());
         }
     }
+    draft.identify(&response["id"], &response["model"]);
     let usage = &response["usage"];
+    draft.receipt.cache_write = count(&usage["input_tokens_details"]["cache_write_tokens"]);
     draft.usage = usage["input_tokens"].as_u64().map(|input| TokenUsage {
         input,
         cached: count(&usage["input_tokens_details"]["cached_tokens"]),

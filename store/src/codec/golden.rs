@@ -28,6 +28,7 @@ const GOLDEN: &str = include_str!("../../tests/golden/stored.txt");
 
 /// Lines of forms that have more fields by now: they are only read.
 const GROWN: &[&str] = &[
+    "model_settled",
     "child_requested",
     "run_remembered",
     "run_reopened",
@@ -311,7 +312,9 @@ fn every_event_has_the_bytes_it_always_had() {
     }
     .of(StepIndex(300), Attempt(2));
     let apart = ("step_completed_reference".to_owned(), apart);
-    for (name, fact) in events().into_iter().chain([apart]) {
+    let receipt = agents::receipt().of(StepIndex(300), Attempt(2));
+    let receipt = ("model_settled_receipt".to_owned(), receipt);
+    for (name, fact) in events().into_iter().chain([apart, receipt]) {
         let mut record = fact.record(Seq(258), Timestamp(1_700_000_000_000_000));
         record.by = (name == "run_cancel_requested").then(|| "ops".into());
         check(

@@ -118,7 +118,13 @@ async fn a_lost_reservation_counts_once_and_only_on_its_day() {
         let ledger = &rig.runtime.services().ledger;
         std::mem::forget(
             ledger
-                .reserve(&asking("", false), Some(PRICE), &labels, Some(&origin))
+                .reserve(
+                    &asking("", false),
+                    Some(PRICE),
+                    &labels,
+                    Some(&origin),
+                    SECOND,
+                )
                 .await
                 .unwrap(),
         );

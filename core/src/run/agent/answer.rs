@@ -6,6 +6,7 @@
 //! | overloaded, broken | by the step's `retry` |
 //! | context full | at once with a shorter conversation, if there is one |
 //! | invalid answer | at once with the findings, twice; then the step fails |
+//! | answer that the provider finds invalid | the same; then never |
 //! | out of money, refused | never |
 //!
 //! Another model that is ready earlier comes first.
@@ -77,6 +78,9 @@ impl Run {
             }
             Outcome::Unanswered(failure) => {
                 end.is_billed = failure.is_billed;
+                if failure.error.kind == ErrorKind::InvalidAnswer {
+                    end.rejected = Some(rejection("", &failure.error.message));
+                }
                 Err(failure.error)
             }
             Outcome::Refused(error) if call.has_others() => Err(error),
@@ -123,6 +127,12 @@ impl Run {
     }
 }
 
+/// An answer that its model is asked to repair, as [`Settlement::rejected`] has it.
+fn rejection(text: &str, problem: &str) -> Json {
+    let text = excerpt(text, limits::RESULT_BYTES);
+    Json::from_value(&json!({ "text": text, "problem": problem }))
+}
+
 impl EndedCall<'_> {
     /// The output of the step for this answer.
     fn answered(&self, completion: &Completion, end: &mut Settlement) -> Result<Json, ToolError> {
@@ -132,10 +142,7 @@ impl EndedCall<'_> {
             .catalog
             .get()
             .and_then(|catalog| catalog.models().specs.get(&request.model));
-        end.is_billed = true;
-        end.usage = completion.usage;
-        end.cost_usd = spec.and_then(|spec| Some(spec.price?.of(&completion.usage?)));
-        end.stop = Some(completion.stop);
+        *end = Settlement::of_answer(completion, spec.and_then(|spec| spec.price));
         match completion.stop {
             StopReason::Refusal => Err(ToolError::permanent(format!(
                 "model {} refuses to answer: {text:.500}",
@@ -160,13 +167,8 @@ impl EndedCall<'_> {
                     if completion.stop == StopReason::Length {
                         problem.push_str("; it was cut off at max_output");
                     }
-                    let (text, problem) = (
-                        excerpt(text, limits::RESULT_BYTES),
-                        excerpt(&problem, limits::ERROR_BYTES),
-                    );
-                    end.rejected = Some(Json::from_value(
-                        &json!({ "text": text, "problem": problem }),
-                    ));
+                    let problem = excerpt(&problem, limits::ERROR_BYTES);
+                    end.rejected = Some(rejection(text, &problem));
                     ToolError::new(ErrorKind::InvalidAnswer, problem)
                 })
             }
@@ -233,8 +235,14 @@ impl EndedCall<'_> {
     fn failed(&self, error: &ToolError, end: &mut Settlement) -> Option<Timestamp> {
         end.failure = Some(error.kind);
         end.not_before = self.pause(error).map(|pause| self.now.after(pause));
+        let is_past_repair = self.state.rejected.len() >= limits::ANSWER_REPAIRS;
         let is_final = match error.kind {
-            ErrorKind::InvalidAnswer => self.state.rejected.len() >= limits::ANSWER_REPAIRS,
+            // The provider has kept the answer back, which that of another model may not do.
+            ErrorKind::InvalidAnswer if is_past_repair && end.stop.is_none() => {
+                end.not_before = None;
+                false
+            }
+            ErrorKind::InvalidAnswer => is_past_repair,
             // The budget of a label has refused the call.
             ErrorKind::Budget => !end.is_billed,
             _ => end.is_billed && self.run.delivery(self.step) == Delivery::AtMostOnce,

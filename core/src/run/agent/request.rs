@@ -205,7 +205,7 @@ impl Prompter<'_> {
             stubs_before: draft.stubs_before,
             is_shortened: estimate.output < self.output_tokens(draft),
             reserved_tokens: estimate.total(),
-            reserved_usd: self.spec.price.map(|price| price.of(estimate)),
+            reserved_usd: self.spec.price.map(|price| price.at_most(estimate)),
             kept_tokens: keeps.then_some(last[BudgetKind::Tokens]),
             kept_usd: self
                 .spec
@@ -290,7 +290,7 @@ impl Prompter<'_> {
         let estimate = estimate(input, output);
         Amounts::of_call(
             estimate.total(),
-            self.spec.price.map(|price| price.of(&estimate)),
+            self.spec.price.map(|price| price.at_most(&estimate)),
         )
     }
 

@@ -8,7 +8,7 @@ use crate::json::Json;
 use crate::limits;
 use crate::model::conversation::{excerpt, stub};
 use crate::model::task::ModelTask;
-use crate::model::{CallResult, Conversation, Message, Reply};
+use crate::model::{CallResult, Conversation, Message, Reply, media};
 use crate::plan::Step;
 use crate::tool::{ErrorKind, OUTCOME_UNKNOWN};
 
@@ -178,6 +178,8 @@ impl Run {
             let is_stub = turn < extent.stubs_before || value.size() > limits::READ_RESULT_BYTES;
             stub(value.size()).filter(|_| is_stub).unwrap_or_else(|| {
                 let text = self.payloads.value(value).map_or("", Json::as_str);
+                let noted = media::noted(text);
+                let text = noted.as_deref().unwrap_or(text);
                 excerpt(
                     serde_json::from_str::<String>(text)
                         .as_deref()

@@ -42,6 +42,7 @@ pub(super) static SHOP: LazyLock<Arc<Shop>> = LazyLock::new(|| {
         input,
         cached,
         output,
+        cache_write: None,
     });
     let models = [
         ("smart", None, price),

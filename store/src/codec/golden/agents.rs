@@ -35,6 +35,7 @@ pub(super) fn events() -> [Event; 6] {
             failure: Some(ErrorKind::InvalidAnswer),
             not_before: Some(Timestamp(9)),
             rejected: Some(Json::from_trusted("{}")),
+            ..Settlement::default()
         })),
         Event::BudgetSet {
             budget: Box::new(Budget::read(&budget).unwrap()),
@@ -52,6 +53,16 @@ pub(super) fn events() -> [Event; 6] {
             delivery: Delivery::AtMostOnce,
         },
     ]
+}
+
+pub(super) fn receipt() -> Event {
+    Event::ModelSettled(Box::new(Settlement {
+        response_id: Some("r".to_owned()),
+        response_model: Some("m".to_owned()),
+        cache_write_tokens: 5,
+        has_calls: true,
+        ..Settlement::default()
+    }))
 }
 
 pub(super) fn calls() -> Event {
