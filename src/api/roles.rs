@@ -41,8 +41,6 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("GET", "/answer/{token}", Need::Nothing),
     ("POST", "/answer/{token}", Need::Nothing),
     ("GET", "/me", Need::Token),
-    // Only a worker knows the name of its task.
-    ("GET", "/work/{task}/input", Need::Token),
     ("POST", "/runs", SUBMIT),
     ("POST", "/runs/{id}/fork", SUBMIT),
     // One that approves needs more: its handler checks that.
@@ -69,6 +67,8 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/models/{name}/try", OPERATE),
     ("POST", "/models/{name}/reset", OPERATE),
     ("POST", "/work", WORK),
+    // It has the secrets of the task in clear.
+    ("GET", "/work/{task}/input", WORK),
     ("PUT", "/work/{task}/output", WORK),
     ("PUT", "/tools/{name}", WORK),
     ("DELETE", "/tools/{name}", ADMIN),

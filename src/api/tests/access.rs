@@ -44,13 +44,14 @@ const CHANGES: &[(&str, &str, Role)] = &[
 /// The role that an operation needs; `None` if every caller may use it.
 fn needed(method: &str, path: &str) -> Option<Role> {
     let path = path.strip_prefix(BASE).unwrap_or(path);
-    if path.starts_with("/health")
-        || ["/docs", "/me", "/answer/{token}", "/work/{task}/input"].contains(&path)
-    {
+    if path.starts_with("/health") || ["/docs", "/me", "/answer/{token}"].contains(&path) {
         return None;
     }
     if path == "/admin/backups" {
         return Some(Role::Admin);
+    }
+    if path == "/work/{task}/input" {
+        return Some(Role::Work);
     }
     if method == "get" {
         return Some(Role::Read);
