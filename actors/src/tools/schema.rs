@@ -5,7 +5,9 @@
 //! a plan is checked, a step starts or a tool is tried.
 
 mod effort;
+mod nulls;
 
+use std::collections::HashSet;
 use std::fmt;
 
 use crane_core::limits;
@@ -14,6 +16,7 @@ use jsonschema::error::{TypeKind, ValidationErrorKind as Kind};
 use serde_json::Value;
 
 use effort::Effort;
+use nulls::{Nulls, is_refused_null};
 
 /// Longest value that a sentence quotes, in characters.
 const QUOTED_CHARS: usize = 80;
@@ -55,9 +58,22 @@ impl Schema {
         let Some(errors) = self.errors(input) else {
             return vec![(String::new(), TOO_DEEP.to_owned())];
         };
+        self.sentences(input, &errors)
+    }
+
+    fn sentences(&self, input: &Value, errors: &[ValidationError<'_>]) -> Vec<(String, String)> {
+        let nulls = Nulls::of(self, input, errors);
+        // A null can miss both the type and the choices of its field.
+        let mut seen = HashSet::new();
         errors
             .iter()
-            .map(|error| (error.instance_path().to_string(), self.sentence(error)))
+            .filter(|error| !is_refused_null(error) || seen.insert(error.instance_path().as_str()))
+            .map(|error| {
+                (
+                    error.instance_path().to_string(),
+                    self.sentence(error, &nulls),
+                )
+            })
             .collect()
     }
 
@@ -66,7 +82,10 @@ impl Schema {
         let Some(errors) = self.errors(input) else {
             return TOO_DEEP.to_owned();
         };
-        let sentences = errors.iter().map(|error| self.sentence(error));
+        let sentences = self
+            .sentences(input, &errors)
+            .into_iter()
+            .map(|(_, sentence)| sentence);
         let hint = errors.iter().find_map(string_hint);
         sentences.chain(hint).collect::<Vec<_>>().join("; ")
     }
@@ -82,19 +101,17 @@ impl Schema {
         is_allowed.then(|| self.validator.iter_errors(input).collect())
     }
 
-    fn sentence(&self, error: &ValidationError<'_>) -> String {
+    fn sentence(&self, error: &ValidationError<'_>, nulls: &Nulls) -> String {
         let name = name(error.instance_path().as_str());
         let value = &**error.instance();
         match error.kind() {
+            _ if is_refused_null(error) => nulls.sentence(&name, error),
             Kind::Required { property } => {
                 let field = property.as_str().unwrap_or_default();
                 match &*name {
                     "input" => format!("{field} is required"),
                     parent => format!("{parent}.{field} is required"),
                 }
-            }
-            Kind::Type { .. } | Kind::Enum { .. } if value.is_null() => {
-                format!("{name} is required")
             }
             Kind::Type { kind } => {
                 let kind = kinds(kind);
@@ -116,7 +133,7 @@ impl Schema {
             | Kind::UnevaluatedProperties { unexpected } => self.unknown(error, unexpected),
             Kind::AnyOf { context } | Kind::OneOfNotValid { context } => {
                 let first = context.iter().filter_map(|errors| errors.first());
-                let ways: Vec<String> = first.map(|error| self.sentence(error)).collect();
+                let ways: Vec<String> = first.map(|error| self.sentence(error, nulls)).collect();
                 format!("invalid {name}: {}", ways.join(", or "))
             }
             kind => {

@@ -46,8 +46,6 @@ fn of_field(cases: &[(Value, Value, &str)]) {
 #[test]
 fn writes_findings_as_sentences() {
     of_field(&[
-        (json!({"type": "string"}), json!(null), "x is required"),
-        (json!({"enum": ["a"]}), json!(null), "x is required"),
         (
             json!({"type": ["string", "integer"]}),
             json!([]),
@@ -82,6 +80,44 @@ fn writes_findings_as_sentences() {
         &json!([]),
         "input must be an object, not an array",
     );
+}
+
+#[test]
+fn says_to_leave_out_a_null_only_where_the_field_is_optional() {
+    let either = json!({"anyOf": [{"type": "integer"}, {"type": "string"}]});
+    for (field, wanted) in [
+        (json!({"type": "integer", "default": 3}), "an integer"),
+        (json!({"enum": ["a", "b"]}), r#""a" or "b""#),
+        (json!({"type": "string", "enum": ["a"]}), "a string"),
+        (json!({"$ref": "#/$defs/either"}), "an integer or a string"),
+    ] {
+        let mut schema = json!({"properties": {"x": field}, "$defs": {"either": either}});
+        let wanted = format!("x must be {wanted}, not null; leave it out");
+        says(&schema, &json!({"x": null}), &wanted);
+        schema["required"] = json!(["x"]);
+        says(&schema, &json!({"x": null}), "x is required");
+    }
+    let text = || json!({"type": "string"});
+    let inner = json!({"properties": {"a/b": text(), "c": text()}, "required": ["a/b"]});
+    of_field(&[
+        (
+            json!({"items": text()}),
+            json!([null]),
+            "x[0] must be a string, not null",
+        ),
+        (inner.clone(), json!({"a/b": null}), "x.a/b is required"),
+        (
+            json!({"items": inner}),
+            json!([{"a/b": "", "c": null}]),
+            "x[0].c must be a string, not null; leave it out",
+        ),
+    ]);
+    let schema = json!({"properties": {"x": text()}, "if": {"required": ["y"]}, "then": {"required": ["x"]}});
+    says(&schema, &json!({"x": null, "y": 1}), "x is required");
+    let explained = Schema::compile(&schema)
+        .unwrap()
+        .explain(&json!({"x": null}));
+    assert_eq!(explained, "x must be a string, not null; leave it out");
 }
 
 #[test]
