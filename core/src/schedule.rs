@@ -1,5 +1,6 @@
 //! Schedules: when a plan starts, and which ticks are caught up. The time is always an argument.
 
+mod advice;
 mod pattern;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::concurrency::Claim;
 use crate::event::Labels;
 use crate::{Timestamp, limits};
+pub use advice::cron_warning;
 pub(crate) use pattern::Pattern;
 
 /// The `schedule` of a plan.
@@ -141,6 +143,11 @@ impl Schedule {
             max_queued,
             cancels,
         })
+    }
+
+    /// A warning if it probably does not tick as its author expects.
+    pub fn warning(&self) -> Option<String> {
+        cron_warning(self.written["cron"].as_str()?)
     }
 
     /// The name of its time zone.

@@ -83,12 +83,21 @@ async fn put_plan(
         true => StatusCode::CREATED,
         false => StatusCode::OK,
     };
-    answer::json(
-        status,
-        &plan_view::summary(head, api.node.runtime())
-            .await
-            .map_err(failed)?,
-    )
+    let summary = plan_view::summary(head, api.node.runtime())
+        .await
+        .map_err(failed)?;
+    let cron = summary
+        .schedule
+        .as_ref()
+        .and_then(|schedule| schedule.cron.as_deref());
+    if let Some(warning) = cron.and_then(crane_core::schedule::cron_warning) {
+        tracing::warn!(
+            plan = name,
+            warning,
+            "a schedule ticks more often than its pattern suggests"
+        );
+    }
+    answer::json(status, &summary)
 }
 
 /// Shows a stored plan.

@@ -113,6 +113,9 @@ async fn put(arguments: Put) -> Result<u8, Failure> {
         Found::Server(server) => remote::put(name, file, &server.client).await,
     };
     let stored = stored.map_err(|failure| super::request::with_tool_hint(failure, has_server))?;
+    if let Some(schedule) = &stored.schedule {
+        super::schedules::warn(schedule);
+    }
     match arguments.output {
         Shape::Json => output::print_json(&stored)?,
         Shape::Text => {

@@ -121,11 +121,23 @@ async fn show(one: One, paused: Option<bool>) -> Result<u8, Failure> {
             attend(Box::pin(read_remote(&server.client, name, paused))).await?
         }
     };
+    warn(&schedule);
     match one.output {
         Shape::Json => output::print_json(&schedule)?,
         Shape::Text => output::print(&describe(&schedule, last.as_deref()))?,
     }
     Ok(0)
+}
+
+/// Prints a warning if a schedule probably does not tick as its author expects.
+pub(super) fn warn(schedule: &Schedule) {
+    if let Some(warning) = schedule
+        .cron
+        .as_deref()
+        .and_then(crane_core::schedule::cron_warning)
+    {
+        output::note(&format!("warning: schedule.cron: {warning}"));
+    }
 }
 
 /// A schedule, and the outcome of its last run unless that cannot be read.

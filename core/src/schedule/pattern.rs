@@ -8,6 +8,7 @@ use std::time::Duration;
 use croner::Cron;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 
+use super::advice;
 use crate::Timestamp;
 
 /// The library searches up to the year 5000. From this year on, a pattern that never matches fails quickly.
@@ -27,24 +28,17 @@ pub(crate) enum Pattern {
 impl Pattern {
     /// Reads a cron pattern of five fields.
     pub(crate) fn cron(text: &str) -> Result<Self, String> {
-        let invalid = |why: &str| {
-            format!(
-                "invalid cron pattern {text:?}: {why}; write minute, hour, day, month and weekday, such as \"0 2 * * *\""
-            )
-        };
+        let invalid = |advice: String| format!("invalid cron pattern {text:?}: {advice}");
         let fields: Vec<&str> = text.split_whitespace().collect();
         if fields.len() != 5 {
-            return Err(invalid(&format!(
-                "five fields are needed, not {}",
-                fields.len()
-            )));
+            return Err(invalid(advice::for_field_count(&fields)));
         }
-        if !text.is_ascii() {
-            return Err(invalid("unknown character"));
-        }
-        let cron = text
-            .parse::<Cron>()
-            .map_err(|error| invalid(error.to_string().trim_end_matches('.')))?;
+        let cron = text.is_ascii().then(|| text.parse::<Cron>().ok()).flatten();
+        let cron = cron.ok_or_else(|| {
+            let general =
+                || "write five fields with blanks between them, such as \"0 2 * * *\"".to_owned();
+            invalid(advice::for_refused(&fields).unwrap_or_else(general))
+        })?;
         if cron
             .find_next_occurrence(&jiff::civil::datetime(PROBED_FROM, 1, 1, 0, 0, 0, 0), false)
             .is_err()

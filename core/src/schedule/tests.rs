@@ -147,3 +147,72 @@ fn refuses_invalid_schedules() {
         assert!(findings[0].message.contains(expected), "{findings:?}");
     }
 }
+
+#[test]
+fn names_the_field_of_a_refused_pattern_and_what_to_write() {
+    for (cron, advice) in [
+        ("@daily", r#"write "0 0 * * *""#),
+        ("@Weekly", r#"write "0 0 * * SUN""#),
+        ("@every 5m", "write every: 5m instead of cron"),
+        (
+            "0 22-2 * * *",
+            r#"the hour cannot be "22-2"; write 22-23,0-2"#,
+        ),
+        (
+            "0 9 * * Monday",
+            r#"the weekday cannot be "Monday"; write MON"#,
+        ),
+        ("0 9 * * Monday-Friday", "; write MON-FRI"),
+        ("0 9 * * 3,FRI-MON", "; write FRI-SAT,SUN-MON"),
+        ("0 9 1 December-2 *", "; write DEC,JAN-FEB"),
+        (
+            "5/15 * * * *",
+            r#"the minute cannot be "5/15"; write 5-59/15"#,
+        ),
+        ("0 24 * * *", r#"the hour cannot be "24"; use 0 to 23"#),
+        ("0 0 0 * *", r#"the day cannot be "0"; use 1 to 31"#),
+        ("*/0 * * * *", r#"the minute cannot be "*/0"; use 0 to 59"#),
+        ("0 9 * * 1–5", r#"the weekday cannot be "1–5"; use 0 to 6"#),
+        ("0\u{a0}9 * * *", "five fields with blanks between them"),
+    ] {
+        let findings = Schedule::read(&json!({ "cron": cron })).unwrap_err();
+        assert!(findings[0].message.contains(advice), "{findings:?}");
+    }
+}
+
+#[test]
+fn warns_of_a_step_beyond_its_field_and_keeps_ticking() {
+    let read = |cron| Schedule::read(&json!({ "cron": cron })).unwrap();
+    for (cron, advice) in [
+        ("*/90 * * * *", "write every: 90m"),
+        ("5,0-59/61 * * * *", "write every: 61m"),
+        ("0 */36 * * *", "write every: 36h"),
+        ("0 0 */45 * *", "write every: 45d"),
+        ("0 0 1 */24 *", "once a year"),
+        ("0 0 * * */14", "write every: 14d"),
+    ] {
+        assert!(read(cron).warning().unwrap().contains(advice), "{cron}");
+    }
+    assert_eq!(read("*/60 */24 */31 */12 */7").warning(), None);
+    let next = read("*/90 * * * *").next(Timestamp(0));
+    assert_eq!(next, Some(Timestamp(3_600 * SECOND)));
+}
+
+#[test]
+fn ticks_on_last_nearest_and_numbered_days() {
+    let start: Timestamp = "2026-02-01T12:00:00Z".parse().unwrap();
+    for (cron, day) in [
+        ("0 0 L * *", 28),
+        ("0 0 LW * *", 27),
+        ("0 0 15W * *", 16),
+        ("0 0 ? * FRI#2", 13),
+        ("0 0 * * MON#L", 23),
+        ("0 0 * * 7", 8),
+        ("0 0 10 * ?", 10),
+        ("0 0 10-20 * +MON", 16),
+    ] {
+        let schedule = Schedule::read(&json!({ "cron": cron })).unwrap();
+        let tick = schedule.local(schedule.next(start).unwrap());
+        assert_eq!(tick, format!("2026-02-{day:02}T00:00:00Z"), "{cron}");
+    }
+}

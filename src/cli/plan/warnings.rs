@@ -19,6 +19,13 @@ pub(super) fn of(plan: &Plan, source: &Value, once: &[ToolName]) -> Vec<Finding>
         reviewed: Vec::new(),
         warnings: Vec::new(),
     };
+    if let Some(message) = plan
+        .schedule
+        .as_ref()
+        .and_then(|schedule| schedule.warning())
+    {
+        review.warn("schedule.cron", message);
+    }
     review.list(&plan.root, "steps", CallRules::default());
     strings(source, "", &mut |path, text| {
         if let Some(inner) = braces(text) {
