@@ -43,6 +43,9 @@ pub enum Grammar {
 /// # Errors
 /// Everything that keeps it from being one document, as for a file.
 pub fn from_bytes(bytes: &[u8], grammar: Grammar, limit: usize) -> Result<Value, Refused> {
+    if matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+        return Err(Refused::new("it is UTF-16; send it as UTF-8"));
+    }
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let before = &bytes[..error.valid_up_to()];
         Refused::new(format!(
@@ -228,7 +231,7 @@ fn bytes_of(path: &Path, file: &str, limit: usize) -> Result<Vec<u8>, Error> {
             limit,
         });
     }
-    Ok(bytes)
+    crane_core::text::to_utf8(bytes).map_err(unreadable)
 }
 
 fn text_of(bytes: Vec<u8>, file: &str) -> Result<String, Error> {
@@ -243,10 +246,6 @@ fn text_of(bytes: Vec<u8>, file: &str) -> Result<String, Error> {
             let line = line_after(&error.as_bytes()[..valid]);
             return Err(Error::NotUtf8 { file, line });
         }
-    };
-    let text = match text.strip_prefix('\u{feff}') {
-        Some(rest) => rest.to_owned(),
-        None => text,
     };
     if text.trim().is_empty() {
         return Err(Error::Empty { file });

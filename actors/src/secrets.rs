@@ -16,6 +16,7 @@ mod models;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -50,18 +51,25 @@ impl Source {
         match self {
             Self::Value(value) => value.clone(),
             Self::File(path) => {
-                let text = tokio::fs::read_to_string(path).await;
-                let text = text.map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-                valid(line(&text))
+                let value = tokio::fs::read(path).await.and_then(value_of_file);
+                valid(&value.map_err(|e| format!("cannot read {}: {e}", path.display()))?)
             }
         }
     }
 }
 
-/// The text without the line break with which editors and `echo` end a file.
-fn line(text: &str) -> &str {
-    let text = text.strip_suffix('\n').unwrap_or(text);
-    text.strip_suffix('\r').unwrap_or(text)
+/// The value in the bytes of a file, without what editors and shells add: a byte order mark, and white space around
+/// a value of one line. A value of several lines, such as a key in PEM, loses only its last line break.
+///
+/// # Errors
+/// When the bytes are not text.
+pub fn value_of_file(bytes: Vec<u8>) -> io::Result<String> {
+    let text = crane_core::text::decode(bytes)?;
+    if !text.trim().contains('\n') {
+        return Ok(text.trim().to_owned());
+    }
+    let text = text.strip_suffix('\n').unwrap_or(&text);
+    Ok(text.strip_suffix('\r').unwrap_or(text).to_owned())
 }
 
 /// The value, if it can be hidden.
@@ -175,7 +183,7 @@ impl Secrets {
             .filter_map(|secret| match &secret.source {
                 Source::Value(value) => value.clone().ok(),
                 // The first call that gets it reads it again.
-                Source::File(path) => Some(line(&std::fs::read_to_string(path).ok()?).to_owned()),
+                Source::File(path) => std::fs::read(path).and_then(value_of_file).ok(),
             });
         let masker = Masker::new(values.collect());
         Self {

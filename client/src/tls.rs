@@ -21,8 +21,10 @@ use rustls::{
 /// # Errors
 /// What is wrong with the file.
 pub(crate) fn trusting(file: &Path) -> Result<ClientConfig, String> {
-    let certificates: Vec<CertificateDer<'static>> = CertificateDer::pem_file_iter(file)
-        .and_then(Iterator::collect)
+    let pem = std::fs::read(file).and_then(crane_core::text::to_utf8);
+    let pem = pem.map_err(|error| error.to_string())?;
+    let certificates: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&pem)
+        .collect::<Result<_, _>>()
         .map_err(|error| error.to_string())?;
     if certificates.is_empty() {
         return Err("it contains no certificate in PEM form".to_owned());

@@ -11,7 +11,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::payload::PayloadRef;
-pub use surrogates::replace_lone_surrogates;
+pub use surrogates::{parse, parse_with, replace_lone_surrogates, without_lone_surrogates};
 
 /// A JSON document as its text. Cloning is a reference count.
 ///
@@ -81,7 +81,7 @@ impl Json {
     /// The value; text that does not parse (only possible through [`Json::from_trusted`]) is a
     /// string holding that text.
     pub fn to_value(&self) -> Value {
-        serde_json::from_str(self.as_str()).unwrap_or_else(|_| Value::String(self.to_string()))
+        parse(self.as_str()).unwrap_or_else(|_| Value::String(self.to_string()))
     }
 }
 

@@ -37,6 +37,7 @@ pub mod run;
 pub mod schedule;
 #[cfg(test)]
 mod stopwatch;
+pub mod text;
 pub mod time;
 pub mod tool;
 pub mod trace;

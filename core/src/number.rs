@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 /// Digits that every double keeps.
@@ -101,16 +102,24 @@ fn end_of_string(bytes: &[u8], start: usize) -> usize {
 }
 
 /// Reads JSON that another program has written. A number that would lose digits becomes a string with
-/// all of them.
+/// all of them, and a lone surrogate becomes U+FFFD.
 ///
 /// # Errors
 /// When the text is not valid JSON.
 pub fn read_exact(json: &str) -> serde_json::Result<Value> {
     // First the check whether it is JSON at all, which the places rely on.
-    let value = serde_json::from_str(json)?;
+    let value = crate::json::parse(json)?;
     match quoted(json) {
         Cow::Borrowed(_) => Ok(value),
-        Cow::Owned(json) => serde_json::from_str(&json),
+        Cow::Owned(json) => crate::json::parse(&json),
+    }
+}
+
+/// The text with quotes around each number that would lose digits; unchanged if it is not JSON.
+pub fn quote_inexact(json: &str) -> Cow<'_, str> {
+    match quoted(json) {
+        Cow::Owned(_) if serde_json::from_str::<IgnoredAny>(json).is_err() => Cow::Borrowed(json),
+        quoted => quoted,
     }
 }
 
@@ -188,6 +197,21 @@ mod tests {
         assert_eq!(read, expected);
         assert!(read_exact("{").is_err());
         assert!(read_exact("01").is_err());
+    }
+
+    #[test]
+    fn reads_half_a_pair_beside_a_long_number() {
+        let read = read_exact(r#"{"ok \ud83d": 25000000000000000000}"#).unwrap();
+        assert_eq!(read, json!({ "ok \u{fffd}": "25000000000000000000" }));
+    }
+
+    #[test]
+    fn quotes_numbers_only_in_json() {
+        assert_eq!(
+            quote_inexact("[1, 25000000000000000000]"),
+            r#"[1, "25000000000000000000"]"#
+        );
+        assert_eq!(quote_inexact("[1-2-3-4-5-6-7-8-9]"), "[1-2-3-4-5-6-7-8-9]");
     }
 
     proptest! {

@@ -8,6 +8,7 @@
 //! Architecture Invariant: only this crate names `rmcp`. It has no rules about runs or roles.
 
 pub mod client;
+mod lines;
 pub mod server;
 
 /// How Crane introduces itself.

@@ -22,6 +22,7 @@ use rmcp::{ErrorData, RoleServer, ServerHandler, ServiceExt};
 use serde_json::Value;
 use tokio::net::UnixStream;
 
+use crate::lines::RepairedLines;
 pub use api::{ApiCall, ApiReply, CraneApi};
 use tools::Builtin;
 
@@ -50,7 +51,8 @@ pub async fn respond(api: Arc<dyn CraneApi>, mut request: Request) -> Response {
 /// # Errors
 /// A client that does not begin as the protocol requires.
 pub async fn serve(api: Arc<dyn CraneApi>, stream: UnixStream) -> Result<(), String> {
-    match Box::pin(CraneServer(api).serve(stream.into_split())).await {
+    let (input, output) = stream.into_split();
+    match Box::pin(CraneServer(api).serve((RepairedLines::new(input), output))).await {
         Ok(service) => service
             .waiting()
             .await

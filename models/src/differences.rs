@@ -266,7 +266,7 @@ impl Form {
         refusal: &str,
     ) -> Option<Lesson> {
         let mut said = String::new();
-        match serde_json::from_str(refusal) {
+        match crane_core::json::parse(refusal) {
             Ok(json) => own_words(&json, &mut said),
             Err(_) => said.push_str(refusal),
         }

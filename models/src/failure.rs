@@ -111,7 +111,7 @@ pub(crate) fn of_response(
     body: &str,
     now: Timestamp,
 ) -> ModelFailure {
-    let json: Value = serde_json::from_str(body).unwrap_or_default();
+    let json: Value = crane_core::json::parse(body).unwrap_or_default();
     let error = error_in(&json);
     let kind = match (
         kind(Some(status.into()), body),
@@ -187,7 +187,7 @@ fn detail(error: &Value, whole: &str) -> String {
         Value::String(raw) => raw.clone(),
         other => other.to_string(),
     };
-    let cause = serde_json::from_str(&raw).unwrap_or_default();
+    let cause = crane_core::json::parse(&raw).unwrap_or_default();
     message(error, whole) + &message(error_in(&cause), &raw)
 }
 

@@ -118,6 +118,9 @@ pub(crate) fn split(reply: &Reply, source: &str) -> Vec<Part> {
 /// Malformed arguments in a history make providers refuse every further request.
 fn acceptable(call: &ToolCall) -> ToolCall {
     let mut call = call.clone();
+    if let Some(repaired) = crane_core::json::without_lone_surrogates(&call.arguments) {
+        call.arguments = repaired;
+    }
     if serde_json::from_str::<Extra>(&call.arguments).is_err() {
         call.arguments = "{}".to_owned();
     }
@@ -126,7 +129,7 @@ fn acceptable(call: &ToolCall) -> ToolCall {
 
 /// The arguments of a call as an object.
 pub(crate) fn arguments(call: &ToolCall) -> Value {
-    Value::Object(serde_json::from_str(&call.arguments).unwrap_or_default())
+    Value::Object(crane_core::json::parse(&call.arguments).unwrap_or_default())
 }
 
 const EMPTY: &str = "(empty)";

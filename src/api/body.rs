@@ -172,7 +172,8 @@ fn media_type(grammar: Grammar) -> &'static str {
     }
 }
 
-fn parse(grammar: Grammar, bytes: &Bytes, limit: usize) -> Result<Value, ApiError> {
+/// The one document in these bytes.
+pub(super) fn parse(grammar: Grammar, bytes: &[u8], limit: usize) -> Result<Value, ApiError> {
     plan_file::from_bytes(bytes, grammar, limit).map_err(|refused| {
         let name = match grammar {
             Grammar::Json => "JSON",

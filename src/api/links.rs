@@ -2,19 +2,19 @@
 //!
 //! ```text
 //!   GET   ──> a page with the question               changes nothing: mail scanners and chats open links
-//!   POST  ──> JSON, a form or plain text ──> the run ──> a page for browsers, JSON for programs
+//!   POST  ──> JSON, a form or text ──> the run ──> a page for browsers, JSON for programs
 //! ```
 //!
 //! A link needs no token of the API: it is a proof of its own, which the node that has the run checks. It may be
 //! in no log, so that no error here repeats it.
 
+mod content;
 mod form;
 mod html;
 mod page;
 
 use std::convert::Infallible;
 
-use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -23,16 +23,16 @@ use crane_actors::links::{LinkAnswer, run_of};
 use crane_api_types::{ErrorType, ReceivedAnswer};
 use crane_core::event::WaitKind;
 use crane_core::run::view::{LinkView, OpenWait};
-use crane_core::{Address, Attempt, Json, number};
+use crane_core::{Address, Attempt, Json};
 use crane_router::{ErrorKind, RouteError};
-use serde_json::{Value, json};
+use serde_json::Value;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::error::{ApiError, shorten};
+use super::error::ApiError;
 use super::state::Api;
-use super::{answer, body, query};
-use crate::plan_file::Grammar;
+use super::{answer, query};
+use content::Content;
 use page::Refused;
 
 /// The route of links.
@@ -43,9 +43,6 @@ const WAIT: &str = "crane-wait";
 const KEY: &str = "crane-key";
 /// The headers by which a repeated request is recognized.
 const KEY_HEADERS: [&str; 2] = ["idempotency-key", "webhook-id"];
-
-const FORM: &str = "application/x-www-form-urlencoded";
-const TEXT: &str = "text/plain";
 
 /// Links are short, and have no version of the API in them.
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -99,7 +96,7 @@ async fn get_link(
 /// Answers a question, or sends a signal, through a link.
 ///
 /// The body is the data that the run waits for. To an approval it is `approved`, true or false, and optionally
-/// `comment`. Forms (application/x-www-form-urlencoded) and plain text are accepted as well. Each question
+/// `comment`. Every JSON type, forms (also multipart) and text such as XML are accepted as well. Each question
 /// takes one answer.
 #[utoipa::path(
     post, path = "/answer/{token}", tag = "runs", operation_id = "answer_link",
@@ -171,50 +168,28 @@ async fn read(api: &Api, token: &str, request: Request) -> Result<Sent, ApiError
     };
     // No answer may be larger than the output of its step.
     let limit = api.limits.payload_bytes.min(api.limits.request_bytes);
-    let is_empty = body.is_end_stream();
-    match media_type(&parts.headers).as_deref() {
-        Some(body::JSON) | None if is_empty => Ok(sent(&json!({}))),
-        Some(body::JSON) => {
-            let (_, data) = body::read(&parts.headers, body, &[Grammar::Json], limit).await?;
-            Ok(sent(&data))
-        }
-        Some(FORM) => {
-            let text = text(&parts.headers, body, limit).await?;
-            // `curl -d` calls JSON a form. A real form has these characters percent-encoded.
-            if text.starts_with(['{', '[', '"'])
-                && let Ok(data) = number::read_exact(&text)
-            {
-                return Ok(sent(&data));
-            }
-            let given = query::pairs(&text);
-            let given = given.map_err(|_| {
-                let detail = "invalid form: names and values must be percent-encoded UTF-8";
-                ApiError::new(ErrorType::BadRequest, detail)
-            })?;
-            let view = view(api, token).await?;
-            Ok(filled_in(sent(&Value::Null), view, given, token))
-        }
-        Some(TEXT) => {
-            let text = text(&parts.headers, body, limit).await?;
+    match content::read(&parts.headers, body, limit).await? {
+        Content::Data(data) => Ok(sent(&data)),
+        Content::Text(text) => {
             let view = view(api, token).await?;
             let (kind, schema) = asked(&view, step.as_deref());
             Ok(sent(&form::text(kind, schema, &text)))
         }
-        other => {
-            let detail = match other {
-                Some(other) => format!("content-type {} is not supported", shorten(other)),
-                None => "content-type is missing".to_owned(),
-            };
-            let supported = [body::JSON, FORM, TEXT];
-            let detail = format!("{detail}; send {}", supported.join(", "));
-            let error = ApiError::new(ErrorType::UnsupportedMediaType, detail);
-            Err(error.with(json!({ "supported": supported })))
+        Content::Form { fields, files } => {
+            let view = view(api, token).await?;
+            Ok(filled_in(sent(&Value::Null), view, fields, files, token))
         }
     }
 }
 
 /// The answer of a form. That of a page names the wait that the page shows.
-fn filled_in(sent: Sent, view: LinkView, given: Vec<(String, String)>, token: &str) -> Sent {
+fn filled_in(
+    sent: Sent,
+    view: LinkView,
+    given: Vec<(String, String)>,
+    files: Vec<(String, Value)>,
+    token: &str,
+) -> Sent {
     let own = |name: &str| {
         let mut own = given.iter().filter(|(known, _)| known == name);
         own.next().map(|(_, text)| text.as_str())
@@ -229,7 +204,7 @@ fn filled_in(sent: Sent, view: LinkView, given: Vec<(String, String)>, token: &s
     }
     let step = answer.step.as_ref().map(Address::to_string);
     let (kind, schema) = asked(&view, step.as_deref());
-    answer.data = Json::from_value(&form::data(kind, schema, &given));
+    answer.data = Json::from_value(&form::data(kind, schema, &given, files));
     let form = Some(Form { view, step, given });
     Sent { answer, form }
 }
@@ -265,20 +240,6 @@ fn step_of(query: Option<&str>) -> Option<String> {
     let pairs = query::pairs(query?).ok()?.into_iter();
     let mut steps = pairs.filter(|(name, step)| name == "step" && !step.is_empty());
     steps.next().map(|(_, step)| step)
-}
-
-/// The text of a body.
-async fn text(headers: &HeaderMap, body: Body, limit: usize) -> Result<String, ApiError> {
-    let bytes = body::collect(headers, body, limit).await?;
-    String::from_utf8(bytes.into())
-        .map_err(|_| ApiError::new(ErrorType::BadRequest, "the body is not UTF-8 text"))
-}
-
-/// The type of a body without its parameters.
-fn media_type(headers: &HeaderMap) -> Option<String> {
-    let value = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
-    let name = value.split(';').next()?.trim();
-    Some(name.to_ascii_lowercase())
 }
 
 /// Whether the sender is a browser that shows what it gets.

@@ -10,6 +10,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::{MethodRouter, post};
 use axum::{Extension, Router};
 use crane_api_types::BASE;
+use crane_core::json::replace_lone_surrogates;
 use crane_core::trace::TraceContext;
 use crane_mcp::server::{self, ApiCall, ApiReply, CraneApi};
 use futures_util::future::BoxFuture;
@@ -31,6 +32,8 @@ pub(super) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
         move |Extension(caller): Extension<Caller>, request: Request| async move {
             let (head, body) = request.into_parts();
             let body = body::collect(&head.headers, body, api.limits.request_bytes).await?;
+            let mut body = Vec::from(body);
+            replace_lone_surrogates(&mut body);
             let local = Arc::new(LocalApi {
                 routes,
                 caller,

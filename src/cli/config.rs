@@ -123,9 +123,11 @@ fn show(question: &Question, log: Option<&str>) -> Result<u8, Failure> {
 
 fn token(arguments: &Token) -> Result<u8, Failure> {
     let token = if arguments.stdin {
-        let mut text = String::new();
-        let read = std::io::stdin().lock().read_to_string(&mut text);
-        read.map_err(|error| Failure::failed(format!("cannot read standard input: {error}")))?;
+        let mut bytes = Vec::new();
+        let read = std::io::stdin().lock().read_to_end(&mut bytes);
+        let text = read
+            .and_then(|_| crane_core::text::decode(bytes))
+            .map_err(|error| Failure::failed(format!("cannot read standard input: {error}")))?;
         let token = text.trim().to_owned();
         token::check(&token).map_err(|error| Failure::usage(format!("standard input: {error}")))?;
         if token.len() < token::GUESSED {

@@ -230,7 +230,8 @@ impl ServerOptions {
         let token = match &self.token_file {
             Some(path) => {
                 let unreadable = |error| Failure::usage(format!("{}: {error}", path.display()));
-                Some(std::fs::read_to_string(path).map_err(unreadable)?)
+                let text = std::fs::read(path).and_then(crane_core::text::decode);
+                Some(text.map_err(unreadable)?)
             }
             None => variable(TOKEN_VARIABLE)?,
         };

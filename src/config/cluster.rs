@@ -211,7 +211,8 @@ pub(super) fn check_exposure(reader: &mut Reader, config: &Config) {
 }
 
 fn read(path: &Path) -> Result<String, String> {
-    std::fs::read_to_string(path)
+    std::fs::read(path)
+        .and_then(crane_core::text::decode)
         .map_err(|error| format!("cannot read {:?}: {error}", path.display()))
 }
 

@@ -50,7 +50,9 @@ impl File {
                 "file too large: {size} bytes, the limit is {LARGEST}"
             )));
         }
-        let text = std::fs::read_to_string(path).map_err(cannot)?;
+        let text = std::fs::read(path)
+            .and_then(crane_core::text::decode)
+            .map_err(cannot)?;
         Self::parse(file, &text)
     }
 

@@ -44,7 +44,7 @@ pub(super) fn read(
             );
             continue;
         };
-        if let Source::Value(Err(problem)) = &source {
+        if let Some(problem) = problem_of(&source) {
             warnings.push(format!("{place}: {problem}"));
         }
         secrets.insert(name, Secret { source, tools });
@@ -82,6 +82,21 @@ fn secret(
         (Some(_), Some(_)) | (None, None) => None,
     };
     (source, tools, hosts)
+}
+
+/// Why a source has no usable value. A file that cannot be opened may be meant for another user or a later time.
+fn problem_of(source: &Source) -> Option<String> {
+    match source {
+        Source::Value(value) => value.clone().err(),
+        // A pipe would be empty afterwards.
+        Source::File(path) if !path.is_file() => None,
+        Source::File(path) => {
+            let value = secrets::value_of_file(std::fs::read(path).ok()?);
+            let value = value.map_err(|error| error.to_string());
+            let problem = value.and_then(|value| secrets::valid(&value)).err()?;
+            Some(format!("{}: {problem}", path.display()))
+        }
+    }
 }
 
 fn value(variable: &str, variables: &Variables) -> Result<String, String> {

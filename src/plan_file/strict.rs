@@ -38,6 +38,10 @@ impl Refused {
 
 /// Reads JSON; its texts may be `limit` bytes in all.
 pub(super) fn json(text: &str, limit: usize) -> Result<Value, Refused> {
+    crane_core::json::parse_with(text, |text| build_json(text, limit))
+}
+
+fn build_json(text: &str, limit: usize) -> Result<Value, Refused> {
     let state = State::new(limit);
     let mut deserializer = serde_json::Deserializer::from_str(text);
     let value = Build::new(&state)
@@ -93,17 +97,31 @@ pub(super) fn yaml(text: &str, limit: usize) -> Result<Value, Refused> {
         let mut detail = explain(error);
         if detail.contains("while parsing") && position.is_some_and(|at| is_unquoted(text, at)) {
             detail.push_str("; put values with ${...} in quotes: \"${input.price} * 2\"");
+        } else if position.is_some_and(|at| is_unquoted_cron(text, at)) {
+            detail = "YAML cannot read this cron pattern; put it in quotes: cron: \"*/5 * * * *\""
+                .to_owned();
         }
         Refused { position, detail }
     })
 }
 
-/// Whether an expression in the line of `position` is not in quotes.
-fn is_unquoted(text: &str, position: Position) -> bool {
+/// The line of a position.
+fn line_at(text: &str, position: Position) -> &str {
     let index = usize::try_from(position.line)
         .unwrap_or(0)
         .saturating_sub(1);
-    let line = text.lines().nth(index).unwrap_or_default();
+    text.lines().nth(index).unwrap_or_default()
+}
+
+/// Whether the line of `position` has a cron pattern that begins with a character of YAML's own.
+fn is_unquoted_cron(text: &str, position: Position) -> bool {
+    let value = line_at(text, position).split_once("cron: ");
+    value.is_some_and(|(_, value)| value.trim_start().starts_with(['*', '@']))
+}
+
+/// Whether an expression in the line of `position` is not in quotes.
+fn is_unquoted(text: &str, position: Position) -> bool {
+    let line = line_at(text, position);
     line.match_indices("${").any(|(start, _)| {
         let before = &line[..start];
         ['"', '\'']
@@ -138,7 +156,7 @@ fn explain(error: &Error) -> String {
         }
         Error::DuplicateMappingKey { key: Some(key), .. } => twice(key),
         Error::UnknownAnchor { .. } => {
-            "the alias (*name) has no anchor (&name) before it; mend its name".to_owned()
+            "the alias (*name) has no anchor (&name) before it; mend its name, or if it is a string, put it in quotes".to_owned()
         }
         Error::AliasReplayLimitExceeded { .. } => {
             format!("aliases (*name) expand to more than {REPEATED_NODES} nodes; repeat less")

@@ -121,6 +121,7 @@ pub(crate) fn authority(setting: &'static str, file: &Path) -> Result<(), Error>
 
 fn read(setting: &'static str, file: &Path) -> Result<Vec<u8>, Error> {
     std::fs::read(file)
+        .and_then(crane_core::text::to_utf8)
         .map_err(|error| Error::new(setting, file, format!("cannot be read: {error}")))
 }
 

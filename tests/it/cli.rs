@@ -9,6 +9,7 @@ mod advice;
 mod agents;
 mod broken;
 mod doors;
+mod files;
 mod hints;
 mod interruptions;
 mod keys;

@@ -18,6 +18,8 @@ mod rounds;
 mod starting;
 mod streams;
 mod submits;
+mod surrogates;
+mod webhooks;
 
 use serde_json::{Value, json};
 

@@ -45,6 +45,7 @@ use resolver::Resolver;
 use response::Bounds;
 use secrets::Carried;
 
+pub use content::MediaType;
 pub use guard::{Allowed, AllowedError};
 pub use proxy::{Proxy, ProxyError};
 pub use secrets::{Recipient, Recipients};

@@ -56,7 +56,7 @@ impl Tls {
         name: &str,
     ) -> Result<Self, Error> {
         let chain = certificates(certificate)?;
-        let key_of = PrivateKeyDer::from_pem_file(key);
+        let key_of = pem_of(key).and_then(|pem| PrivateKeyDer::from_pem_slice(&pem));
         let key = key_of.map_err(|source| wrong(key, "private key", source))?;
         let mut roots = RootCertStore::empty();
         for certificate in certificates(authority)? {
@@ -97,8 +97,9 @@ impl Tls {
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let found = CertificateDer::pem_file_iter(file);
-    match found.and_then(|certificates| certificates.collect::<Result<Vec<_>, _>>()) {
+    match pem_of(file)
+        .and_then(|pem| CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>())
+    {
         Ok(found) if found.is_empty() => Err(Error::Unusable(format!(
             "{} holds no certificate",
             file.display()
@@ -106,6 +107,11 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
         Ok(found) => Ok(found),
         Err(source) => Err(wrong(file, "certificate", source)),
     }
+}
+
+fn pem_of(file: &Path) -> Result<Vec<u8>, rustls::pki_types::pem::Error> {
+    let pem = std::fs::read(file).and_then(crane_core::text::to_utf8);
+    pem.map_err(rustls::pki_types::pem::Error::Io)
 }
 
 fn wrong(file: &Path, what: &'static str, source: rustls::pki_types::pem::Error) -> Error {

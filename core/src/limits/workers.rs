@@ -84,6 +84,8 @@ pub const MCP_GRACE: Duration = Duration::from_secs(1);
 pub const MCP_RESUMES: usize = 2;
 /// A longer line of an MCP server is not collected for repair, but passed on in pieces.
 pub const MCP_REPAIRED_BYTES: usize = 64 << 20;
+/// Largest response or event of an MCP server at a URL, in bytes; the same as in `rmcp`.
+pub const MCP_MESSAGE_BYTES: usize = 16 << 20;
 /// Calls of one MCP server that run at once.
 pub const MCP_CALLS: usize = 64;
 /// Tools of one MCP server, and entries of a list that Crane's own MCP server reads.

@@ -78,7 +78,7 @@ fn shown(message: &Message) -> Value {
 /// The arguments that a model has written; none at all count as an empty object.
 pub(crate) fn arguments(written: &str) -> Result<Value, String> {
     let written = Some(written.trim()).filter(|text| !text.is_empty());
-    serde_json::from_str::<Map<String, Value>>(written.unwrap_or("{}"))
+    crate::json::parse::<Map<String, Value>>(written.unwrap_or("{}"))
         .map(Value::Object)
         .map_err(|error| {
             format!(

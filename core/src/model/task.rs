@@ -99,8 +99,8 @@ impl ModelTask {
         }
         // Models put fences and sentences around it.
         let inner = || text.get(text.find(['{', '['])?..=text.rfind(['}', ']'])?);
-        serde_json::from_str(text)
-            .or_else(|error| inner().map_or(Err(error), serde_json::from_str))
+        crate::json::parse(text)
+            .or_else(|error| inner().map_or(Err(error), crate::json::parse))
             .map_err(|error| format!("the answer is not valid JSON: {error}"))
     }
 }

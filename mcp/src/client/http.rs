@@ -1,5 +1,7 @@
 //! The transport to a server at a URL.
 
+mod exchange;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -89,10 +91,14 @@ impl StreamableHttpClient for TolerantClient {
             _ => None,
         };
         let has_session = session.is_some();
-        let mut response = self
-            .0
-            .post_message(uri, message, session, token, headers)
-            .await?;
+        let mut response = if token.is_none() && exchange::is_about_tools(&message) {
+            let request = self.0.post(&*uri).headers(headers.into_iter().collect());
+            exchange::send(request.json(&message), session.as_deref()).await?
+        } else {
+            self.0
+                .post_message(uri, message, session, token, headers)
+                .await?
+        };
         if let StreamableHttpPostResponse::Json(JsonRpcMessage::Error(refusal), _) = &mut response {
             if has_session && refusal.error.message.starts_with(SESSION_REFUSED) {
                 return Err(StreamableHttpError::SessionExpired);

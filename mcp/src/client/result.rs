@@ -49,7 +49,7 @@ pub(super) fn output(result: &Value) -> Result<Value, ToolError> {
     }
     let mut output = Map::new();
     // Servers repeat structured content for old clients; a model would be paid to read it twice.
-    if json.is_none() || serde_json::from_str::<Value>(&text).ok().as_ref() != json {
+    if json.is_none() || crane_core::json::parse::<Value>(&text).ok().as_ref() != json {
         output.insert("text".to_owned(), text.into());
     }
     output.extend(json.map(|json| ("json".to_owned(), json.clone())));

@@ -21,8 +21,8 @@ use super::config::{self, McpTransport};
 use super::connection::McpConnection;
 use super::http;
 use super::process::{Launcher, ServerProcess};
-use super::repair::RepairedOutput;
 use super::upstream::UpstreamState;
+use crate::lines::RepairedLines;
 
 pub(super) struct ServerSupervisor {
     pub(super) catalog: Arc<ServerCatalog>,
@@ -131,7 +131,7 @@ impl ServerSupervisor {
                     )
                 })?;
                 acquired.process = Some(process);
-                match McpConnection::open((RepairedOutput::new(output), input), probes, secrets)
+                match McpConnection::open((RepairedLines::new(output), input), probes, secrets)
                     .await
                 {
                     Ok(connection) => connection,

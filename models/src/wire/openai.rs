@@ -226,7 +226,7 @@ fn begins_another(call: &Value, piece: &Value) -> bool {
     let has_arguments =
         function["arguments"].is_object() || !string(&function["arguments"]).trim().is_empty();
     let is_repeat = call["id"] == id && call["name"] == function["name"] && !has_arguments;
-    !is_repeat && serde_json::from_str::<Extra>(string(&call["arguments"])).is_ok()
+    !is_repeat && crane_core::json::parse::<Extra>(string(&call["arguments"])).is_ok()
 }
 
 pub(super) fn parts(draft: &Draft) -> Vec<Part> {

@@ -8,7 +8,10 @@
 //! Nothing is refused here. Text that does not fit its field stays a string, and the run refuses it by the
 //! schema.
 
+use std::collections::HashMap;
+
 use crane_core::event::WaitKind;
+use crane_core::number;
 use serde_json::{Map, Value, json};
 
 /// The name of the only field, where the data is not an object.
@@ -95,11 +98,9 @@ impl<'s> Field<'s> {
         }
     }
 
-    pub(super) fn control(&self) -> Control<'s> {
-        if let Some(Value::Array(choices)) = self.stated("enum") {
-            return Control::Choice(choices);
-        }
-        let kind = match self.stated("type") {
+    /// The type that the schema asks for, apart from null.
+    fn kind(&self) -> Option<&'s str> {
+        match self.stated("type") {
             Some(Value::Array(kinds)) => {
                 let mut kinds = kinds.iter().filter_map(Value::as_str);
                 kinds.find(|kind| *kind != "null")
@@ -107,8 +108,14 @@ impl<'s> Field<'s> {
             Some(kind) => kind.as_str(),
             None if self.schema.is_none() => Some("string"),
             None => None,
-        };
-        match kind {
+        }
+    }
+
+    pub(super) fn control(&self) -> Control<'s> {
+        if let Some(Value::Array(choices)) = self.stated("enum") {
+            return Control::Choice(choices);
+        }
+        match self.kind() {
             Some("string") => match self.words("format") {
                 Some("email") => Control::Line("email"),
                 Some("date") => Control::Line("date"),
@@ -137,7 +144,7 @@ impl<'s> Field<'s> {
             let is_text = matches!(control, Control::Line(_) | Control::Lines);
             return (is_text && self.is_required).then(|| json!(text));
         }
-        let json = || serde_json::from_str(text.trim()).ok();
+        let json = || number::read_exact(text.trim()).ok();
         let value = match control {
             Control::Line(_) | Control::Lines => None,
             Control::Number { .. } => json().filter(Value::is_number),
@@ -148,6 +155,35 @@ impl<'s> Field<'s> {
             Control::Json => json(),
         };
         Some(value.unwrap_or_else(|| json!(text)))
+    }
+
+    /// The JSON for all that was sent under its name. A repeated name is a list. So is a single one if the schema
+    /// asks for a list, except on a page, whose field for a list takes JSON.
+    fn of_sent(&self, sent: Vec<Value>, is_page: bool) -> Option<Value> {
+        let is_list = self.kind() == Some("array");
+        match sent.as_slice() {
+            [Value::String(text)] => match self.value(text)? {
+                value if is_page || !is_list || value.is_array() || value.is_null() => {
+                    return Some(value);
+                }
+                _ => {}
+            },
+            [_] if !is_list => return Some(one_or_list(sent)),
+            _ => {}
+        }
+        let item = Self {
+            schema: self
+                .stated("items")
+                .filter(|items| items.get("type").or(items.get("enum")).is_some()),
+            is_required: true,
+            ..*self
+        };
+        let items = sent.into_iter().map(|sent| {
+            sent.as_str()
+                .and_then(|text| item.value(text))
+                .unwrap_or(sent)
+        });
+        Some(items.collect())
     }
 }
 
@@ -169,43 +205,77 @@ fn yes_or_no(text: &str) -> Option<bool> {
 }
 
 /// What is answered with a form.
-pub(super) fn data(kind: WaitKind, schema: Option<&Value>, given: &Fields) -> Value {
-    let given = given.iter().filter(|(name, _)| !name.starts_with(OWN));
-    let given = given.map(|(name, text)| (name.as_str(), text.as_str()));
+pub(super) fn data(
+    kind: WaitKind,
+    schema: Option<&Value>,
+    given: &Fields,
+    files: Vec<(String, Value)>,
+) -> Value {
+    let is_page = given.iter().any(|(name, _)| name.starts_with(OWN));
+    let texts = given.iter().filter(|(name, _)| !name.starts_with(OWN));
+    let mut sent = by_name(
+        texts
+            .map(|(name, text)| (name.clone(), json!(text)))
+            .chain(files),
+    );
     if kind == WaitKind::Approval {
-        let mut data = Map::new();
-        for (name, text) in given {
-            let value = match name {
-                "approved" => yes_or_no(text).map(Value::Bool),
-                "comment" if text.trim().is_empty() => continue,
-                _ => None,
-            };
-            let value = value.unwrap_or_else(|| json!(text.replace("\r\n", "\n")));
-            data.insert(name.to_owned(), value);
-        }
-        return Value::Object(data);
+        return sent
+            .into_iter()
+            .filter_map(|(name, sent)| of_approval(name, sent))
+            .collect();
     }
     let fields = fields(schema);
-    if let [only] = fields.as_slice()
-        && only.name == ONLY
-        && schema.and_then(properties).is_none()
+    let has_properties = schema.and_then(properties).is_some();
+    if let ([only], [(name, values)]) = (fields.as_slice(), sent.as_mut_slice())
+        && !has_properties
+        && name == ONLY
     {
-        let all: Vec<(&str, &str)> = given.collect();
-        return match all.as_slice() {
-            [(ONLY, text)] => only.value(text).unwrap_or_else(|| json!({})),
-            // The form of another program.
-            all => all
-                .iter()
-                .map(|(name, text)| (*name, json!(text)))
-                .collect(),
-        };
+        return only
+            .of_sent(std::mem::take(values), is_page)
+            .unwrap_or_else(|| json!({}));
     }
-    let data = given.filter_map(|(name, text)| {
-        let field = fields.iter().find(|field| field.name == name);
-        let value = field.map_or_else(|| Some(json!(text)), |field| field.value(text));
-        Some((name.to_owned(), value?))
+    let data = sent.into_iter().filter_map(|(name, sent)| {
+        let value = match fields
+            .iter()
+            .find(|field| has_properties && field.name == name)
+        {
+            Some(field) => field.of_sent(sent, is_page)?,
+            None => one_or_list(sent),
+        };
+        Some((name, value))
     });
-    Value::Object(data.collect())
+    data.collect()
+}
+
+/// The values of each name, in the order in which the names first occur.
+fn by_name(sent: impl Iterator<Item = (String, Value)>) -> Vec<(String, Vec<Value>)> {
+    let mut places = HashMap::new();
+    let mut all: Vec<(String, Vec<Value>)> = Vec::new();
+    for (name, value) in sent {
+        let place = *places.entry(name).or_insert_with_key(|name| {
+            all.push((name.clone(), Vec::new()));
+            all.len() - 1
+        });
+        all[place].1.push(value);
+    }
+    all
+}
+
+fn one_or_list(sent: Vec<Value>) -> Value {
+    <[Value; 1]>::try_from(sent).map_or_else(Value::Array, |[only]| only)
+}
+
+/// A member of the answer to an approval; `None` for an empty comment.
+fn of_approval(name: String, sent: Vec<Value>) -> Option<(String, Value)> {
+    let value = match (name.as_str(), one_or_list(sent)) {
+        ("comment", Value::String(text)) if text.trim().is_empty() => return None,
+        ("approved", Value::String(text)) => {
+            yes_or_no(&text).map_or_else(|| json!(text), Value::Bool)
+        }
+        (_, Value::String(text)) => json!(text.replace("\r\n", "\n")),
+        (_, other) => other,
+    };
+    Some((name, value))
 }
 
 /// What is answered with plain text.
@@ -225,6 +295,10 @@ pub(super) fn text(kind: WaitKind, schema: Option<&Value>, text: &str) -> Value 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn data(kind: WaitKind, schema: Option<&Value>, given: &Fields) -> Value {
+        super::data(kind, schema, given, Vec::new())
+    }
 
     fn given(fields: &[(&str, &str)]) -> Vec<(String, String)> {
         let owned = |(name, text): &(&str, &str)| ((*name).to_owned(), (*text).to_owned());
@@ -291,6 +365,29 @@ mod tests {
         assert_eq!(
             data(WaitKind::Signal, None, &other),
             json!({ "a": "1", "b": "" })
+        );
+    }
+
+    #[test]
+    fn a_list_has_the_items_that_the_schema_asks_for() {
+        let numbers = json!({ "type": "array", "items": { "type": "integer" } });
+        let schema = json!({ "properties": { "n": numbers, "to": { "type": "array" } } });
+        let sent =
+            |schema, fields: &[(&str, &str)]| data(WaitKind::Signal, Some(schema), &given(fields));
+        let repeated = [("n", "1"), ("to", "7"), ("n", "2"), ("x", "a"), ("x", "")];
+        let wanted = json!({ "n": [1, 2], "to": ["7"], "x": ["a", ""] });
+        assert_eq!(sent(&schema, &repeated), wanted);
+        assert_eq!(sent(&schema, &[("n", "[1]")]), json!({ "n": [1] }));
+        assert_eq!(
+            sent(&numbers, &[("answer", "1"), ("answer", "2")]),
+            json!([1, 2])
+        );
+        let page = [("crane-wait", "a#1"), ("to", "a, b")];
+        assert_eq!(sent(&schema, &page), json!({ "to": "a, b" }));
+        let both = given(&[("approved", "no"), ("approved", "yes")]);
+        assert_eq!(
+            data(WaitKind::Approval, None, &both),
+            json!({ "approved": ["no", "yes"] })
         );
     }
 

@@ -338,7 +338,7 @@ async fn a_body_whose_length_nobody_said_is_bounded_too() {
 async fn what_is_not_one_strict_document_is_a_bad_request() {
     let bench = Bench::new().await;
     let deep = format!("{{\"input\":{}{}}}", "[".repeat(10_000), "]".repeat(10_000));
-    let json: [&[u8]; 14] = [
+    let json: [&[u8]; 13] = [
         b"",
         b" \n",
         b"{",
@@ -348,7 +348,6 @@ async fn what_is_not_one_strict_document_is_a_bad_request() {
         b"{'prompt':'x'}",
         b"{\"prompt\":\"x\",\"prompt\":\"y\"}",
         b"{\"prompt\":\"\xff\"}",
-        b"{\"prompt\":\"\\ud800\"}",
         b"{\"prompt\":\"a\nb\"}",
         b"{\"input\":{\"n\":1e999},\"prompt\":\"x\"}",
         b"{\"prompt\":NaN}",

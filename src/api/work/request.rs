@@ -81,7 +81,7 @@ pub(super) fn parse(body: Option<&Json>) -> Result<WorkRequest, ApiError> {
     let text = body.map_or("{}", Json::as_str);
     // Lists would do for objects otherwise.
     let parsed = match text.starts_with('{') {
-        true => serde_json::from_str(text).map_err(|error| error.to_string()),
+        true => crane_core::json::parse(text).map_err(|error| error.to_string()),
         false => Err("must be an object".to_owned()),
     };
     parsed.map_err(|problem| {

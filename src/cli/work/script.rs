@@ -173,7 +173,7 @@ impl Script {
 fn output_of(printed: &[u8]) -> Json {
     let printed = String::from_utf8_lossy(printed);
     // Text such as the hash 12e4567 has the grammar of a number, and no value.
-    serde_json::from_str::<serde_json::Value>(&printed)
+    crane_core::json::parse::<serde_json::Value>(&printed)
         .and_then(|_| serde_json::from_str(&printed))
         .unwrap_or_else(|_| Json::from_value(&printed.trim_end_matches(['\r', '\n']).into()))
 }

@@ -163,3 +163,13 @@ fn serves_another_crane_by_every_transport() {
     ));
     doubles(&format!("url = 'http://{}/mcp'", node.address));
 }
+
+#[test]
+fn reads_half_an_emoji_on_standard_input() {
+    let home = Home::new();
+    let params = r#"{"protocolVersion":"2025-06-18","capabilities":{},"clientInfo":{"name":"ok \ud83d","version":"1"}}"#;
+    let line = format!(r#"{{"jsonrpc":"2.0","id":1,"method":"initialize","params":{params}}}"#);
+    let mut command = assert_cmd::Command::from_std(home.command(["mcp"]));
+    command.write_stdin(line + "\n");
+    assert_has(&crate::program::end(command).stdout, "serverInfo");
+}

@@ -87,3 +87,51 @@ fn reports_an_error_that_has_no_id() {
     next_call(&server, "one").answer("400 Bad Request", &error.to_string());
     assert_has(&run.end().stderr, "error -32000: wrong key ***");
 }
+
+#[test]
+fn reads_half_an_emoji_in_json_and_in_events() {
+    let server = Server::start();
+    let home = home(&server);
+    for (status, before, behind) in [
+        ("200 OK", "", ""),
+        (
+            "200 OK\r\ncontent-type: text/event-stream",
+            "data: ",
+            "\n\n",
+        ),
+    ] {
+        let run = home.start("run plan.json");
+        let call = next_call(&server, "one");
+        let (id, result) = (
+            &call.json()["id"],
+            r#"{"content":[{"type":"text","text":"ok \ud83d"}]}"#,
+        );
+        call.answer(
+            status,
+            &format!(r#"{before}{{"jsonrpc":"2.0","id":{id},"result":{result}}}{behind}"#),
+        );
+        assert_has(&run.end().stdout, "ok \u{fffd}");
+    }
+}
+
+#[test]
+fn tells_a_refused_call_from_one_that_may_have_arrived() {
+    let server = Server::start();
+    let home = home(&server);
+    for (status, error, is_unknown) in [
+        (
+            "401 Unauthorized\r\nwww-authenticate: Bearer",
+            "refuses the credentials",
+            false,
+        ),
+        ("503 Service Unavailable", "status 503", false),
+        ("502 Bad Gateway", "status 502", true),
+        ("200 OK", "no valid response", true),
+    ] {
+        let run = home.start("run plan.json");
+        next_call(&server, "one").answer(status, "{}");
+        assert_has(&run.end().stderr, error);
+        let events = home.crane("runs events last -o json").stdout;
+        assert_eq!(events.contains("outcome_unknown"), is_unknown, "{events}");
+    }
+}

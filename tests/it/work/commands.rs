@@ -32,6 +32,7 @@ fn maps_streams_and_exit_codes_to_results() {
         ("printf '[\\n1\\n]\\n'", json!([1])),
         ("echo $NAMED-$OTHER-${CRANE_TASK_KEY#*/}", json!("yes--a/1")),
         ("sleep 1000 & echo 2", json!(2)),
+        (r#"printf %s '["ok \ud83d"]'"#, json!(["ok \u{fffd}"])),
         ("echo 12e4567", json!("12e4567")),
         (
             "test -e tried && exec echo 3; touch tried; exit 75",

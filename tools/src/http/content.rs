@@ -14,7 +14,7 @@ const DECLARATION_BYTES: usize = 1_024;
 
 /// The type that a Content-Type header names (RFC 9110 section 8.3).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct MediaType {
+pub struct MediaType {
     /// Type and subtype in lower case; empty without the header.
     essence: String,
     /// The parameter `charset`.
@@ -23,7 +23,7 @@ pub(super) struct MediaType {
 
 impl MediaType {
     /// Reads the value of the header.
-    pub(super) fn read(header: &str) -> Self {
+    pub fn read(header: &str) -> Self {
         let mut parts = header.split(';').map(str::trim);
         let essence = parts.next().unwrap_or_default().to_ascii_lowercase();
         let charset = parts
@@ -33,12 +33,35 @@ impl MediaType {
         Self { essence, charset }
     }
 
+    /// Type and subtype in lower case; empty without the header.
+    pub fn essence(&self) -> &str {
+        &self.essence
+    }
+
+    /// The parameter `charset`.
+    pub fn charset(&self) -> Option<&str> {
+        self.charset.as_deref()
+    }
+
+    /// A body of this type as a string, without a byte order mark; `None` when it is not text.
+    pub fn decode(&self, bytes: &[u8]) -> Option<String> {
+        text(self, bytes)
+    }
+
+    /// A body of this type as the tool returns it: `json`, `body`, or `body` with `encoding` and `type`.
+    pub fn content(&self, bytes: &[u8]) -> Map<String, Value> {
+        let mut content = Map::new();
+        add_to(&mut content, self, bytes);
+        content
+    }
+
     fn encoding(&self) -> &'static Encoding {
         let label = self.charset.as_deref().unwrap_or_default();
         Encoding::for_label(label.as_bytes()).unwrap_or(UTF_8)
     }
 
-    fn is_json(&self) -> bool {
+    /// Whether bodies of this type are JSON.
+    pub fn is_json(&self) -> bool {
         matches!(&*self.essence, "application/json" | "text/json")
             || self.essence.ends_with("+json")
     }
@@ -166,6 +189,8 @@ mod tests {
             .collect();
         reads("application/json", &utf_16, &wanted);
         reads("application/json", b"{oops", &json!({"body": "{oops"}));
+        let cut = json!({"json": ["ok \u{fffd}"]});
+        reads("application/json", br#"["ok \ud83d"]"#, &cut);
         reads("text/plain", b"{}", &json!({"body": "{}"}));
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use crane_actors::secrets::GivenSecret;
 use crane_actors::tool::CallContext;
 use crane_core::limits::HTTP_HEADERS;
 use crane_core::tool::ToolError;
@@ -68,7 +69,7 @@ impl Request {
     /// Reads the input; `context` gives the idempotency key and the trace.
     pub(super) fn read(input: Value, context: &CallContext) -> Result<Self, ToolError> {
         let input: Input = crate::input::read(input)?;
-        let mut headers = headers(&input.headers)?;
+        let mut headers = headers(&input.headers, &context.secrets)?;
         let body = match (input.json, input.body) {
             (Some(_), Some(_)) => {
                 return Err(ToolError::invalid_input(
@@ -180,7 +181,7 @@ fn url(text: &str, query: &Map<String, Value>) -> Result<Url, ToolError> {
     Ok(url)
 }
 
-fn headers(given: &Map<String, Value>) -> Result<HeaderMap, ToolError> {
+fn headers(given: &Map<String, Value>, secrets: &[GivenSecret]) -> Result<HeaderMap, ToolError> {
     if given.len() > HTTP_HEADERS {
         return Err(ToolError::invalid_input(format!(
             "too many headers: {}; the limit is {HTTP_HEADERS}",
@@ -197,9 +198,15 @@ fn headers(given: &Map<String, Value>) -> Result<HeaderMap, ToolError> {
             )));
         }
         // The message leaves out the value, which may be a secret.
-        let mut value = HeaderValue::from_str(&scalar("headers", name, value)?).map_err(|_| {
+        let text = scalar("headers", name, value)?;
+        let mut value = HeaderValue::from_str(&text).map_err(|_| {
+            let secrets = secrets.iter().filter(|secret| secret.is_in(&text));
+            let hints = secrets.map(|GivenSecret { name, .. }| {
+                format!("; check that secret \"{name}\" is one line of text")
+            });
             ToolError::invalid_input(format!(
-                "the value of header \"{name}\" contains invalid characters"
+                "the value of header \"{name}\" contains invalid characters{}",
+                String::from_iter(hints)
             ))
         })?;
         // Hidden in the logs of the HTTP client.

@@ -57,7 +57,7 @@ fn syntax() -> Vec<Case> {
         ("invalid UTF-8", b"{\"prompt\":\"\xff\xfe\"}"),
         ("an overlong encoding", b"{\"prompt\":\"\xc0\xaf\"}"),
         ("a surrogate in UTF-8", b"{\"prompt\":\"\xed\xa0\x80\"}"),
-        ("a lone surrogate", b"{\"prompt\":\"\\ud800\"}"),
+        ("half an escape", b"{\"prompt\":\"\\ud8\"}"),
         ("a control character", b"{\"prompt\":\"a\x01b\"}"),
         ("a NUL", b"{\"prompt\":\"x\"}\0"),
         ("UTF-16", b"\xff\xfe{\0}\0"),

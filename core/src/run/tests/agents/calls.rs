@@ -260,3 +260,15 @@ fn keeps_an_approval_when_entries_overlap() {
             .all(|event| !json!(event).to_string().contains("sesame"))
     );
 }
+
+#[test]
+fn calls_a_tool_with_half_an_emoji_in_its_arguments() {
+    let mut bench = Bench::started(&agent(json!({})));
+    let turn = bench.reply("a.1", "", &[(FIND.0, r#"{"id": "ok \ud83d"}"#)]);
+    assert_eq!(addresses(&turn), ["a.1.1"]);
+    let view = json!(crate::run::view::step_view(
+        &bench.run,
+        bench.index("a.1.1")
+    ));
+    assert_eq!(view["tool_input"], json!({"id": "ok \u{fffd}"}));
+}

@@ -112,3 +112,11 @@ fn wakes_for_the_shortest_pause_that_others_caused() {
     assert_eq!(timer(&turn), Some(bench.now.after(Duration::from_secs(3))));
     assert!(!asked(&bench.ring()).has_fallback);
 }
+
+#[test]
+fn takes_an_answer_with_half_an_emoji() {
+    let input = json!({"prompt": "which?", "schema": {"required": ["team"]}});
+    let mut bench = Bench::started(&json!({"steps": [{"id": "a", "tool": "llm", "input": input}]}));
+    bench.reply("a", r#"Here: {"team": "ok \ud83d"}"#, &[]);
+    assert_eq!(result(&bench), json!({"team": "ok \u{fffd}"}));
+}
