@@ -28,6 +28,7 @@ mod child;
 mod decide;
 mod early;
 mod ending;
+mod equality;
 mod evaluate;
 mod fold;
 mod follow;
@@ -200,7 +201,7 @@ pub struct Run {
     outside: usize,
     /// Those of them that are recorded as waiting for a worker, or in the queue of their tool.
     queued: usize,
-    /// Whether a crash was counted against one of its steps: its starts are eager from then on.
+    /// Whether a crash was counted against one of its steps, or one was lost twice in a row: its starts are eager from then on.
     is_suspect: bool,
     /// Bytes of all events so far, as the run's limit counts them.
     bytes: usize,
@@ -389,43 +390,5 @@ impl Run {
             .enumerate()
             .filter(move |(_, state)| state.status == status)
             .map(|(position, state)| (StepIndex::from_position(position), state))
-    }
-}
-
-impl PartialEq for Run {
-    /// Equal when every durable fact about them is: plans are compared by their text, and what only
-    /// the live actor remembers (a slot given early, an attached plan) does not count.
-    fn eq(&self, other: &Self) -> bool {
-        let facts = |run: &Self| (run.id, run.phase, run.round, run.seq, run.failure);
-        let times = |run: &Self| (run.created_at, run.started_at, run.completed_at);
-        let counts = |run: &Self| (run.running, run.outside, run.bytes, run.promised);
-        let text = |run: &Self| run.plan.as_ref().map(|plan| plan.source.clone());
-        facts(self) == facts(other)
-            && times(self) == times(other)
-            && counts(self) == counts(other)
-            && self.accepted == other.accepted
-            && text(self) == text(other)
-            && self.open_claims == other.open_claims
-            && self.steps == other.steps
-            && self.result == other.result
-            && self.error == other.error
-            && self.ready == other.ready
-            && self.timers == other.timers
-            && self.deadlines == other.deadlines
-            && self.unsettled == other.unsettled
-            && self.asking == other.asking
-            && self.held == other.held
-            && self.memory == other.memory
-            && self.paused_at == other.paused_at
-            && self.children == other.children
-            && self.parent() == other.parent()
-            && self.undos == other.undos
-            && self.ledger == other.ledger
-            && self.agents == other.agents
-            && self.signals == other.signals
-            && self.payloads == other.payloads
-            && self.graph == other.graph
-            && self.parts == other.parts
-            && self.groups == other.groups
     }
 }

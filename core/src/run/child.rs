@@ -21,6 +21,7 @@ mod start;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use super::equality::equal_by;
 use super::undo::state::UndoneBy;
 use super::{Phase, Run, StepStatus};
 use crate::budget::Budget;
@@ -76,11 +77,8 @@ pub(super) struct Parent {
     slice: OnceLock<Option<Arc<SliceInput>>>,
 }
 
-impl PartialEq for Children {
-    fn eq(&self, other: &Self) -> bool {
-        self.all == other.all && self.open == other.open
-    }
-}
+equal_by!(Children, folded: [all, open], ignored: [due, check_at]);
+equal_by!(Parent, folded: [order], ignored: [slice]);
 
 impl Children {
     /// Whether any is not known to have ended.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
+use super::equality::equal_by;
 use crate::expr::items;
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
@@ -66,23 +67,11 @@ pub(super) struct Group {
     pub(super) error: OnceLock<Option<Json>>,
 }
 
-impl PartialEq for Group {
-    /// Equal when every durable fact is; what somebody has asked for does not count.
-    fn eq(&self, other: &Self) -> bool {
-        let facts = |group: &Self| {
-            let Self {
-                open,
-                failed,
-                cause,
-                is_stopped,
-                turns_before,
-                ..
-            } = group;
-            (*open, *failed, *cause, *is_stopped, *turns_before)
-        };
-        facts(self) == facts(other) && self.items == other.items && self.held == other.held
-    }
-}
+equal_by!(
+    Group,
+    folded: [open, failed, cause, is_stopped, turns_before, items, held],
+    ignored: [task, output, error],
+);
 
 /// The items of a list, each found without a look at those before it.
 #[derive(Clone, Debug)]
@@ -96,11 +85,7 @@ pub(super) struct Items {
     pub(super) digests: OnceLock<Arc<BTreeSet<u64>>>,
 }
 
-impl PartialEq for Items {
-    fn eq(&self, other: &Self) -> bool {
-        self.count == other.count
-    }
-}
+equal_by!(Items, folded: [count, size], ignored: [places, digests]);
 
 impl Items {
     /// The items of a JSON array, which may be stored apart.

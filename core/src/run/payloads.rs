@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use super::equality::equal_by;
 use super::fold::EVENT_BYTES;
 use super::{Input, Run};
 use crate::event::{Event, Record};
@@ -39,12 +40,7 @@ pub(super) struct Payloads {
     is_loading: bool,
 }
 
-impl PartialEq for Payloads {
-    /// What is in memory does not count.
-    fn eq(&self, other: &Self) -> bool {
-        self.named == other.named && self.bytes == other.bytes
-    }
-}
+equal_by!(Payloads, folded: [named, bytes], ignored: [cached, reads, is_loading]);
 
 /// The references that the decision in progress has read. Behind a lock, since a decision only borrows its run.
 #[derive(Debug, Default)]

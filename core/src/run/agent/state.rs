@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::super::Run;
+use super::super::equality::equal_by;
 use crate::budget::Amounts;
 use crate::event::{Purpose, Reservation, Settlement};
 use crate::ids::StepIndex;
@@ -25,11 +26,7 @@ pub(crate) struct Agents {
     pub(crate) recalled: BTreeMap<StepIndex, Result<Arc<[Message]>, ToolError>>,
 }
 
-impl PartialEq for Agents {
-    fn eq(&self, other: &Self) -> bool {
-        self.calls == other.calls && self.approved == other.approved
-    }
-}
+equal_by!(Agents, folded: [calls, approved], ignored: [recalled]);
 
 /// A step that has called a model.
 #[derive(Clone, Debug, Default, PartialEq)]
