@@ -51,6 +51,7 @@ fn summary(number: u32, status: RunStatus) -> Summary {
         completed_at: status.is_ended().then_some(Timestamp(created_at.0 + 5)),
         wake_at: None,
         waits: Box::default(),
+        is_certain: true,
     }
 }
 

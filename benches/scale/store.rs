@@ -125,6 +125,7 @@ fn append(fence: Fence, run: RunId, seq: u64, input: &Json) -> Append {
             completed_at: ends.then_some(at),
             wake_at: None,
             waits: Box::default(),
+            is_certain: true,
         },
         labels: None,
         payloads: Vec::new(),

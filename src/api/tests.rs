@@ -19,6 +19,7 @@ mod spread;
 mod starting;
 mod submitting;
 mod tools;
+mod unknown_outcomes;
 mod views;
 mod waits;
 mod watching;

@@ -7,6 +7,7 @@
 //!   all:    chunks of slot numbers in list order   each chunk counts its runs by status
 //!   labels: the same kind of chunks, per label     (key, value) -> runs that carry it
 //!   waits:  the same for runs that ask somebody    kinds of open waits -> runs
+//!   doubts: the same for runs that may have a call with an unknown outcome
 //! ```
 //!
 //! A list skips whole chunks by their counts, so that totals are exact and a page deep inside a
@@ -27,7 +28,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use crane_core::event::Labels;
 use crane_core::run::OpenWaits;
-use crane_core::{RunId, RunStatus};
+use crane_core::{RunId, RunStatus, Seq};
 use hashbrown::HashTable;
 
 use crate::history::Place;
@@ -57,6 +58,7 @@ pub struct Catalog {
     all: Order,
     labels: LabelIndex,
     waits: WaitIndex,
+    in_doubt: Order,
 }
 
 impl Default for Catalog {
@@ -68,6 +70,7 @@ impl Default for Catalog {
             all: Order::default(),
             labels: LabelIndex::default(),
             waits: WaitIndex::default(),
+            in_doubt: Order::default(),
         }
     }
 }
@@ -128,6 +131,19 @@ impl Catalog {
         self.put(run, summary, labels, Some(place));
     }
 
+    /// Ends the doubt about those of these runs whose last event is still the given one.
+    pub fn mark_certain(&mut self, runs: &[(RunId, Seq)]) {
+        for (run, seq) in runs {
+            if let Some(slot) = self.find(*run)
+                && !self.slots.row(slot).is_certain
+                && self.summary(slot).seq == *seq
+            {
+                self.in_doubt.remove(&self.slots, slot);
+                self.slots.row_mut(slot).is_certain = true;
+            }
+        }
+    }
+
     /// What is known of a run.
     pub fn get(&self, run: RunId) -> Option<Entry> {
         let slot = self.find(run)?;
@@ -154,7 +170,7 @@ impl Catalog {
         };
         let slot = found.remove().0;
         self.unlink(slot);
-        self.waits.remove(&self.slots, slot);
+        self.unindex(slot);
         self.labels.drop_set(self.slots.row(slot).labels);
         self.slots.free(slot);
         true
@@ -192,7 +208,7 @@ impl Catalog {
     pub fn memory(&self) -> usize {
         let ids: usize = self.ids.iter().map(HashTable::allocation_size).sum();
         let orders = self.all.memory() + self.labels.memory() + self.waits.memory();
-        ids + self.slots.memory() + orders
+        ids + self.slots.memory() + orders + self.in_doubt.memory()
     }
 
     fn find(&self, run: RunId) -> Option<SlotId> {
@@ -230,9 +246,9 @@ impl Catalog {
         if moves {
             self.unlink(slot);
         }
-        self.waits.remove(&self.slots, slot);
+        self.unindex(slot);
         self.slots.row_mut(slot).update(summary);
-        self.waits.insert(&self.slots, slot, &summary.waits);
+        self.index(slot, summary);
         if moves {
             self.link(slot);
         } else if before != summary.status {
@@ -256,7 +272,23 @@ impl Catalog {
         self.ids[part(hash)]
             .insert_unique(hash, slot, |slot| hasher.hash_one(slots.row(*slot).run));
         self.link(slot);
+        self.index(slot, summary);
+    }
+
+    /// Adds a slot, whose row is up to date, to the indexes that depend on its summary.
+    fn index(&mut self, slot: SlotId, summary: &Summary) {
         self.waits.insert(&self.slots, slot, &summary.waits);
+        if !summary.is_certain {
+            self.in_doubt.insert(&self.slots, slot);
+        }
+    }
+
+    /// Takes a slot out of these indexes, before its row changes.
+    fn unindex(&mut self, slot: SlotId) {
+        self.waits.remove(&self.slots, slot);
+        if !self.slots.row(slot).is_certain {
+            self.in_doubt.remove(&self.slots, slot);
+        }
     }
 
     /// Adds a slot to the order of all runs and to those of its labels.

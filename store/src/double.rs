@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
-use crane_core::{Json, RunId, RunStatus, ShardId};
+use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 
@@ -83,6 +83,10 @@ impl<D: Double> RunStore for D {
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         Double::list(self, filter, page)
+    }
+
+    fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
+        self.inner().mark_certain(runs)
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {

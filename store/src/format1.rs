@@ -109,6 +109,7 @@ impl From<StoredSummary> for Summary {
             completed_at: stored.completed_at.map(Timestamp),
             wake_at: stored.wake_at.map(Timestamp),
             waits: Box::default(),
+            is_certain: false,
         }
     }
 }

@@ -59,7 +59,8 @@ use crane_core::run::{OpenWaits, Rest};
 use crane_core::{Epoch, Json, Record, Round, Run, RunId, RunStatus, Seq, ShardId, Timestamp};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize, Serializer};
 
 pub use error::Error;
 pub use rows::{Receipt, Row, RowQuery, RowWrite, Table};
@@ -79,7 +80,7 @@ pub struct Fence {
 
 /// What can be known of a run without decoding its events. It is stored as it stands here: new fields
 /// go to the end, with `#[serde(default)]`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Summary {
     /// Its last durable event.
     pub seq: Seq,
@@ -93,10 +94,35 @@ pub struct Summary {
     pub completed_at: Option<Timestamp>,
     /// When its earliest timer is due, while it waits.
     pub wake_at: Option<Timestamp>,
-    /// Its open waits that somebody can end, as [`Run::count_waits`] gives them. Nearly all runs have none,
-    /// and then nothing is written. It must always be written once another field follows.
-    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    /// Its open waits that somebody can end, as [`Run::count_waits`] gives them.
+    #[serde(default)]
     pub waits: Box<[OpenWaits]>,
+    /// Whether it is certain that no call of the run has an unknown outcome. Otherwise the run is *in doubt*, as are
+    /// all that an older version has written last.
+    #[serde(default)]
+    pub is_certain: bool,
+}
+
+impl Serialize for Summary {
+    /// Leaves out the fields at the end that have their default values.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let has_waits = self.is_certain || !self.waits.is_empty();
+        let count = 6 + usize::from(has_waits) + usize::from(self.is_certain);
+        let mut fields = serializer.serialize_struct("Summary", count)?;
+        fields.serialize_field("seq", &self.seq)?;
+        fields.serialize_field("status", &self.status)?;
+        fields.serialize_field("round", &self.round)?;
+        fields.serialize_field("created_at", &self.created_at)?;
+        fields.serialize_field("completed_at", &self.completed_at)?;
+        fields.serialize_field("wake_at", &self.wake_at)?;
+        if has_waits {
+            fields.serialize_field("waits", &self.waits)?;
+        }
+        if self.is_certain {
+            fields.serialize_field("is_certain", &self.is_certain)?;
+        }
+        fields.end()
+    }
 }
 
 impl Summary {
@@ -172,6 +198,7 @@ impl Append {
                 completed_at: run.completed_at,
                 wake_at: run.restore_at(),
                 waits: run.count_waits(),
+                is_certain: !run.may_have_unknown_calls(),
             },
             labels,
             events: codec::encode(records),
@@ -235,6 +262,8 @@ pub struct Filter {
     pub waits: Vec<WaitKind>,
     /// Only runs with this parent, or without one.
     pub lineage: Lineage,
+    /// Only runs that may have a call with an unknown outcome: see [`Summary::is_certain`].
+    pub in_doubt: bool,
 }
 
 /// A place in a list of runs: when a run was accepted, and its id.
@@ -304,6 +333,12 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
 
     /// Runs by filter and page, without reading any run's events.
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>>;
+
+    /// A hint: each of these runs had no call with an unknown outcome at this event. Unless it has changed since, it is
+    /// no longer [in doubt](Summary::is_certain). A store may forget that when it is closed.
+    fn mark_certain(&self, _runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Number of runs by status.
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>>;

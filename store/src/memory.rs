@@ -21,7 +21,7 @@ use std::thread;
 use crane_core::ids::SHARD_COUNT;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
-use crane_core::{Epoch, Json, RunId, RunStatus, ShardId};
+use crane_core::{Epoch, Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 use futures_util::{FutureExt, StreamExt, future, stream};
@@ -189,6 +189,11 @@ impl RunStore for MemoryStore {
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         future::ready(Ok(self.lock().catalog.list(&filter, page))).boxed()
+    }
+
+    fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
+        self.lock().catalog.mark_certain(&runs);
+        future::ready(Ok(())).boxed()
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {

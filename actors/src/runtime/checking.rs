@@ -3,12 +3,14 @@
 //! The record is the receipt of a write without rows. So any node can write it, and retention removes it with its
 //! run. A receipt never changes, so a correction or a withdrawal is a further one with the next number.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::Arc;
 
-use crane_core::run::{OutcomeCheck, Rejected};
+use crane_core::run::{OutcomeCheck, Rejected, Rest};
 use crane_core::{Json, Run, RunId, limits};
 use crane_store::{Receipt, RowWrite, Table, Write, commit};
+use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 
 use super::{ChangeError, ReadError, Runtime};
@@ -64,6 +66,44 @@ impl Runtime {
             run.outcome_checks.push(stored);
         }
         Ok(run)
+    }
+
+    /// Reads runs that the store has in doubt, and returns those that have an unchecked unknown outcome or cannot be
+    /// folded. The store learns which have no unknown outcome at all, so that they are not read again.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn with_unchecked_calls(
+        &self,
+        runs: Vec<RunId>,
+    ) -> Result<BTreeSet<RunId>, ReadError> {
+        let reads = stream::iter(runs).map(|id| async move {
+            // Runs in memory are read without a pause, and callers read thousands.
+            tokio::task::yield_now().await;
+            (id, Box::pin(self.load(id)).await)
+        });
+        let mut reads = pin!(reads.buffered(limits::PARALLEL_READS));
+        let (mut unchecked, mut certain) = (BTreeSet::new(), Vec::new());
+        while let Some((id, read)) = reads.next().await {
+            match read {
+                Ok(Some(run)) if run.unchecked_calls().next().is_some() => _ = unchecked.insert(id),
+                // A busy run is about to change, and an older node may not tell PostgreSQL of that at once.
+                Ok(Some(run))
+                    if run.unknown_calls().next().is_none() && run.rest() != Rest::Busy =>
+                {
+                    certain.push((id, run.seq));
+                }
+                Ok(_) => {}
+                Err(error) if error.is_damage() => _ = unchecked.insert(id),
+                Err(error) => return Err(error),
+            }
+        }
+        if !certain.is_empty()
+            && let Err(error) = self.services.store.mark_certain(certain).await
+        {
+            tracing::warn!(%error, "cannot record which runs have no unknown outcome");
+        }
+        Ok(unchecked)
     }
 
     /// Returns the check that is stored under `key` afterwards: another request may have been first.

@@ -73,6 +73,7 @@ mod tests {
                 completed_at: None,
                 wake_at: None,
                 waits: Box::default(),
+                is_certain: true,
             },
         }
     }

@@ -58,6 +58,11 @@ impl Run {
         steps.filter(|step| self.is_outcome_unknown(*step))
     }
 
+    /// False only if [`Self::unknown_calls`] has none. It looks at the steps only of a run that has ended.
+    pub fn may_have_unknown_calls(&self) -> bool {
+        self.had_unanswered && (!self.status().is_ended() || self.unknown_calls().next().is_some())
+    }
+
     /// The calls with an unknown outcome, unless a person has checked them.
     pub fn unchecked_calls(&self) -> impl Iterator<Item = StepIndex> {
         self.unknown_calls()

@@ -80,8 +80,13 @@ impl Router {
         let (mut page, mut selected) = (Page::new(0, limits::BULK_PAGE), Vec::new());
         loop {
             let listed = self.list_as_shown(filter.clone(), page).await?;
-            if listed.total > limits::BULK_RUNS {
-                let (total, limit) = (listed.total, limits::BULK_RUNS);
+            // Most runs in doubt may be those of an older version, and do not match.
+            let total = match filter.in_doubt {
+                true => selected.len(),
+                false => listed.total,
+            };
+            if total > limits::BULK_RUNS {
+                let limit = limits::BULK_RUNS;
                 return Err(refuse(format!(
                     "covers {total} runs, and the limit is {limit}; narrow it with since and until"
                 )));
@@ -90,7 +95,8 @@ impl Router {
                 return Ok(selected);
             };
             page.before = Some((last.outline.created_at, last.id));
-            let found = stream::iter(listed.runs).map(|run| async move {
+            let runs = self.candidates(&filter, listed.runs).await?;
+            let found = stream::iter(runs).map(|run| async move {
                 let matches = is_plain || self.surely_matches(run.id, &order.search).await?;
                 let entry = ((run.id, run.outline.seq), run.outline.status);
                 Ok::<_, RouteError>(matches.then_some(entry))

@@ -2,6 +2,8 @@
 //!
 //! Stores do not know what is in a run, so a search lists runs by the other filters and reads them, newest first. That
 //! needs no index, which every run would pay for. Its work is bounded, and it returns where it has stopped.
+//!
+//! Unknown outcomes must not be overlooked, so stores do list the runs that may have one, and a search reads all of these.
 
 use std::pin::pin;
 
@@ -17,7 +19,7 @@ use tokio::time::Instant;
 use super::{Router, run_of};
 use crate::error::{ErrorKind, RouteError};
 use crate::inspection::Inspection;
-use crate::protocol::{RenderedRun, Request, RunPage};
+use crate::protocol::{ListedRun, RenderedRun, Request, RunPage};
 use crate::render;
 use crate::reports::Reports;
 
@@ -130,6 +132,20 @@ impl Router {
         Ok((found, next))
     }
 
+    /// Those of the runs that were listed by `filter` which can match its search.
+    pub(super) async fn candidates(
+        &self,
+        filter: &Filter,
+        mut runs: Vec<ListedRun>,
+    ) -> Result<Vec<ListedRun>, RouteError> {
+        if filter.in_doubt {
+            let ids = runs.iter().map(|run| run.id).collect();
+            let unchecked = Box::pin(self.runtime.with_unchecked_calls(ids)).await?;
+            runs.retain(|run| unchecked.contains(&run.id));
+        }
+        Ok(runs)
+    }
+
     async fn scan(
         &self,
         filter: &Filter,
@@ -145,12 +161,12 @@ impl Router {
         loop {
             let listed = self.list_as_shown(filter.clone(), batch).await?;
             let is_last = listed.runs.len() < batch.limit;
-            let runs = stream::iter(listed.runs)
+            batch.before = (listed.runs.last()).map(|run| (run.outline.created_at, run.id));
+            let runs = stream::iter(self.candidates(filter, listed.runs).await?)
                 .map(|run| async move { (self.matching(run.id, search).await, run) });
             let mut runs = pin!(runs.buffered(limits::PARALLEL_READS));
             while let Some((summary, run)) = runs.next().await {
                 let id = run.id;
-                batch.before = Some((run.outline.created_at, id));
                 if summary?.is_some() {
                     found.total += 1;
                     if found.total > page.offset && found.runs.len() < page.limit {
@@ -158,11 +174,16 @@ impl Router {
                     }
                 }
                 read += 1;
-                let (most, next) = match found.runs.len() == page.limit {
+                let is_full = found.runs.len() == page.limit;
+                let (most, next) = match is_full {
                     true => (limits::COUNTED_RUNS, found.runs.last().map(|run| run.id)),
                     false => (limits::SEARCHED_RUNS, Some(id)),
                 };
-                if read >= most || Instant::now() >= until {
+                let stops = match filter.in_doubt {
+                    true => is_full && found.total >= limits::COUNTED_RUNS,
+                    false => read >= most || Instant::now() >= until,
+                };
+                if stops {
                     return Ok((found, next));
                 }
             }
@@ -215,8 +236,9 @@ fn has_unknown_outcomes(summary: &[u8]) -> bool {
         .is_ok_and(|summary| summary["unknown_outcome_count"].is_u64())
 }
 
-/// Limits a filter to the statuses that the search can find, since these have an index.
+/// Limits a filter to the runs that the search can find, as far as stores have an index for that.
 pub(super) fn narrowed(mut filter: Filter, search: &Search) -> Filter {
+    filter.in_doubt |= search.unknown_outcomes == Some(true);
     if filter.statuses.is_empty() {
         if search.paused == Some(true) {
             filter.statuses = vec![RunStatus::Waiting];

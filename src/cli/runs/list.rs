@@ -92,11 +92,24 @@ pub(super) struct Listing {
     pub(super) note: Option<String>,
 }
 
+impl Listing {
+    /// What is printed in place of a table without rows.
+    fn why_empty(&self) -> &'static str {
+        match (self.next, self.total) {
+            (Some(_), _) => {
+                "the search has stopped at its limit before it found a run for this page"
+            }
+            (None, 0) => "no runs found",
+            (None, _) => "no more runs",
+        }
+    }
+}
+
 pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
     let listed = match arguments.place.clone().find()? {
         Found::Data(data) => {
             let listed = local::list(&arguments, &data).await?;
-            if listed.total == 0 {
+            if listed.total == 0 && listed.next.is_none() {
                 data.note_no_node();
             }
             listed
@@ -104,8 +117,7 @@ pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
         Found::Server(server) => remote::list(&arguments, &server.client).await?,
     };
     match arguments.output {
-        Format::Table if listed.total == 0 => output::note("no runs found"),
-        Format::Table if listed.rows.is_empty() => output::note("no more runs"),
+        Format::Table if listed.rows.is_empty() => output::note(listed.why_empty()),
         Format::Table => {
             output::print(&show::list(&listed.rows))?;
             let (total, shown) = (listed.total, listed.rows.len());
@@ -132,4 +144,29 @@ pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
         ));
     }
     Ok(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stopped_search_does_not_claim_that_there_are_no_runs() {
+        let why = |total, next| {
+            let (rows, json, note) = (Vec::new(), Vec::new(), None);
+            Listing {
+                total,
+                rows,
+                json,
+                next,
+                note,
+            }
+            .why_empty()
+        };
+        assert_eq!(why(0, None), "no runs found");
+        assert_eq!(why(3, None), "no more runs");
+        for total in [0, 3] {
+            assert!(why(total, Some(RunId::from_bytes([7; 16]))).contains("stopped at its limit"));
+        }
+    }
 }

@@ -35,6 +35,10 @@ impl Catalog {
         let counts = waiting.iter().map(|order| order.count(mask));
         let all_waiting: usize = counts.sum();
         let (total, slots) = match rarest {
+            _ if filter.in_doubt => {
+                let labels = &labels[..];
+                self.select(&self.in_doubt, selection, Rest { labels, waits }, page)
+            }
             Some(order) if filter.waits.is_empty() || order.count(mask) < all_waiting => {
                 let labels = &labels[1..];
                 self.select(order, selection, Rest { labels, waits }, page)

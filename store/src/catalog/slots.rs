@@ -33,6 +33,7 @@ pub(super) struct Row {
     pub(super) status: RunStatus,
     pub(super) waits: WaitKinds,
     pub(super) is_child: bool,
+    pub(super) is_certain: bool,
 }
 
 const _: () = assert!(size_of::<Row>() == 64, "a row is one cache line");
@@ -56,6 +57,7 @@ impl Row {
             status: summary.status,
             waits: WaitKinds::default(),
             is_child: false,
+            is_certain: false,
         };
         row.update(summary);
         row
@@ -69,6 +71,7 @@ impl Row {
         self.round = summary.round.0;
         self.status = summary.status;
         self.waits = WaitKinds::of_waits(&summary.waits);
+        self.is_certain = summary.is_certain;
     }
 
     /// The summary of the run; its open waits are not in the row.
@@ -81,6 +84,7 @@ impl Row {
             completed_at: Some(self.completed_at).filter(|at| *at != NEVER),
             wake_at: Some(self.wake_at).filter(|at| *at != NEVER),
             waits,
+            is_certain: self.is_certain,
         }
     }
 

@@ -34,6 +34,7 @@ fn summary(created_at: i64, status: RunStatus) -> Summary {
         completed_at: status.is_ended().then_some(Timestamp(created_at + 5)),
         wake_at: (status == RunStatus::Waiting).then_some(Timestamp(created_at + 9)),
         waits: Box::default(),
+        is_certain: true,
     }
 }
 

@@ -279,6 +279,7 @@ fn summary(status: RunStatus) -> Summary {
             .then_some(Timestamp(1_700_000_000_500_000)),
         wake_at: (status == RunStatus::Waiting).then_some(Timestamp(-1)),
         waits: Box::default(),
+        is_certain: false,
     }
 }
 
@@ -343,7 +344,14 @@ fn summaries_labels_and_writes_have_the_bytes_they_always_had() {
         since: asking.created_at,
     }]);
     let asking = ("summary_asking".to_owned(), asking);
-    for (name, summary) in RunStatus::ALL.map(named).into_iter().chain([asking]) {
+    let mut certain = summary(RunStatus::Running);
+    certain.is_certain = true;
+    let certain = ("summary_certain".to_owned(), certain);
+    for (name, summary) in RunStatus::ALL
+        .map(named)
+        .into_iter()
+        .chain([asking, certain])
+    {
         check(
             missing,
             &name,

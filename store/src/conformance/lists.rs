@@ -168,6 +168,35 @@ pub async fn runs_are_found_by_what_they_wait_for(open: &Open) {
     check(&session, [&both, &two, &signal, &timer, &ended], found).await;
 }
 
+/// A reader ends the doubt about a run, but not about events that it has not seen.
+pub async fn a_doubt_ends_only_for_the_events_that_were_read(open: &Open) {
+    let session = Session::start(open).await;
+    let in_doubt = async || {
+        let filter = Filter {
+            in_doubt: true,
+            ..Filter::default()
+        };
+        let listing = session.store.list(filter, Page::new(0, 10)).await;
+        let runs = listing.expect("runs are listed").runs;
+        Vec::from_iter(runs.into_iter().map(|(run, _)| run))
+    };
+    let [mut read, mut changed, mut certain] = [3, 2, 1].map(SampleRun::plain);
+    (read.is_certain, changed.is_certain) = (false, false);
+    for sample in [&mut read, &mut changed, &mut certain] {
+        session.tell(sample.start()).await;
+    }
+    assert_eq!(in_doubt().await, [read.run, changed.run]);
+
+    let seen = vec![(read.run, read.seq()), (changed.run, changed.seq())];
+    session.tell(changed.step("1")).await;
+    let marked = session.store.mark_certain(seen).await;
+    marked.expect("runs are marked");
+    assert_eq!(in_doubt().await, [changed.run]);
+
+    session.tell(read.step("1")).await;
+    assert_eq!(in_doubt().await, [read.run, changed.run]);
+}
+
 /// The open waits of these runs together.
 fn all_waits<'a>(samples: impl IntoIterator<Item = &'a SampleRun>) -> Vec<OpenWaits> {
     let samples = samples.into_iter();
@@ -204,6 +233,7 @@ async fn grow(session: &Session, random: &mut Random, samples: &mut Vec<SampleRu
             (RunStatus::Failed | RunStatus::Cancelled, 0) => sample.reopen(),
             (RunStatus::Failed | RunStatus::Cancelled | RunStatus::Completed, _) => continue,
         };
+        sample.is_certain = random.below(2) == 0;
         session.tell(sample).await;
     }
 }
@@ -226,6 +256,10 @@ async fn compare(session: &Session, random: &mut Random, samples: &[SampleRun]) 
             filter.waits = kinds.collect();
         }
         let mut page = Page::new(random.below(samples.len() + 10), 1 + random.below(100));
+        if random.below(4) == 0 {
+            filter.in_doubt = true;
+            page.offset %= 10;
+        }
         let mut any = || place(&samples[random.below(samples.len())]);
         let (since, until, before) = (any(), any(), any());
         match random.below(4) {
@@ -273,6 +307,7 @@ fn naive(samples: &[SampleRun], filter: &Filter, page: Page) -> Listing {
         .filter(|sample| filter.statuses.is_empty() || filter.statuses.contains(&sample.status()))
         .filter(|sample| filter.labels.iter().all(|label| has(sample, label)))
         .filter(|sample| filter.waits.is_empty() || asks(sample, &filter.waits))
+        .filter(|sample| !filter.in_doubt || !sample.is_certain)
         .filter(|sample| filter.since.is_none_or(|since| place(sample).0 >= since))
         .filter(|sample| filter.until.is_none_or(|until| place(sample).0 < until))
         .collect();

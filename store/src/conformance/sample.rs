@@ -41,6 +41,7 @@ pub(super) struct SampleRun {
     completed_at: Option<Timestamp>,
     wake_at: Option<Timestamp>,
     waits: Box<[OpenWaits]>,
+    pub(super) is_certain: bool,
     records: Vec<Record>,
     /// By the place of the record that names them.
     payloads: BTreeMap<usize, Payload>,
@@ -62,6 +63,7 @@ impl SampleRun {
             completed_at: None,
             wake_at: None,
             waits: Box::default(),
+            is_certain: true,
             records: Vec::new(),
             payloads: BTreeMap::new(),
             told: 0,
@@ -239,6 +241,7 @@ impl SampleRun {
             completed_at: self.completed_at,
             wake_at: self.wake_at,
             waits: self.waits.clone(),
+            is_certain: self.is_certain,
         }
     }
 

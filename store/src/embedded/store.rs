@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use crane_core::ids::SHARD_COUNT;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
-use crane_core::{Json, RunId, RunStatus, ShardId};
+use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 use futures_util::stream;
@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use super::queue::{Job, Task, Waiter};
 use super::readers::{self, Request};
 use super::shared::Shared;
-use super::{backup, lock, read};
+use super::{backup, lock, read, write};
 use crate::{
     Ack, Backup, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary,
     Table, Unfinished, Write,
@@ -98,6 +98,11 @@ impl RunStore for EmbeddedStore {
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         let listing = read(&self.shared.catalog).list(&filter, page);
         Box::pin(std::future::ready(Ok(listing)))
+    }
+
+    fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
+        write(&self.shared.catalog).mark_certain(&runs);
+        Box::pin(std::future::ready(Ok(())))
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {

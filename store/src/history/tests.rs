@@ -29,6 +29,7 @@ fn finished(number: u8, round: u32, payload: usize) -> FinishedRun {
             completed_at: Some(Timestamp(seconds * 1_000_000)),
             wake_at: None,
             waits: Box::default(),
+            is_certain: true,
         },
         labels: if number.is_multiple_of(2) {
             labels

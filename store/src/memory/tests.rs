@@ -50,6 +50,7 @@ fn first(run: RunId, epoch: Epoch) -> Write {
             completed_at: None,
             wake_at: None,
             waits: Box::default(),
+            is_certain: true,
         },
         labels: None,
         payloads: Vec::new(),

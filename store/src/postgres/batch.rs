@@ -243,6 +243,7 @@ pub(crate) struct Columns<'a> {
     pub(crate) labels: Vec<Option<&'a str>>,
     pub(crate) wait_kinds: Vec<Option<i16>>,
     pub(crate) waits: Vec<Option<String>>,
+    pub(crate) certain: Vec<bool>,
     pub(crate) payloads: PayloadColumns<'a>,
 }
 
@@ -269,6 +270,7 @@ impl<'a> Columns<'a> {
             let (kinds, waits) = json_waits(&summary.waits).unzip();
             columns.wait_kinds.push(kinds);
             columns.waits.push(waits);
+            columns.certain.push(summary.is_certain);
             for append in &row.with_payloads {
                 columns.payloads.add_append(append);
             }

@@ -35,6 +35,10 @@ pub(crate) const MIGRATIONS: &[Migration] =
 /// Pause between two looks at the leases of the nodes of format 1.
 const LEASE_POLL: Duration = Duration::from_millis(250);
 
+/// Additions that older versions can ignore, each with the name of a relation that it creates. They have no version, so
+/// that an older node can still start.
+const ADDITIONS: &[(&str, &str)] = &[("runs_in_doubt", include_str!("migrations/doubts.sql"))];
+
 /// Key of the advisory lock: `crane` as a number.
 const LOCK: i64 = 0x0063_7261_6e65;
 
@@ -146,7 +150,23 @@ async fn apply(client: &Client, connector: &Connector, upto: usize) -> Result<()
             .await?;
         tracing::info!(place = %connector.place, name = step.name, "migrated the database");
     }
+    if upto >= MIGRATIONS.len() {
+        add_missing(client).await?;
+    }
     client.batch_execute("COMMIT").await?;
+    Ok(())
+}
+
+/// Applies the additions that the schema lacks.
+async fn add_missing(client: &Client) -> Result<(), Problem> {
+    for (relation, sql) in ADDITIONS {
+        let is_missing = client
+            .query_one("SELECT to_regclass($1) IS NULL", &[relation])
+            .await?;
+        if is_missing.try_get(0)? {
+            client.batch_execute(sql).await?;
+        }
+    }
     Ok(())
 }
 

@@ -16,7 +16,7 @@ use super::batch::json_labels;
 use super::connect::{Params, Purpose, within};
 use super::problem::Problem;
 use super::shared::Shared;
-use super::types::{Time, Uuid, from_text, status_number, status_of, to_text, unsigned};
+use super::types::{Time, Uuid, big, from_text, status_number, status_of, to_text, unsigned};
 use super::{rows, shards, sql};
 use crate::waits::WaitKinds;
 use crate::{
@@ -112,7 +112,7 @@ fn strange(run: RunId, error: &dyn std::fmt::Display) -> Error {
     }
 }
 
-/// The summary in columns `status, round, created_at, completed_at, wake_at, waits` from `first` on.
+/// The summary in columns `status, round, created_at, completed_at, wake_at, waits` from `first` on, and `is_certain`.
 fn summary_of(row: &tokio_postgres::Row, first: usize, seq: Seq) -> Result<Summary, Problem> {
     let number: i16 = row.try_get(first)?;
     let status = status_of(number).ok_or_else(|| Error::Corrupt {
@@ -143,6 +143,7 @@ fn summary_of(row: &tokio_postgres::Row, first: usize, seq: Seq) -> Result<Summa
         completed_at: time(3)?,
         wake_at: time(4)?,
         waits: waits.unwrap_or_default(),
+        is_certain: row.try_get("is_certain")?,
     })
 }
 
@@ -217,10 +218,10 @@ pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result
 /// Whether more than statuses and labels decides which runs are listed.
 fn is_special(filter: &Filter, page: Page) -> bool {
     let within = filter.since.is_some() || filter.until.is_some() || page.before.is_some();
-    within || !filter.waits.is_empty()
+    within || !filter.waits.is_empty() || filter.in_doubt
 }
 
-/// As [`list`], where not all times are asked for, or what follows a place, or only runs that wait.
+/// As [`list`], where not all times are asked for, or what follows a place, or only runs that wait or are in doubt.
 async fn list_within(
     shared: &Shared,
     filter: &Filter,
@@ -244,15 +245,27 @@ async fn list_within(
     let mut params: Vec<&(dyn ToSql + Sync)> =
         vec![&offset, &limit, &statuses, &since, &until, &at, &run];
     let form = usize::from(filter.hides_children());
-    if !filter.waits.is_empty() {
+    if !filter.waits.is_empty() || filter.in_doubt {
         params.extend([&labels as &(dyn ToSql + Sync), &kinds]);
-        return query(shared, "list", sql::LIST_WAITS[form], &params).await;
+        let statements = match filter.in_doubt {
+            true => sql::LIST_IN_DOUBT,
+            false => sql::LIST_WAITS,
+        };
+        return query(shared, "list", statements[form], &params).await;
     }
     if filter.labels.is_empty() {
         return query(shared, "list", sql::LIST_WITHIN[form], &params).await;
     }
     params.push(&labels);
     query(shared, "list", sql::LIST_WITHIN_LABELS[form], &params).await
+}
+
+/// Keeps what a reader has found out: that these runs had no unknown outcome at these events.
+pub(crate) async fn mark_certain(shared: &Shared, runs: &[(RunId, Seq)]) -> Result<(), Error> {
+    let columns = runs.iter().map(|(run, seq)| (Uuid(*run), big(seq.0)));
+    let (runs, seqs): (Vec<_>, Vec<_>) = columns.unzip();
+    query(shared, "list", sql::MARK_CERTAIN, &[&runs, &seqs]).await?;
+    Ok(())
 }
 
 /// The open waits of all runs, by kind.

@@ -39,7 +39,7 @@ macro_rules! append {
 ///   only the owner of a shard appends to its runs, and it has seen the answers to all it sent, or
 ///   sends the same again, which the primary key of the journal stops.
 /// * The rows of `runs` change when a run is created, ends, changes its status, or waits for
-///   somebody else.
+///   somebody else; and with every batch while it is in doubt, so that [`MARK_CERTAIN`] sees that.
 ///
 /// Sets are asked by `IN` where it cannot become a join (in a list of columns, or behind `IS
 /// TRUE`): that is a hash table, while the planner, which does not know how many rows there are,
@@ -115,14 +115,15 @@ pub(crate) const ROWS: &str = "SELECT shard, key, value FROM table_rows \
 
 /// A run with all its events, a row for each row of the journal.
 pub(crate) const LOAD: &str = "SELECT r.status, r.round, r.created_at, r.completed_at, r.wake_at, \
-            r.waits::text, j.after, j.seq, j.events \
+            r.waits::text, j.after, j.seq, j.events, \
+            r.certain_seq IS NOT DISTINCT FROM r.seq AS is_certain \
      FROM runs r JOIN journal j ON j.run_id = r.run_id WHERE r.run_id = $1 ORDER BY j.after";
 
 macro_rules! summaries {
     ($($part:expr),+ $(,)?) => {
         concat!(
             "SELECT r.run_id, r.status, r.round, r.created_at, r.completed_at, r.wake_at, \
-                    r.waits::text, j.seq ",
+                    r.waits::text, j.seq, r.certain_seq IS NOT DISTINCT FROM r.seq AS is_certain ",
             $($part),+
         )
     };
@@ -169,7 +170,8 @@ macro_rules! list {
     ($condition:expr, $behind:expr, $uncounted:expr) => {
         concat!(
             "SELECT t.total, r.run_id, r.status, r.round, r.created_at, r.completed_at, \
-                    r.wake_at, r.waits::text, j.seq \
+                    r.wake_at, r.waits::text, j.seq, \
+                    r.certain_seq IS NOT DISTINCT FROM r.seq AS is_certain \
              FROM (SELECT count(*)",
             $uncounted,
             " AS total FROM runs WHERE ",
@@ -211,6 +213,18 @@ pub(crate) const LIST_WAITS: [&str; 2] = list!(
      AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb",
     " AND (created_at, run_id) < ($6, $7)"
 );
+
+/// The same for runs that are in doubt; an empty $9 admits all.
+pub(crate) const LIST_IN_DOUBT: [&str; 2] = list!(
+    "certain_seq IS DISTINCT FROM seq AND (cardinality($9::smallint[]) = 0 OR wait_kinds = ANY ($9)) \
+     AND status = ANY ($3) AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb",
+    " AND (created_at, run_id) < ($6, $7)"
+);
+
+/// Ends the doubt about runs ($1) whose rows have not changed behind an event ($2). It waits for no append.
+pub(crate) const MARK_CERTAIN: &str = "UPDATE runs SET certain_seq = seq WHERE run_id IN ( \
+     SELECT r.run_id FROM runs r JOIN unnest($1::uuid[], $2::bigint[]) x (run_id, seq) USING (run_id) \
+     WHERE r.seq <= x.seq FOR UPDATE OF r SKIP LOCKED)";
 
 /// Open waits by kind: how many, and since when the oldest.
 pub(crate) const WAITS: &str = "SELECT w.kind, sum(w.count)::bigint, min(w.since) \

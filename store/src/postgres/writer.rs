@@ -255,6 +255,7 @@ impl Writer {
                 &me,
                 &columns.wait_kinds,
                 &columns.waits,
+                &columns.certain,
             ];
             let answer = if columns.payloads.is_empty() {
                 self.query(statement.plain, params).await

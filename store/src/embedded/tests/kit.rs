@@ -73,6 +73,7 @@ impl ModelRun {
                 completed_at: None,
                 wake_at: None,
                 waits: Box::default(),
+                is_certain: true,
             },
             labels,
             events: Encoded::default(),

@@ -24,6 +24,7 @@ fn append(run: u8, after: u64, count: u32, bytes: usize) -> Job {
             completed_at: None,
             wake_at: None,
             waits: Box::default(),
+            is_certain: true,
         },
         labels: None,
         payloads: Vec::new(),

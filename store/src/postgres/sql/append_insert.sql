@@ -10,7 +10,7 @@ ended AS MATERIALIZED (
                      ORDER BY j.after DESC LIMIT 1), 0) AS stored,
            x.after = 0 OR r.status < 10
                OR x.run_id IN (SELECT e.run_id FROM ended e) AS is_there,
-           x.after > 0 AND (x.status >= 10
+           x.after > 0 AND (x.status >= 10 OR NOT x.is_certain OR r.certain_seq IS DISTINCT FROM r.seq
                OR (r.status, r.round, r.completed_at, r.wake_at, r.waits)
                   IS DISTINCT FROM (x.status, x.round, x.completed_at, x.wake_at, x.waits::jsonb)
               ) AS differs
@@ -24,15 +24,17 @@ ended AS MATERIALIZED (
     RETURNING run_id
 ), created AS (
     INSERT INTO runs (run_id, shard, status, round, seq, created_at, completed_at, wake_at, labels,
-                      wait_kinds, waits)
+                      wait_kinds, waits, certain_seq)
     SELECT l.run_id, l.shard, l.status, l.round, l.seq, l.created_at, l.completed_at, l.wake_at,
-           coalesce(l.labels, '{}')::jsonb, l.wait_kinds, l.waits::jsonb
+           coalesce(l.labels, '{}')::jsonb, l.wait_kinds, l.waits::jsonb,
+           CASE WHEN l.is_certain THEN l.seq END
     FROM looked l
     WHERE l.after = 0 AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
 ), changed AS (
     UPDATE runs r
     SET status = l.status, round = l.round, seq = l.seq, completed_at = l.completed_at,
-        wake_at = l.wake_at, wait_kinds = l.wait_kinds, waits = l.waits::jsonb, history = NULL
+        wake_at = l.wake_at, wait_kinds = l.wait_kinds, waits = l.waits::jsonb, history = NULL,
+        certain_seq = CASE WHEN l.is_certain THEN l.seq END
     FROM looked l
     WHERE l.differs AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
       AND r.run_id = l.run_id

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
-use crane_core::{Generation, Json, RunId, RunStatus, ShardId};
+use crane_core::{Generation, Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -51,6 +51,11 @@ impl RunStore for PostgresStore {
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { reads::list(&shared, &filter, page).await })
+    }
+
+    fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { reads::mark_certain(&shared, &runs).await })
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {

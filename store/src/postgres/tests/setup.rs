@@ -172,6 +172,24 @@ async fn an_older_schema_is_brought_forward_with_its_runs() {
 }
 
 #[tokio::test]
+async fn a_run_that_an_older_node_has_changed_is_in_doubt() {
+    let Some(database) = Database::shared() else {
+        return;
+    };
+    let store = database.open("a").await;
+    let fences = store.acquire(all_shards()).await.unwrap();
+    tell(&store, &mut Told::new(1, &fences)).await;
+    let filter = crate::Filter {
+        in_doubt: true,
+        ..crate::Filter::default()
+    };
+    let in_doubt = async || store.list(filter.clone(), crate::Page::new(0, 1)).await;
+    assert_eq!(in_doubt().await.unwrap().total, 0);
+    database.sql("UPDATE runs SET status = 11, seq = seq + 1");
+    assert_eq!(in_doubt().await.unwrap().total, 1);
+}
+
+#[tokio::test]
 async fn a_newer_or_foreign_schema_is_refused() {
     let Some(database) = Database::shared() else {
         return;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
-use crane_core::{Json, RunId, RunStatus, ShardId};
+use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
@@ -107,6 +107,10 @@ impl RunStore for ReplicatedStore {
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         Box::pin(async move { self.recent().await?.list(filter, page).await })
+    }
+
+    fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move { self.shared.local()?.mark_certain(runs).await })
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {
