@@ -263,7 +263,7 @@ def survives(desk):
             desk.check_backlog(victim, caught)
             start_again = desk.kill(victim)
         start_again()
-        # Three lost attempts in a row would fail a step as poisoned, so the desk gets time to recover.
+        # A step that is lost twice in a row restarts with a delay, so the desk gets time to recover.
         for ticket in wave if number else backlog + wave:
             desk.drafted_or_failed(ticket)
     for future in handled:

@@ -58,6 +58,7 @@ pub mod payloads;
 mod places;
 mod planning;
 mod plans;
+mod quarantine;
 mod queued;
 mod run;
 mod services;

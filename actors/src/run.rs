@@ -40,6 +40,7 @@ use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use tokio::sync::oneshot;
 
+use crate::background::background;
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
 use crate::queued::{Queued, Reply};
@@ -78,6 +79,8 @@ pub(crate) enum RunMsg {
     Interrupt,
     /// The lease is back: start what was put off.
     Leased,
+    /// Its time in the quarantine is over.
+    Released,
     /// The actor has stayed for a while though it could sleep.
     Lingered,
     /// Tell how the run stands, once that is durable.
@@ -101,6 +104,8 @@ pub(crate) struct RunArgs {
     pub(crate) inputs: VecDeque<Queued>,
     /// The caller that waits for the end since the submission.
     pub(crate) watcher: Option<oneshot::Sender<Run>>,
+    /// Resolves when its steps may start, if the run is in the quarantine.
+    pub(crate) release: Option<oneshot::Receiver<()>>,
 }
 
 /// A batch that is on its way to the disk.
@@ -158,6 +163,8 @@ pub(crate) struct RunState {
     ending: Ending,
     /// Set while starts are put off for want of a lease, and somebody waits for that.
     put_off: bool,
+    /// Set while the run is in the quarantine; dropping it gives up the run's place there.
+    quarantined: Option<oneshot::Sender<()>>,
     /// Whether the run has had tasks on the board in the life of this actor.
     has_tasks: bool,
     /// When a worker or a child run has last completed a step.
@@ -186,6 +193,18 @@ pub(crate) enum Ending {
 pub(crate) fn ending(left: Option<BoxedState>) -> Ending {
     left.and_then(|mut left| left.take::<Box<RunState>>().ok())
         .map_or_else(Ending::default, |state| state.ending)
+}
+
+/// Notifies the actor when its run leaves the quarantine, unless the result is dropped before.
+fn await_release(release: oneshot::Receiver<()>, actor: Mailbox<RunMsg>) -> oneshot::Sender<()> {
+    let (wanted, unwanted) = oneshot::channel();
+    background(async move {
+        tokio::select! {
+            _ = unwanted => {}
+            _ = release => actor.send(RunMsg::Released),
+        }
+    });
+    wanted
 }
 
 #[derive(Debug)]
@@ -237,8 +256,12 @@ impl Actor for RunActor {
         let depth = &args.services.metrics.kind(ActorKind::Run).depth;
         let board = &args.services.board;
         let has_tasks = board.is_used() && board.lock().tasks_of(args.run.id).next().is_some();
+        let me = Mailbox::new(myself, depth);
         Ok(Box::new(RunState {
-            me: Mailbox::new(myself, depth),
+            quarantined: args
+                .release
+                .map(|release| await_release(release, me.clone())),
+            me,
             audience: Audience::new(&args.services.progress, &args.services.texts, args.run.seq),
             tools,
             services: ActorGuard::new(args.services, ActorKind::Run),
@@ -301,6 +324,7 @@ impl Actor for RunActor {
             RunMsg::Lingered => state.is_lingering = false,
             RunMsg::Interrupt => state.interrupt(),
             RunMsg::Leased => state.leased(),
+            RunMsg::Released => state.released(),
             RunMsg::Describe(describer) => state.describers.push(describer),
             #[cfg(test)]
             RunMsg::Panic => panic!("asked to panic"),

@@ -27,6 +27,7 @@ use crate::places::Places;
 use crate::planner::cache::PromptCache;
 use crate::planner::{ModelPlanner, Planner};
 use crate::plans::PlanCache;
+use crate::quarantine::Quarantine;
 use crate::runs::{Hint, Runs};
 use crate::secrets::Secrets;
 use crate::sleeping::SleepingCalls;
@@ -77,6 +78,8 @@ pub(crate) struct Services {
     /// Whether at most one run was running when the last node on this store ended. A store that nodes
     /// share does not show that.
     pub(crate) ran_alone: AtomicBool,
+    /// Runs that were lost in several crashes in a row.
+    pub(crate) quarantine: Arc<Quarantine>,
     /// Runs of all shards and nodes, once they are connected.
     runs: RwLock<Option<Weak<dyn Runs>>>,
     /// Set when the node is going down.
@@ -102,6 +105,7 @@ impl Services {
                 options.clock.clone(),
             ),
             activity: Activity::new(options.store.clone(), options.clock.clone()),
+            quarantine: Quarantine::new(options.store.clone()),
             store: options.store,
             clock: options.clock,
             limits: options.limits,

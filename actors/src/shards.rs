@@ -11,6 +11,7 @@ use crate::error::LoadError;
 use crate::mailbox::Mailbox;
 use crate::places::Place;
 use crate::queued::Queued;
+use crate::shard::LoadedRun;
 use crate::submit::Submit;
 use crate::supervision::ShardCounts;
 
@@ -98,7 +99,7 @@ pub(crate) enum ShardMsg {
     /// Unfinished runs of the store, each with the epoch in which it was read.
     Restored(Vec<(Epoch, Unfinished)>),
     /// A run was read from the store.
-    Loaded(RunId, Epoch, Box<Result<Option<Run>, LoadError>>),
+    Loaded(RunId, Epoch, Box<Result<Option<LoadedRun>, LoadError>>),
     /// A slot is free.
     Slot(OwnedSemaphorePermit),
     /// Wake this run then; replaces an earlier time. By epoch and not by actor: one that has set the

@@ -12,6 +12,7 @@ mod answers;
 mod barrier;
 mod changes;
 mod counts;
+mod crash_loops;
 mod elsewhere;
 mod endpoints;
 mod following;

@@ -31,6 +31,7 @@ pub mod number;
 pub mod payload;
 pub mod placement;
 pub mod plan;
+pub mod quarantine;
 pub mod restart;
 pub mod retry;
 pub mod run;

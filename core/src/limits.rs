@@ -221,9 +221,20 @@ pub const REFUSED_PAUSE: Duration = Duration::from_secs(30);
 /// Shortest pause after an endpoint has asked for one.
 pub const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// A step is suspected when its node crashes within this time of the start of an attempt, and had crashed
-/// during the attempt before as well. Includes the time that the node takes to start again.
+/// How long the trial of a run lasts at most: a later crash is not blamed on it.
 pub const SUSPICIOUS_AGE: Duration = Duration::from_secs(30);
+/// How long a node runs without its suspected runs before it restarts the first of them.
+pub const QUARANTINE_QUIET: Duration = Duration::from_secs(5);
+/// The time after that within which it restarts all of them.
+pub const QUARANTINE_SPREAD: Duration = Duration::from_secs(13);
+/// The part of that time that passes before a run is restarted which the next crash may poison.
+pub const QUARANTINE_CONTROL: Duration = Duration::from_secs(10);
+/// How long a run on trial is the only one that was restarted, at least.
+pub const SHORTEST_TRIAL: Duration = Duration::from_secs(1);
+/// Losses of one step in a row after which each further one doubles the times of the quarantine.
+pub const QUARANTINE_LOSSES: u32 = 10;
+/// How often they are doubled at most.
+pub const QUARANTINE_DOUBLINGS: u32 = 5;
 
 /// Default timeout of a step.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(30);

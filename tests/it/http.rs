@@ -8,6 +8,7 @@
 )]
 
 mod answers;
+mod crash_loops;
 mod durable;
 mod endpoints;
 mod errors;

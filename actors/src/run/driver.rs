@@ -145,7 +145,7 @@ impl RunState {
     /// Whether steps may start. When it is for want of a lease that they may not, the run will hear
     /// when there is one again.
     fn may_start(&mut self) -> bool {
-        if self.term.is_closing() || !self.has_slot {
+        if self.term.is_closing() || !self.has_slot || self.quarantined.is_some() {
             return false;
         }
         if !self.term.is_put_off() {
@@ -165,6 +165,12 @@ impl RunState {
     pub(super) fn leased(&mut self) {
         self.put_off = false;
         // Brings a turn, in which all that may start does.
+        self.queue.push_back(Queued::silent(Input::TimerFired));
+    }
+
+    /// The run leaves the quarantine.
+    pub(super) fn released(&mut self) {
+        self.quarantined = None;
         self.queue.push_back(Queued::silent(Input::TimerFired));
     }
 
@@ -336,6 +342,7 @@ impl RunState {
     fn stop(&mut self) {
         self.stopping = true;
         self.planning = None;
+        self.quarantined = None;
         self.me.actor().stop(None);
     }
 

@@ -16,6 +16,7 @@ use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
 use crate::queued::{Queued, Reply};
 use crate::run::{RunActor, RunArgs, RunMsg};
+use crate::services::Services;
 use crate::shards::ShardMsg;
 use crate::workers::sweeper::Sweeper;
 
@@ -23,6 +24,24 @@ use crate::workers::sweeper::Sweeper;
 pub(super) struct Activation {
     args: Box<RunArgs>,
     hold: Hold,
+}
+
+/// A run as the store has it.
+#[derive(Debug)]
+pub(crate) struct LoadedRun {
+    pub(crate) run: Run,
+    /// Whether the crash that has ended its attempts is blamed on it.
+    pub(crate) was_on_trial: bool,
+}
+
+impl LoadedRun {
+    pub(super) async fn read(services: &Services, id: RunId) -> Result<Option<Self>, LoadError> {
+        let Some(run) = services.load(id).await? else {
+            return Ok(None);
+        };
+        let was_on_trial = services.quarantine.was_on_trial(&run).await?;
+        Ok(Some(Self { run, was_on_trial }))
+    }
 }
 
 impl ShardState {
@@ -43,6 +62,7 @@ impl ShardState {
             run,
             inputs,
             watcher,
+            release: None,
         });
         Activation { args, hold }
     }
@@ -116,11 +136,11 @@ impl ShardState {
         &mut self,
         id: RunId,
         epoch: Epoch,
-        result: Result<Option<Run>, LoadError>,
+        result: Result<Option<LoadedRun>, LoadError>,
     ) -> Option<Activation> {
         let mut hold = self.take_loading(id, epoch)?;
-        let run = match result {
-            Ok(Some(run)) => run,
+        let LoadedRun { run, was_on_trial } = match result {
+            Ok(Some(loaded)) => loaded,
             Ok(None) => {
                 tracing::debug!(run_id = %id, "the store has no such run");
                 self.leave(hold);
@@ -156,14 +176,21 @@ impl ShardState {
         // first turn, or attempts that this actor starts would be taken for lost ones.
         let place = inputs.len().min(limits::TURN_INPUTS - 2);
         // An actor that has failed here took its attempts with it; all others were lost with a node.
-        let alone = self.budgets.contains_key(&id) || self.services.ran_alone.load(Relaxed);
+        let has_failed = self.budgets.contains_key(&id);
+        let alone = has_failed || was_on_trial || self.services.ran_alone.load(Relaxed);
         inputs.insert(place, Queued::silent(Input::Recovered { alone }));
         if run.phase == Phase::Pending {
             let waited = self.services.clock.now().since(run.created_at);
             self.services.metrics.queue_wait.record(waited);
             inputs.insert(place + 1, Queued::silent(Input::Start));
         }
-        Some(self.activation(run, inputs, hold, None))
+        // Without a slot it starts nothing, and is loaded again.
+        let release = (run.suspect(alone, &self.services.limits))
+            .filter(|_| !has_failed && hold.permit.is_some())
+            .map(|suspect| (self.services.quarantine).admit(&run, suspect, hold.term().fence()));
+        let mut activation = self.activation(run, inputs, hold, None);
+        activation.args.release = release;
+        Some(activation)
     }
 
     /// What is held for a run that is being loaded in this epoch.

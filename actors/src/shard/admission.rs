@@ -7,7 +7,7 @@ use crane_core::run::{Input, Rest};
 use crane_core::{Epoch, Run, RunId};
 use crane_store::{Append, Error, Unfinished};
 
-use super::activation::Activation;
+use super::activation::{Activation, LoadedRun};
 use super::inherited::is_under_way;
 use super::queue::Rank;
 use super::{Hold, ShardState, Slot};
@@ -229,7 +229,7 @@ impl ShardState {
         let services = self.services.clone();
         let shard = self.me.clone();
         background(async move {
-            let result = Box::new(services.load(run).await);
+            let result = Box::new(LoadedRun::read(&services, run).await);
             shard.send(ShardMsg::Loaded(run, epoch, result));
         });
     }

@@ -91,7 +91,14 @@ async fn a_shard_may_be_opened_again_at_once_undisturbed_by_the_past() {
     // What may still be on its way from the old epoch.
     for message in [
         ShardMsg::Loaded(run, old.epoch, Box::new(Ok(None))),
-        ShardMsg::Loaded(run, old.epoch, Box::new(Ok(late))),
+        ShardMsg::Loaded(
+            run,
+            old.epoch,
+            Box::new(Ok(late.map(|run| crate::shard::LoadedRun {
+                run,
+                was_on_trial: false,
+            }))),
+        ),
         ShardMsg::Restart(run, old.epoch),
         ShardMsg::Poisoned(run, old.epoch, false),
     ] {

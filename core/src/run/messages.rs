@@ -120,7 +120,7 @@ pub enum Input {
     Retry(Box<RetryOptions>),
     /// The run was loaded from the store after its process or actor died.
     Recovered {
-        /// Whether nothing else was running there that could have caused it.
+        /// Whether nothing else was running there that could have caused it, or it was on [trial](crate::quarantine).
         alone: bool,
     },
     /// The supervisor gives the run up: its actor failed too often.

@@ -2,8 +2,7 @@
 //! running are counted.
 //!
 //! A step that crashes its process again and again poisons its run. Steps that only ran beside it are not
-//! to blame. So a lost attempt counts if nothing else was running, or if it was lost soon after its start
-//! and the attempt before it was lost as well.
+//! to blame. So a lost attempt counts only if its run was the one possible cause; [`crate::quarantine`] arranges that.
 //!
 //! ```text
 //!   Recovered ──> events:  attempts that were running are lost, at-most-once ones for good
@@ -14,9 +13,10 @@ use super::messages::{Decision, Effect};
 use super::report::{CRASHED, cancelled, is_poison, unknown};
 use super::{Phase, Run, StepState};
 use crate::event::{Event, FailureReason};
-use crate::ids::{PartIndex, StepIndex};
-use crate::limits::{Limits, SUSPICIOUS_AGE};
+use crate::ids::{Attempt, PartIndex, StepIndex};
+use crate::limits::Limits;
 use crate::plan::{Delivery, OnError, Step};
+use crate::quarantine::Suspect;
 use crate::time::Timestamp;
 
 /// The effects that are owed for a run that was loaded from the store: the plan it waits for, its
@@ -34,6 +34,48 @@ pub fn resume(run: &Run) -> Vec<Effect> {
 }
 
 impl Run {
+    /// Why a run that was just loaded must wait for its turn before it continues; `None` if it need not. Ask before
+    /// [`Input::Recovered`](super::Input::Recovered), with the same `alone`.
+    pub fn suspect(&self, alone: bool, limits: &Limits) -> Option<Suspect> {
+        let last_chance = limits.lost_attempts.saturating_sub(1).max(1);
+        let suspects = self.interrupted_calls().map(|(_, state)| {
+            let was_running = state.is_running_here();
+            let blamed = match (was_running, alone) {
+                (true, true) => state.lost_attempts + 1,
+                (true, false) => 0,
+                (false, _) => state.lost_attempts,
+            };
+            Suspect {
+                is_accused: blamed >= last_chance,
+                is_likely: was_running || blamed > 0,
+                attempted_at: state.attempted_at,
+                losses: blamed.max(state.losses + u32::from(was_running)),
+            }
+        });
+        let is_poisoned = alone
+            && (self.interrupted_calls())
+                .any(|(_, state)| state.is_running_here() && is_poison(state, limits));
+        let continues = self.phase == Phase::Running && !self.is_paused() && !is_poisoned;
+        let suspects = suspects.filter(|suspect| suspect.losses >= last_chance);
+        suspects.max().filter(|_| continues)
+    }
+
+    /// The attempts with which a run that was just loaded repeats its lost ones.
+    pub fn repeated_attempts(&self) -> impl Iterator<Item = (StepIndex, Attempt)> {
+        let calls = self.interrupted_calls();
+        calls.map(|(step, state)| (step, state.attempt.next()))
+    }
+
+    /// The calls of a run that was just loaded which a crash has ended, and which may be repeated.
+    fn interrupted_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
+        let running = self.running_calls();
+        let running = running.filter(|(_, state)| state.is_running_here());
+        let waiting = self.ready.iter();
+        let waiting = waiting.filter_map(|step| Some((*step, self.step(*step)?)));
+        let calls = running.chain(waiting.filter(|(_, state)| state.is_lost()));
+        calls.filter(|(step, _)| self.delivery(*step) == Delivery::AtLeastOnce)
+    }
+
     /// The question to the planner that an open run without a plan is waiting for.
     fn plan_owed(&self) -> Option<Effect> {
         if self.plan.is_some() {
@@ -76,14 +118,10 @@ impl Run {
     fn lose_running(&self, alone: bool, now: Timestamp, limits: &Limits, decision: &mut Decision) {
         let lost: Vec<(StepIndex, &Step, &StepState)> = self
             .running_calls()
-            .filter(|(_, state)| state.until.is_none() && state.queued.is_none())
+            .filter(|(_, state)| state.is_running_here())
             .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
             .collect();
         let once = |step: StepIndex| self.delivery(step) == Delivery::AtMostOnce;
-        let is_suspected = |state: &StepState| {
-            let age = now.since(state.attempted_at);
-            alone || (state.was_lost && age <= SUSPICIOUS_AGE)
-        };
         // Inside of a loop or group such a failure may be one that the plan allows for.
         let fails_run = |(step, definition, _): &(StepIndex, &Step, &StepState)| {
             let is_own = self.graph.part_of(*step) == PartIndex(0);
@@ -92,7 +130,7 @@ impl Run {
         let failing = self.phase == Phase::Failing || lost.iter().any(fails_run);
         let is_poisonous = |(step, _, state): &&(StepIndex, &Step, &StepState)| {
             let may_repeat = !once(*step) && !self.part_of(*step).is_stopped;
-            may_repeat && is_suspected(state) && is_poison(state, limits)
+            may_repeat && alone && is_poison(state, limits)
         };
         let poison = lost.iter().find(is_poisonous).filter(|_| !failing);
         if poison.is_none() {
@@ -100,8 +138,7 @@ impl Run {
             self.requeue(now, limits, decision);
         }
         for (step, _, state) in &lost {
-            let suspected = is_suspected(state);
-            decision.note(Event::StepAttemptLost { suspected }.of(*step, state.attempt));
+            decision.note(Event::StepAttemptLost { suspected: alone }.of(*step, state.attempt));
         }
         for (step, _, state) in &lost {
             if once(*step) {

@@ -77,6 +77,8 @@ pub struct StepState {
     pub failed_attempts: u32,
     /// Attempts lost to crashes that the step may have caused, in a row, over all rounds.
     pub lost_attempts: u32,
+    /// Attempts of this round that were lost in a row, whether or not the step was blamed.
+    pub losses: u32,
     /// Whether the attempt before the current one was lost to a crash.
     pub was_lost: bool,
     /// When its last attempt started.
@@ -161,6 +163,7 @@ impl StepState {
             _ => {
                 self.failed_attempts += 1;
                 self.lost_attempts = 0;
+                self.losses = 0;
                 self.refused_since = None;
             }
         }
@@ -192,6 +195,8 @@ impl StepState {
         self.turns += 1;
         self.is_counted = false;
         self.failed_attempts = 0;
+        self.lost_attempts = 0;
+        self.losses = 0;
         self.was_lost = false;
         self.is_unanswered = false;
         // The key was that of the call that has just been answered.
@@ -205,6 +210,7 @@ impl StepState {
     pub(super) fn lose(&mut self, suspected: bool) {
         self.status = StepStatus::Pending;
         self.lost_attempts = if suspected { self.lost_attempts + 1 } else { 0 };
+        self.losses += 1;
         self.was_lost = true;
         self.is_unanswered = true;
     }
@@ -303,6 +309,11 @@ impl StepState {
             | StepStatus::Skipped
             | StepStatus::Cancelled => false,
         }
+    }
+
+    /// Whether its call has begun on the run's node, and so ends with that node.
+    pub(super) fn is_running_here(&self) -> bool {
+        self.status == StepStatus::Running && self.until.is_none() && self.queued.is_none()
     }
 
     /// Whether its attempt was lost and the next has not started.

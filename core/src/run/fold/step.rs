@@ -39,7 +39,8 @@ impl Run {
                 self.enqueue(step, *kind)
             }
             Event::StepAttemptLost { suspected } => {
-                self.is_suspect |= *suspected;
+                self.is_suspect |=
+                    *suspected || self.step(step).is_some_and(|state| state.losses > 0);
                 self.change(step, |state| state.lose(*suspected));
                 self.release(step);
             }

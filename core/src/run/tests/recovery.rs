@@ -231,15 +231,47 @@ fn crashes_of_other_runs_do_not_poison_a_long_step() {
 }
 
 #[test]
-fn a_step_is_suspected_when_crashes_follow_its_start() {
-    let mut bench = Bench::started(&echoes(&[("a", &[])]));
-    // The first one may be a coincidence.
-    for lost in 0..3 {
-        bench.wait(Duration::from_secs(2));
+fn crashes_beside_other_runs_cost_neither_blame_nor_retries() {
+    let retry = json!({"retry": {"max_attempts": 2}});
+    let mut bench = Bench::started(&with(echoes(&[("a", &[])]), &[("a", retry)]));
+    for _ in 0..10 {
+        bench.wait(Duration::from_secs(4));
         bench.crash_with(false);
-        assert_eq!(bench.run.step(StepIndex(0)).unwrap().lost_attempts, lost);
     }
-    bench.wait(Duration::from_secs(2));
-    bench.crash_with(false);
-    assert_eq!(bench.error(), "a: lost 3 attempts to crashes");
+    let state = bench.run.step(StepIndex(0)).unwrap();
+    assert_eq!((state.losses, state.lost_attempts), (10, 0));
+    let turn = bench.fail("a", ErrorKind::Transient);
+    assert_eq!(names(&turn), ["step_attempt_failed"]);
+    assert_eq!(bench.run.step(StepIndex(0)).unwrap().losses, 0);
+}
+
+#[test]
+fn a_run_is_suspected_from_its_second_loss_in_a_row() {
+    let mut bench = Bench::started(&echoes(&[("a", &[])]));
+    let is_accused = |bench: &Bench, alone| {
+        let suspect = bench.run.suspect(alone, &bench.limits);
+        suspect.map(|suspect| suspect.is_accused)
+    };
+    assert_eq!(is_accused(&bench, true), None);
+    bench.crash();
+    assert_eq!(is_accused(&bench, false), Some(false));
+    assert_eq!(is_accused(&bench, true), Some(true));
+    bench.crash();
+    assert_eq!(is_accused(&bench, true), None, "it is poisoned instead");
+}
+
+#[test]
+fn the_replay_check_compares_exactly_what_is_folded() {
+    let run = Bench::started(&echoes(&[("a", &[])])).run;
+    let differs = |change: fn(&mut Run)| {
+        let mut other = run.clone();
+        change(&mut other);
+        other != run
+    };
+    assert!(differs(|run| run.queued += 1));
+    assert!(differs(|run| run.is_suspect = true));
+    assert!(differs(|run| run.had_unanswered = true));
+    assert!(differs(|run| run.reopened_at = Some(Timestamp(1))));
+    assert!(differs(|run| run.plan = None));
+    assert!(!differs(|run| run.slot = !run.slot));
 }
