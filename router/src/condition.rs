@@ -83,11 +83,12 @@ fn waiting_calls(tool: &ToolView) -> [(Option<WaitKind>, usize); 2] {
 
 /// Why the health check `storage` is degraded, if it is.
 pub fn storage_trouble(runtime: &Runtime) -> Option<String> {
-    runtime.refusing().map(|error| match error {
+    let refusal = runtime.refusing().map(|error| match error {
         crane_store::Error::DiskReserve { .. } => format!("new runs are refused: {error}"),
         // The text may name a host.
         _ => "new runs are refused: the store is not available; see the log".to_owned(),
-    })
+    });
+    refusal.or_else(|| runtime.store_warning().map(str::to_owned))
 }
 
 /// Why the health check `tools` is degraded, if it is. Hosts and errors are named only to trusted callers, who may

@@ -62,6 +62,8 @@ struct Checked {
     place: String,
     report: Report,
     medium: Medium,
+    /// What is not wrong yet, but may make the store lose data.
+    warnings: Vec<String>,
 }
 
 /// The kind of place that was read.
@@ -92,6 +94,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
             for finding in &checked.report.findings {
                 output::print(&line(finding))?;
             }
+            for warning in &checked.warnings {
+                output::note(&format!("warning: {warning}"));
+            }
             output::print(&checked.summary())?;
         }
     }
@@ -114,6 +119,7 @@ fn files(path: &Path) -> Result<Checked, Failure> {
         place: path.display().to_string(),
         report,
         medium: Medium::Files,
+        warnings: Vec::new(),
     })
 }
 
@@ -126,18 +132,27 @@ async fn tables(database: &PostgresConfig) -> Result<Checked, Failure> {
     options.ca.clone_from(&database.ca);
     // Only to read, which is safe on any server.
     options.allow_unsafe = true;
+    let warning = postgres::failover_warning(&options).await?;
     Ok(Checked {
         place,
         report: postgres::verify(options).await?,
         medium: Medium::Tables,
+        warnings: Vec::from_iter(warning.map(str::to_owned)),
     })
 }
 
 async fn api(client: &crane_client::Client) -> Result<Checked, Failure> {
+    let report = server::verify(client).await?;
+    let checks = client.health().await.map(|health| health.checks);
+    let storage = checks
+        .into_iter()
+        .flatten()
+        .find(|(name, _)| name == "storage");
     Ok(Checked {
         place: client.server().to_string(),
-        report: server::verify(client).await?,
+        report,
         medium: Medium::Api,
+        warnings: Vec::from_iter(storage.and_then(|(_, check)| check.detail)),
     })
 }
 
@@ -176,9 +191,10 @@ impl Checked {
                 counted(*payloads, "payload")
             ),
         };
-        let wrong = match findings.len() {
-            0 => "nothing is wrong".to_owned(),
-            count => counted(count, "finding"),
+        let wrong = match (findings.len(), self.warnings.len()) {
+            (0, 0) => "nothing is wrong".to_owned(),
+            (0, count) => format!("the data is sound, {}", counted(count, "warning")),
+            (count, _) => counted(count, "finding"),
         };
         let (place, runs) = (&self.place, counted(*runs, "run"));
         let events = counted(*events, "event");
@@ -201,6 +217,9 @@ impl Checked {
             "events": report.events,
             "findings": findings.collect::<Vec<_>>(),
         });
+        if !self.warnings.is_empty() {
+            view["warnings"] = json!(self.warnings);
+        }
         if !matches!(self.medium, Medium::Api) {
             view["frames"] = report.frames.into();
             view["records"] = report.records.into();

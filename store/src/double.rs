@@ -141,6 +141,10 @@ impl<D: Double> RunStore for D {
         self.inner().failed()
     }
 
+    fn warning(&self) -> Option<&'static str> {
+        self.inner().warning()
+    }
+
     fn refusing(&self) -> Option<Error> {
         self.inner().refusing()
     }

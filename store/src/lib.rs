@@ -393,6 +393,11 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
     /// Whether new runs are refused at the moment, and why.
     fn refusing(&self) -> Option<Error>;
 
+    /// Why the store may lose what it has acknowledged, if it may. The text names no host or path.
+    fn warning(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Sends a question the way of a write, up to its sync and back, and leaves no trace: `Ok` means
     /// that a write would have become durable. It is sent when this returns, whether or not the future is
     /// polled.

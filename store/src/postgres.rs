@@ -32,6 +32,7 @@
 mod batch;
 mod connect;
 mod describe;
+mod failover;
 mod format1;
 mod historian;
 mod merge;
@@ -65,6 +66,7 @@ use crane_core::limits;
 use crate::RunStore;
 pub use crate::embedded::Clock;
 use crate::{Error, Retention};
+pub use failover::failover_warning;
 pub use store::PostgresStore;
 pub use verify::{Finding, Report, verify};
 
@@ -77,9 +79,8 @@ pub const SHORTEST_LEASE: Duration = Duration::from_millis(200);
 #[derive(Clone)]
 pub struct Options {
     /// Where the database is: `postgres://user:password@host:port/database`, or libpq's
-    /// `key=value` form. Beside what tokio-postgres knows, a URL may have `sslmode=verify-full` and
-    /// `sslrootcert=FILE`. A certificate is always verified; `sslmode=disable` does without TLS,
-    /// which is also the default on this machine itself.
+    /// `key=value` form, both with libpq's options. A certificate is always verified;
+    /// `sslmode=disable` does without TLS, which is also tried first on this machine itself.
     pub url: String,
     /// Schema that holds everything; created when missing.
     pub schema: String,

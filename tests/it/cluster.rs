@@ -6,6 +6,7 @@
 )]
 
 mod agents;
+mod connections;
 mod console;
 mod damaged;
 mod format1;
@@ -17,6 +18,7 @@ mod operate;
 mod postgres;
 mod replicated;
 mod shared;
+mod standbys;
 mod text;
 mod tls;
 mod traces;

@@ -95,6 +95,11 @@ impl Runtime {
         self.services.store.refusing()
     }
 
+    /// Why the store may lose what it has acknowledged, if it may.
+    pub fn store_warning(&self) -> Option<&'static str> {
+        self.services.store.warning()
+    }
+
     /// The supervision tree as it is now.
     pub fn supervision(&self) -> Tree {
         let metrics = &self.services.metrics;

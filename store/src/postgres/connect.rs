@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
+use tokio_postgres::config::SslMode;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, Row, RowStream, Statement};
 
@@ -35,6 +37,8 @@ pub(crate) type Params<'a> = &'a [&'a (dyn ToSql + Sync)];
 /// Makes connections.
 pub(crate) struct Connector {
     config: Config,
+    /// The mode of a second attempt.
+    fallback: Option<SslMode>,
     tls: Tls,
     /// The store's own threads drive all connections.
     engine: Handle,
@@ -51,9 +55,15 @@ impl Connector {
     /// Reads the options; connects to nothing.
     pub(crate) fn new(options: &Options, engine: Handle) -> Result<Self, Error> {
         check(options)?;
-        let target = url::parse(&options.url)?;
+        let mut target = url::parse(&options.url)?;
         let mut config = target.config;
-        let tls = Tls::new(options.ca.as_deref().or(target.ca.as_deref()))?;
+        if let Some(path) = &target.passfile
+            && let Some(password) = url::passfile::password(path, &config)?
+        {
+            config.password(password);
+        }
+        target.tls.ca = options.ca.clone().or(target.tls.ca);
+        let tls = Tls::new(&target.tls)?;
         // A peer that is gone without a word is noticed within a lease.
         let retries = options.ttl.max(Duration::from_secs(1));
         if config.get_connect_timeout().is_none() {
@@ -70,6 +80,7 @@ impl Connector {
         let place = url::describe(&config).into();
         Ok(Self {
             config,
+            fallback: target.fallback,
             tls,
             engine,
             schema: options.schema.clone(),
@@ -90,7 +101,24 @@ impl Connector {
 
     /// A connection without settings or checks, outside Crane's schema.
     pub(crate) async fn connect_bare(&self) -> Result<Conn, Problem> {
-        let (config, tls) = (self.config.clone(), self.tls.clone());
+        let first = match self.connect_with(self.config.clone()).await {
+            Err(problem) if is_about_tls(&problem) => problem,
+            outcome => return outcome,
+        };
+        let Some(mode) = self.fallback else {
+            return Err(first);
+        };
+        let mut config = self.config.clone();
+        config.ssl_mode(mode);
+        let second = self.connect_with(config).await;
+        second.map_err(|second| match mode {
+            SslMode::Disable => second.and("with TLS", &first),
+            _ => first.and("with TLS", &second),
+        })
+    }
+
+    async fn connect_with(&self, config: Config) -> Result<Conn, Problem> {
+        let tls = self.tls.clone();
         // The socket belongs to the runtime in which it was made.
         let made = self.engine.spawn(async move {
             let (client, connection) = config.connect(tls).await?;
@@ -147,6 +175,19 @@ impl Connector {
             );
         }
         settings
+    }
+}
+
+/// Whether an attempt with TLS, or one without, may succeed where this one has failed.
+fn is_about_tls(problem: &Problem) -> bool {
+    match problem {
+        // pg_hba.conf has no line for this kind of connection.
+        Problem::Refused { code, .. } => {
+            **code == *SqlState::INVALID_AUTHORIZATION_SPECIFICATION.code()
+        }
+        // tokio-postgres does not export the kinds of its errors.
+        Problem::Lost(detail) => detail.starts_with("error performing TLS handshake"),
+        Problem::Busy { .. } | Problem::Other(_) => false,
     }
 }
 

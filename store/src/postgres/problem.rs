@@ -53,6 +53,17 @@ impl Problem {
         }
     }
 
+    /// This problem, with the words of another attempt if they differ.
+    pub(crate) fn and(mut self, attempt: &str, other: &Self) -> Self {
+        if let Self::Lost(detail) | Self::Busy { detail, .. } | Self::Refused { detail, .. } =
+            &mut self
+            && *detail != other.detail()
+        {
+            *detail = format!("{detail}; {attempt}: {}", other.detail()).into();
+        }
+        self
+    }
+
     /// As an error of the store, when it is not tried again.
     pub(crate) fn into_error(self, context: &str) -> Error {
         match self {

@@ -7,6 +7,7 @@ use backon::{BackoffBuilder, ExponentialBuilder};
 use crane_core::{Timestamp, limits};
 
 use super::connect::Connector;
+use super::failover::FailoverWatch;
 use super::historian::Jobs;
 use super::pool::Pool;
 use super::problem::Problem;
@@ -33,6 +34,7 @@ pub(crate) struct Shared {
     pub(crate) fenced: bool,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) outage: Outage,
+    pub(crate) failover: FailoverWatch,
 }
 
 impl Shared {

@@ -21,7 +21,7 @@ use super::problem::Problem;
 use super::queue::{Job, Queue, Task, Waiter};
 use super::shared::{Delays, Outage, Shared};
 use super::writer::Writer;
-use super::{Options, historian, lock, renewal, shards};
+use super::{Options, failover, historian, lock, renewal, shards};
 use crate::engine::Engine;
 use crate::leases::Lease;
 use crate::metrics::Metrics;
@@ -65,6 +65,7 @@ impl PostgresStore {
             fenced: options.is_fenced(),
             lifecycle: Default::default(),
             outage: Outage::default(),
+            failover: Default::default(),
         });
         let opened = Arc::clone(&shared);
         let made_ready = handle.spawn(async move { make_ready(&opened).await });
@@ -75,6 +76,7 @@ impl PostgresStore {
         let took = shared.now().since(begun);
         shared.metrics.recovery_seconds.record(took);
         tracing::info!(place = %shared.connector.place, ?took, "opened the store");
+        failover::look(&shared).await;
         let store = Self {
             queues: (0..limits::STORE_WRITERS).map(|_| Arc::default()).collect(),
             shared,
@@ -94,6 +96,14 @@ impl PostgresStore {
         }
         let historian = historian::run(Arc::clone(&self.shared));
         workers.push(supervised(engine, &self.shared, "the historian", historian));
+        // It holds nothing that has to be finished, so closing does not wait for it.
+        let watch = failover::watch(Arc::clone(&self.shared));
+        drop(supervised(
+            engine,
+            &self.shared,
+            "the watch of standbys",
+            watch,
+        ));
     }
 
     /// Runs work on the store's own threads, so that it does not depend on being polled.

@@ -1,15 +1,21 @@
 //! TLS for connections to the database: rustls, and certificates are always verified.
 
+mod certificate;
+mod identity;
+mod verifier;
+
+use std::fmt::Display;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_core::future::BoxFuture;
+use rustls::pki_types::ServerName;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::version::{TLS12, TLS13};
+use rustls::{CertificateError, ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::Socket;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
@@ -17,48 +23,103 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client;
 
 use crate::Error;
+use identity::Identity;
+use verifier::Verifier;
+
+/// The options of a connection string for TLS.
+pub(crate) struct TlsOptions {
+    /// Certificates to trust in place of the system's.
+    pub(crate) ca: Option<PathBuf>,
+    /// Lists of revoked certificates.
+    pub(crate) crl: Option<PathBuf>,
+    /// The client's certificate.
+    pub(crate) cert: Option<PathBuf>,
+    /// Its key, unless that is in the same file.
+    pub(crate) key: Option<PathBuf>,
+    /// Whether a certificate of `ca` must name the host. One of a public authority always must: anybody can get one.
+    pub(crate) checks_name: bool,
+    /// Whether the handshake names the host (SNI).
+    pub(crate) sends_name: bool,
+    pub(crate) allows_tls12: bool,
+    pub(crate) allows_tls13: bool,
+}
 
 /// Makes the TLS side of a connection.
 #[derive(Clone)]
 pub(crate) struct Tls(TlsConnector);
 
 impl Tls {
-    /// Trusts the certificates in `ca`, or the system's.
-    pub(crate) fn new(ca: Option<&Path>) -> Result<Self, Error> {
-        let roots = match ca {
-            Some(path) => from_file(path)?,
-            None => from_system(),
-        };
+    /// Reads the files that the options name.
+    pub(crate) fn new(options: &TlsOptions) -> Result<Self, Error> {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let mut config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| Error::Unsuitable(format!("TLS cannot be used: {error}").into()))?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let versions = [
+            options.allows_tls13.then_some(&TLS13),
+            options.allows_tls12.then_some(&TLS12),
+        ];
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&Vec::from_iter(versions.into_iter().flatten()))
+            .map_err(|error| Error::Unsuitable(format!("TLS cannot be used: {error}").into()))?;
+        let builder = match (&options.ca, &options.crl) {
+            (Some(ca), _) => {
+                let verifier = Verifier::new(ca, options, Arc::clone(&provider))?;
+                let builder = builder.dangerous();
+                builder.with_custom_certificate_verifier(Arc::new(verifier))
+            }
+            (None, None) => builder.with_root_certificates(from_system()),
+            (None, Some(_)) => {
+                let text = "sslcrl needs sslrootcert, the authority that has made the list";
+                return Err(Error::Unsuitable(text.into()));
+            }
+        };
+        let mut config = match &options.cert {
+            Some(cert) => {
+                let key = options.key.as_ref().unwrap_or(cert);
+                builder.with_client_cert_resolver(Arc::new(Identity::new(cert, key, provider)?))
+            }
+            None => builder.with_no_client_auth(),
+        };
+        config.enable_sni = options.sends_name;
         // Wanted by servers that are spoken to in TLS from the first byte.
         config.alpn_protocols = vec![b"postgresql".to_vec()];
         Ok(Self(TlsConnector::from(Arc::new(config))))
     }
 }
 
-fn from_file(path: &Path) -> Result<RootCertStore, Error> {
-    let unusable = |detail: String| {
-        let text = format!("cannot read certificates from {}: {detail}", path.display());
-        Error::Unsuitable(text.into())
+/// Everything of one kind in a PEM file; `what` is its plural.
+fn read_all<T: PemObject>(what: &str, path: &Path) -> Result<Vec<T>, Error> {
+    let all = T::pem_file_iter(path).and_then(|all| all.collect::<Result<Vec<T>, _>>());
+    match all.map_err(|error| unreadable(what, path, error))? {
+        all if all.is_empty() => Err(unreadable(what, path, format!("it contains no {what}"))),
+        all => Ok(all),
+    }
+}
+
+fn unreadable(what: &str, path: &Path, detail: impl Display) -> Error {
+    Error::Unsuitable(format!("cannot read {what} from {}: {detail}", path.display()).into())
+}
+
+/// Adds what to do to the error of a handshake.
+fn with_advice(error: io::Error) -> io::Error {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    let Some(rustls::Error::InvalidCertificate(cause)) = cause else {
+        return error;
     };
-    let mut roots = RootCertStore::empty();
-    let certificates =
-        CertificateDer::pem_file_iter(path).map_err(|error| unusable(error.to_string()))?;
-    for certificate in certificates {
-        let certificate = certificate.map_err(|error| unusable(error.to_string()))?;
-        roots
-            .add(certificate)
-            .map_err(|error| unusable(error.to_string()))?;
-    }
-    if roots.is_empty() {
-        return Err(unusable("it contains no certificates".into()));
-    }
-    Ok(roots)
+    let advice = match cause {
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            "connect by a name that the certificate has, or check only its authority with \
+             sslmode=verify-ca and sslrootcert=FILE"
+        }
+        CertificateError::Expired
+        | CertificateError::ExpiredContext { .. }
+        | CertificateError::NotValidYet
+        | CertificateError::NotValidYetContext { .. }
+        | CertificateError::Revoked => "renew the server's certificate, or correct the clock",
+        _ => {
+            "Crane always verifies the server's certificate, which must be of X.509 version 3: name \
+             the certificate of its authority with sslrootcert=FILE"
+        }
+    };
+    io::Error::new(error.kind(), format!("{error}; {advice}"))
 }
 
 /// What can be read of the system's certificates; without any of them every handshake fails, with
@@ -98,8 +159,8 @@ impl TlsConnect<Socket> for Handshake {
     fn connect(self, socket: Socket) -> Self::Future {
         Box::pin(async move {
             let name = ServerName::try_from(self.host).map_err(io::Error::other)?;
-            let stream = self.connector.connect(name, socket).await?;
-            Ok(Stream(Box::new(stream)))
+            let stream = self.connector.connect(name, socket).await;
+            Ok(Stream(Box::new(stream.map_err(with_advice)?)))
         })
     }
 }
@@ -108,9 +169,10 @@ impl TlsConnect<Socket> for Handshake {
 pub(crate) struct Stream(Box<client::TlsStream<Socket>>);
 
 impl TlsStream for Stream {
-    /// None: the certificate was verified, which is what binding the channel would make up for.
     fn channel_binding(&self) -> ChannelBinding {
-        ChannelBinding::none()
+        let chain = self.0.get_ref().1.peer_certificates();
+        let hash = chain.and_then(|chain| certificate::end_point_hash(chain.first()?));
+        hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
 }
 

@@ -18,6 +18,13 @@ pub(super) fn store_in(server: &Server, database: &str) -> String {
     format!("[store]\nurl = \"{url}\"\nallow_unsafe = true\n")
 }
 
+/// A single node on the database at `url`.
+pub(super) fn alone(home: &Home, url: &str) -> Serving {
+    let mut command = home.command(["serve", "--listen", "127.0.0.1:0"]);
+    command.env("CRANE__STORE__URL", url);
+    Serving::spawn(home, command)
+}
+
 /// Waits until no shard moves any more and all nodes know it: a run names the node that has it.
 #[allow(clippy::disallowed_methods, reason = "time is real here")]
 pub(super) fn rest(nodes: &[Node]) {

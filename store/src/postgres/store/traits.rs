@@ -140,6 +140,10 @@ impl RunStore for PostgresStore {
         Some(Error::Unavailable(detail))
     }
 
+    fn warning(&self) -> Option<&'static str> {
+        self.shared.failover.warning()
+    }
+
     fn probe(&self) -> BoxFuture<'static, Result<(), Error>> {
         let answers: Vec<_> = self
             .queues

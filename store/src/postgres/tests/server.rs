@@ -267,7 +267,8 @@ impl Server {
         String::from_utf8_lossy(&out).trim().to_owned()
     }
 
-    fn command(&self, program: &str) -> Command {
+    /// One of its programs, as its user.
+    pub(crate) fn command(&self, program: &str) -> Command {
         let mut command = Command::new(self.bin.join(program));
         command.current_dir("/");
         self.as_user(&mut command);
