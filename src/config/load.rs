@@ -7,6 +7,7 @@ use super::file::File;
 use super::origin::{Origin, Refused};
 use super::reader::{Layers, PREFIX, Reader};
 use super::secrets::Variables;
+use super::telemetry::Standard;
 use super::value::Value;
 use super::{Config, DEFAULT_FILE, Loaded, Purpose, Sources, host_name};
 use super::{certificates, cluster, proxy, relations, sections};
@@ -65,7 +66,9 @@ impl Config {
             .filter(|(name, _)| name.starts_with(PREFIX))
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect();
-        let (ambient, unusable_proxy) = proxy::read(&variables);
+        let (mut ambient, unusable_proxy) = proxy::read(&variables);
+        let standard = Standard::read(&variables);
+        ambient.extend(standard.settings);
         let mut reader = Reader::new(Layers {
             file,
             environment,
@@ -78,6 +81,9 @@ impl Config {
         });
         let (mut config, mut warnings) = sections::read(&mut reader, &variables);
         warnings.extend(unusable_proxy);
+        let unusable = standard.unusable.into_iter();
+        let unusable = unusable.filter(|(setting, _)| !reader.is_set(setting));
+        warnings.extend(unusable.map(|(_, warning)| warning));
         relations::check(&mut reader, &config);
         cluster::check(&mut reader, &mut config, host_name());
         if purpose != Purpose::Work {

@@ -62,7 +62,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
     let planner = super::planner::read(reader);
     let mcp = super::mcp::read(reader, &secrets);
     let workers = super::workers::read(reader);
-    let telemetry = super::telemetry::read(reader.section("telemetry"));
+    let telemetry = super::telemetry::read(reader);
     let log = log(reader.section("log"));
     let config = Config {
         node,

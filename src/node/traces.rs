@@ -17,11 +17,12 @@ pub(super) fn start(config: &Config) -> Option<Arc<Exporter>> {
             .map(|(name, (_, model))| (name, model.location()))
             .collect(),
     };
-    let started = Exporter::start(collector, source).inspect_err(|reason| {
-        tracing::error!(
-            reason,
-            "cannot send traces; are the system's CA certificates installed?"
-        );
-    });
+    let started = Exporter::start_with(collector, source, config.telemetry.export.clone())
+        .inspect_err(|reason| {
+            tracing::error!(
+                reason,
+                "cannot send traces; are the system's CA certificates installed?"
+            );
+        });
     started.ok().map(Arc::new)
 }

@@ -63,7 +63,8 @@ impl Home {
     pub(crate) fn command<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_crane"));
         for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("CRANE_") {
+            let text = name.to_string_lossy();
+            if text.starts_with("CRANE_") || text.starts_with("OTEL_") {
                 command.env_remove(name);
             }
         }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
 
+mod export;
 pub(crate) mod receiver;
 
 use crane_models::Wire;

@@ -2,13 +2,16 @@
 
 use std::error::Error;
 use std::net::IpAddr;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crane_core::limits;
-use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, Url};
 
+use crate::response::Outcome;
+
 const PATH: &str = "/v1/traces";
+const SHORTEST_KEY: usize = 6;
 
 /// Where spans are sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,14 +20,6 @@ pub struct Collector {
     pub url: Url,
     /// Headers of each request.
     pub headers: HeaderMap,
-}
-
-/// Why the collector has not taken a request.
-#[derive(Debug)]
-pub(crate) struct Undelivered {
-    pub(crate) reason: String,
-    /// The shortest pause before the request is repeated; `None` if it must not be.
-    pub(crate) retry_after: Option<Duration>,
 }
 
 impl Collector {
@@ -56,7 +51,7 @@ impl Collector {
         Some((name.trim().parse().ok()?, value))
     }
 
-    fn endpoint(&self) -> Url {
+    pub(crate) fn endpoint(&self) -> Url {
         let mut url = self.url.clone();
         let base = self.url.path().trim_end_matches('/').trim_end_matches(PATH);
         url.set_path(&format!("{base}{PATH}"));
@@ -88,31 +83,48 @@ impl Collector {
         builder.build().map_err(|error| cause(&error))
     }
 
-    pub(crate) async fn post(&self, client: &Client, body: Vec<u8>) -> Result<(), Undelivered> {
+    pub(crate) async fn post(&self, client: &Client, endpoint: &Url, body: Vec<u8>) -> Outcome {
         let request = client
-            .post(self.endpoint())
+            .post(endpoint.clone())
             .header(CONTENT_TYPE, "application/x-protobuf")
             .body(body);
-        let mut response = request.send().await.map_err(|error| Undelivered {
-            reason: cause(&error),
-            retry_after: Some(Duration::ZERO),
-        })?;
-        // The connection is used again only if the response was read.
-        while let Ok(Some(_)) = response.chunk().await {}
-        let status = response.status();
-        if status.is_success() {
-            return Ok(());
+        let mut response = match request.send().await {
+            Ok(response) => response,
+            Err(error) => {
+                return Outcome::Failed {
+                    reason: cause(&error),
+                    retry_after: Some(Duration::ZERO),
+                };
+            }
+        };
+        let mut body = Vec::new();
+        while body.len() < limits::COLLECTOR_RESPONSE_BYTES
+            && let Ok(Some(chunk)) = response.chunk().await
+        {
+            body.extend_from_slice(&chunk);
         }
-        let seconds = response
-            .headers()
-            .get(RETRY_AFTER)
-            .and_then(|value| value.to_str().ok()?.parse().ok());
-        // OTLP allows a repeat after these statuses only.
-        let may_pass = matches!(status.as_u16(), 429 | 502..=504);
-        Err(Undelivered {
-            reason: format!("HTTP {status}"),
-            retry_after: may_pass.then(|| Duration::from_secs(seconds.unwrap_or(0))),
-        })
+        #[allow(
+            clippy::disallowed_methods,
+            reason = "only for a collector that sends no Date"
+        )]
+        let now = SystemTime::now();
+        Outcome::of(response.status(), response.headers(), &body, now)
+    }
+
+    /// The beginning of a collector's message, without the keys that it may repeat.
+    pub(crate) fn for_log(&self, message: &str) -> String {
+        let values = self
+            .headers
+            .values()
+            .filter_map(|value| value.to_str().ok());
+        // The last word, as in `Bearer KEY`. A short one would mask ordinary words.
+        let keys = values.filter_map(|value| value.split_whitespace().next_back());
+        let keys = keys.filter(|key| key.len() >= SHORTEST_KEY);
+        let masked = keys.fold(message.to_owned(), |text, key| text.replace(key, "***"));
+        masked
+            .chars()
+            .take(limits::COLLECTOR_MESSAGE_CHARS)
+            .collect()
     }
 }
 

@@ -40,12 +40,22 @@ pub struct SpanSource {
 }
 
 impl SpanSource {
-    /// The request that exports these spans.
-    pub(crate) fn request(&self, spans: &[Span]) -> otlp::ExportTraceServiceRequest {
+    /// The request that exports these spans. `resource` adds attributes, or replaces any but the name of the service.
+    pub(crate) fn request(
+        &self,
+        spans: &[Span],
+        resource: &BTreeMap<String, String>,
+    ) -> otlp::ExportTraceServiceRequest {
+        let own = [
+            ("service.version", VERSION),
+            ("service.instance.id", &self.node),
+        ];
+        let given = resource.iter().map(|(key, value)| (&**key, &**value));
+        let all = own.into_iter().chain(given);
         let mut attributes = Attributes::default();
-        attributes.string("service.name", &self.service);
-        attributes.string("service.version", VERSION);
-        attributes.string("service.instance.id", &self.node);
+        for (key, value) in BTreeMap::from_iter(all.chain([("service.name", &*self.service)])) {
+            attributes.string(key, value);
+        }
         let scope_spans = vec![otlp::ScopeSpans {
             scope: Some(otlp::InstrumentationScope {
                 name: "crane".to_owned(),

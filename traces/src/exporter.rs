@@ -1,18 +1,31 @@
 //! The queue of spans, and the task that sends them in batches.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use crane_actors::spans::SpanSink;
 use crane_core::limits;
 use crane_core::trace::Span;
 use metrics::{Counter, counter, describe_counter};
 use prost::Message;
-use reqwest::Client;
+use reqwest::{Client, Url};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::collector::{Collector, Undelivered};
+use crate::collector::Collector;
 use crate::conventions::SpanSource;
+use crate::response::Outcome;
 
 const SPANS: &str = "crane_spans_total";
+
+/// Further options of the export.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExportOptions {
+    /// Whether the collector's URL is used as it is, without appending `/v1/traces`.
+    pub is_url_complete: bool,
+    /// Further attributes of the resource, such as `deployment.environment.name`.
+    pub resource: BTreeMap<String, String>,
+}
 
 /// Queues spans for a collector.
 #[derive(Debug)]
@@ -28,6 +41,18 @@ impl Exporter {
     /// # Errors
     /// When the system has no certificates for a collector with TLS.
     pub fn start(collector: Collector, source: SpanSource) -> Result<Self, String> {
+        Self::start_with(collector, source, ExportOptions::default())
+    }
+
+    /// The same with options.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub fn start_with(
+        collector: Collector,
+        source: SpanSource,
+        options: ExportOptions,
+    ) -> Result<Self, String> {
         describe_counter!(SPANS, "Spans of traces, by outcome: sent, dropped.");
         let [sent, dropped] =
             ["sent", "dropped"].map(|outcome| counter!(SPANS, "outcome" => outcome));
@@ -35,13 +60,18 @@ impl Exporter {
         let closing = watch::Sender::new(false);
         let task = ExportTask {
             client: collector.client()?,
+            endpoint: match options.is_url_complete {
+                true => collector.url.clone(),
+                false => collector.endpoint(),
+            },
             collector,
             source,
+            resource: options.resource,
             spans,
             closing: closing.subscribe(),
             sent,
             dropped: dropped.clone(),
-            is_failing: false,
+            warnings: Warnings::default(),
         };
         #[allow(
             clippy::disallowed_methods,
@@ -80,24 +110,28 @@ impl SpanSink for Exporter {
 struct ExportTask {
     collector: Collector,
     client: Client,
+    endpoint: Url,
     source: SpanSource,
+    resource: BTreeMap<String, String>,
     spans: mpsc::Receiver<Span>,
     closing: watch::Receiver<bool>,
     sent: Counter,
     dropped: Counter,
-    /// Whether the last request failed: an outage is logged once.
-    is_failing: bool,
+    warnings: Warnings,
 }
 
 impl ExportTask {
     async fn run(mut self) {
         while let Some(batch) = self.next_batch().await {
-            let body = self.source.request(&batch).encode_to_vec();
-            match self.deliver(&body).await {
-                true => self.sent.increment(batch.len() as u64),
-                false if self.is_closing() => return,
-                false => self.dropped.increment(batch.len() as u64),
-            }
+            let body = self.source.request(&batch, &self.resource).encode_to_vec();
+            let count = batch.len() as u64;
+            let dropped = match self.deliver(&body).await {
+                Some(rejected) => rejected.min(count),
+                None if self.is_closing() => return,
+                None => count,
+            };
+            self.sent.increment(count - dropped);
+            self.dropped.increment(dropped);
         }
     }
 
@@ -123,29 +157,73 @@ impl ExportTask {
         )
     }
 
-    /// Repeats a request as long as that may help. Returns whether the collector has taken it.
-    async fn deliver(&mut self, body: &[u8]) -> bool {
+    /// Repeats a request as long as that may help. Returns how many of its spans the collector has rejected, or
+    /// `None` if it has not taken the request.
+    async fn deliver(&mut self, body: &[u8]) -> Option<u64> {
         let mut pause = limits::COLLECTOR_PAUSE;
         loop {
-            let outcome = self.collector.post(&self.client, body.to_vec()).await;
-            let was_failing = std::mem::replace(&mut self.is_failing, outcome.is_err());
-            let Err(Undelivered {
-                reason,
-                retry_after,
-            }) = outcome
-            else {
-                return true;
+            let sent = self
+                .collector
+                .post(&self.client, &self.endpoint, body.to_vec());
+            let outcome = sent.await;
+            self.log(&outcome);
+            let wanted = match outcome {
+                Outcome::Accepted => return Some(0),
+                Outcome::Partial { rejected, .. } => return Some(rejected),
+                Outcome::Failed { retry_after, .. } => {
+                    retry_after.filter(|_| !self.is_closing())?
+                }
             };
-            if !was_failing {
-                tracing::warn!(url = %self.collector.url, reason, "cannot send traces; check the collector and telemetry.otlp");
-            }
-            let Some(wanted) = retry_after.filter(|_| !self.is_closing()) else {
-                return false;
-            };
-            pause = pause.max(wanted).min(limits::COLLECTOR_PAUSE_MAX);
-            let _ = timeout(pause, self.closing.wait_for(|closing| *closing)).await;
-            pause *= 2;
+            let closing = self.closing.wait_for(|closing| *closing);
+            let _ = timeout(pause.max(wanted), closing).await;
+            pause = (pause * 2).min(limits::COLLECTOR_PAUSE_MAX);
         }
+    }
+
+    fn log(&mut self, outcome: &Outcome) {
+        let url = &self.collector.url;
+        match outcome {
+            Outcome::Accepted => self.warnings.last = None,
+            Outcome::Partial { rejected, message } if self.warnings.admits(message) => {
+                let reason = self.collector.for_log(message);
+                match rejected {
+                    0 => {
+                        tracing::warn!(%url, reason, "the collector (telemetry.otlp) has sent a warning")
+                    }
+                    _ => {
+                        tracing::warn!(%url, rejected, reason, "the collector (telemetry.otlp) has rejected spans")
+                    }
+                }
+            }
+            Outcome::Failed { reason, .. } if self.warnings.admits(reason) => {
+                let reason = self.collector.for_log(reason);
+                tracing::warn!(%url, reason, "cannot send traces; check the collector and telemetry.otlp");
+            }
+            Outcome::Partial { .. } | Outcome::Failed { .. } => {}
+        }
+    }
+}
+
+/// Keeps a collector from flooding the log: a lasting problem is logged once, and changing ones a few times a minute.
+#[derive(Default)]
+struct Warnings {
+    /// The problem that was logged last, until a request succeeds.
+    last: Option<String>,
+    /// The beginning of the current minute, and the warnings since.
+    minute: Option<(Instant, u32)>,
+}
+
+impl Warnings {
+    fn admits(&mut self, problem: &str) -> bool {
+        let is_current = |(begun, _): &(Instant, u32)| begun.elapsed() < Duration::from_secs(60);
+        let minute = self.minute.filter(is_current);
+        let (begun, count) = minute.unwrap_or_else(|| (Instant::now(), 0));
+        if self.last.as_deref() == Some(problem) || count >= limits::COLLECTOR_WARNINGS {
+            return false;
+        }
+        self.last = Some(problem.to_owned());
+        self.minute = Some((begun, count + 1));
+        true
     }
 }
 
@@ -159,6 +237,16 @@ mod tests {
     use crane_core::{Round, RunId, Timestamp};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn logs_a_lasting_problem_once_and_limits_changing_ones() {
+        let mut warnings = Warnings::default();
+        assert!(warnings.admits("down") && !warnings.admits("down"));
+        let admitted = (0..50).filter(|number| warnings.admits(&number.to_string()));
+        assert_eq!(admitted.count(), 9);
+        tokio::time::advance(Duration::from_secs(60)).await;
+        assert!(warnings.admits("49"));
+    }
 
     #[tokio::test]
     async fn drops_and_counts_spans_when_the_queue_is_full() {

@@ -10,7 +10,8 @@ mod collector;
 mod conventions;
 mod exporter;
 pub mod otlp;
+mod response;
 
 pub use collector::Collector;
 pub use conventions::SpanSource;
-pub use exporter::Exporter;
+pub use exporter::{ExportOptions, Exporter};

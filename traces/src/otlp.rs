@@ -1,4 +1,4 @@
-//! The messages of OTLP 1 that Crane sends, with the names and numbers of `opentelemetry/proto/trace/v1/trace.proto`.
+//! The messages of OTLP 1 that Crane sends and reads, with the names and numbers of `opentelemetry/proto/trace/v1/trace.proto`.
 
 #![allow(missing_docs, reason = "the protocol documents its fields")]
 
@@ -13,6 +13,29 @@ pub const STATUS_CODE_ERROR: i32 = 2;
 pub struct ExportTraceServiceRequest {
     #[prost(message, repeated, tag = "1")]
     pub resource_spans: Vec<ResourceSpans>,
+}
+
+/// The body of a response with a status of success.
+#[derive(Clone, PartialEq, Message)]
+pub struct ExportTraceServiceResponse {
+    #[prost(message, optional, tag = "1")]
+    pub partial_success: Option<ExportTracePartialSuccess>,
+}
+
+/// The spans that a collector has not taken, and why.
+#[derive(Clone, PartialEq, Message)]
+pub struct ExportTracePartialSuccess {
+    #[prost(int64, tag = "1")]
+    pub rejected_spans: i64,
+    #[prost(string, tag = "2")]
+    pub error_message: String,
+}
+
+/// The body of any other response: `google.rpc.Status`.
+#[derive(Clone, PartialEq, Message)]
+pub struct RpcStatus {
+    #[prost(string, tag = "2")]
+    pub message: String,
 }
 
 /// The spans of one process.

@@ -14,5 +14,13 @@ pub const COLLECTOR_TIMEOUT: Duration = Duration::from_secs(10);
 pub const COLLECTOR_PAUSE: Duration = Duration::from_millis(250);
 /// Longest such pause.
 pub const COLLECTOR_PAUSE_MAX: Duration = Duration::from_secs(10);
+/// Longest pause that a collector can ask for with `Retry-After`.
+pub const COLLECTOR_RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
+/// Most bytes that are read of a collector's response.
+pub const COLLECTOR_RESPONSE_BYTES: usize = 64 << 10;
+/// Most characters of a collector's message in the log.
+pub const COLLECTOR_MESSAGE_CHARS: usize = 500;
+/// Most warnings about the collector in a minute.
+pub const COLLECTOR_WARNINGS: u32 = 10;
 /// How long a node that stops waits for the collector.
 pub const SPAN_FLUSH: Duration = Duration::from_secs(3);
