@@ -20,7 +20,6 @@
 //! * `CRANE_SEED=N`: the same choices again.
 //! * `CRANE_BIN=FILE`: another program, such as one that was built for release.
 //! * `CRANE_OLD_BIN=FILE`: the program of the release before, for `a_rolling_upgrade -- --ignored`.
-//! * `on_postgres -- --ignored`: the tests that run on the replicated store, on PostgreSQL.
 //! * `CRANE_KEEP=1`: keeps the logs of the nodes, and prints their directory.
 
 #![allow(

@@ -30,7 +30,7 @@ pub(crate) enum Act {
     ShortPause,
     /// SIGSTOP for longer than a lease.
     LongPause,
-    /// Three nodes and two hear nothing of each other; all reach the database.
+    /// Two nodes and the others hear nothing of each other; all reach the database.
     Partition,
     /// The same, and the two do not reach the database either.
     Minority,

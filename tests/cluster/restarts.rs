@@ -106,7 +106,6 @@ fn a_rolling_restart_fails_no_request() {
 }
 
 #[test]
-#[ignore = "the same on the replicated store runs always"]
 fn a_rolling_restart_fails_no_request_on_postgres() {
     rolling_restart(Shape {
         nodes: 3,

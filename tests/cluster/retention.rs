@@ -182,10 +182,12 @@ fn parents_end_and_repeat_no_child_that_retention_removes() {
 }
 
 #[test]
-#[ignore = "the same on the replicated store runs always"]
 fn parents_repeat_no_removed_child_on_postgres() {
     let Some(_turn) = system::turn() else { return };
-    let mut fleet = Fleet::start(Shape::default());
+    let mut fleet = Fleet::start(Shape {
+        nodes: 3,
+        ..Shape::default()
+    });
     fleet.database().sql(LOG_CREATIONS);
     let parents = start_parents(&fleet);
     age_children(&fleet, &parents);

@@ -184,7 +184,6 @@ fn without_fences_the_checker_turns_red() {
 }
 
 #[test]
-#[ignore = "the same on the replicated store runs always"]
 fn without_fences_the_checker_turns_red_on_postgres() {
     unfenced(Store::Postgres);
 }
