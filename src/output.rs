@@ -1,13 +1,16 @@
 //! Everything the command line writes: results to standard output, the rest to standard error.
 //!
 //! No other module of this crate writes to the two streams. So a closed pipe (`crane runs list | head
-//! -1`) stops no work, log lines do not break progress bars, and color is decided in one place.
+//! -1`) stops no work, log lines do not break progress bars, and color is decided in one place. So is
+//! what foreign text may do to a terminal (`foreign.rs`).
 
+pub(crate) mod foreign;
 mod indent;
 mod paint;
 pub mod spending;
 mod table;
 
+use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,24 +43,50 @@ static BARS: Mutex<Option<MultiProgress>> = Mutex::new(None);
 /// # Errors
 /// When the output cannot be written, such as to a full disk.
 pub fn print(text: &str) -> io::Result<()> {
-    let end = if text.ends_with('\n') { "" } else { "\n" };
-    write_stdout(text, end)
+    write_stdout(text, line_end(text), Reader::Person)
 }
 
-/// Writes a part of a result, without a line end of its own.
+/// As [`print()`], for a text that programs read as well: only on a terminal is it filtered.
+///
+/// # Errors
+/// As [`print()`].
+pub fn print_data(text: &str) -> io::Result<()> {
+    write_stdout(text, line_end(text), Reader::Program)
+}
+
+fn line_end(text: &str) -> &'static str {
+    if text.ends_with('\n') { "" } else { "\n" }
+}
+
+/// Writes a part of a result as [`print_data`] does, without a line end of its own.
 ///
 /// # Errors
 /// As [`print()`].
 pub fn print_part(text: &str) -> io::Result<()> {
-    write_stdout(text, "")
+    write_stdout(text, "", Reader::Program)
 }
 
-fn write_stdout(text: &str, end: &str) -> io::Result<()> {
+/// Who reads a text if it does not go to a terminal.
+#[derive(Clone, Copy)]
+enum Reader {
+    Person,
+    Program,
+}
+
+fn write_stdout(text: &str, end: &str, reader: Reader) -> io::Result<()> {
     if READER_GONE.load(Ordering::Relaxed) {
         return Ok(());
     }
     let write = || {
-        let mut stream = AutoStream::auto(io::stdout().lock());
+        let stream = io::stdout().lock();
+        let (mut stream, text) = match reader {
+            Reader::Program if !stream.is_terminal() => {
+                (AutoStream::always(stream), Cow::from(text))
+            }
+            Reader::Program | Reader::Person => {
+                (AutoStream::auto(stream), foreign::for_display(text).into())
+            }
+        };
         stream.write_all(text.as_bytes())?;
         stream.write_all(end.as_bytes())?;
         stream.flush()
@@ -76,7 +105,7 @@ fn write_stdout(text: &str, end: &str) -> io::Result<()> {
 /// # Errors
 /// As [`print()`].
 pub fn print_json<T: Serialize + ?Sized>(value: &T) -> io::Result<()> {
-    print(&indent::indent(&serde_json::to_string(value)?))
+    print_data(&indent::indent(&serde_json::to_string(value)?))
 }
 
 /// A count with its noun: `1 run`, `2 runs`.
@@ -89,7 +118,7 @@ pub fn counted<N: fmt::Display + From<u8> + PartialEq + Copy>(count: N, what: &s
 /// JSON, they are a line of it.
 pub fn note(text: &str) {
     let line = match IS_JSON_LOG.load(Ordering::Relaxed) {
-        true => log_line(text),
+        true => log_line(&foreign::unstyled(text)),
         false => format!("{text}\n"),
     };
     let _ = write_stderr(line.as_bytes());
@@ -116,11 +145,16 @@ fn log_line(text: &str) -> String {
     format!("{line}\n")
 }
 
-/// Writes bytes to standard error as they are, beside the bars.
+/// Writes text to standard error, filtered and beside the bars.
 ///
 /// # Errors
 /// As the stream reports them.
 pub fn write_stderr(bytes: &[u8]) -> io::Result<()> {
+    write_filtered(foreign::for_display(&String::from_utf8_lossy(bytes)).as_bytes())
+}
+
+/// The same for the pretty log, which has colors of its own and has filtered each value.
+pub(crate) fn write_filtered(bytes: &[u8]) -> io::Result<()> {
     beside_bars(|| {
         let mut stream = io::stderr().lock();
         if IS_LINE_OPEN.swap(false, Ordering::Relaxed) {
@@ -139,7 +173,7 @@ pub fn note_part(prefix: &str, text: &str, continues: bool) {
         true => format!("\n{prefix}{text}"),
         false => format!("{prefix}{text}"),
     };
-    let _ = stream.write_all(part.as_bytes());
+    let _ = stream.write_all(foreign::for_display(&part).as_bytes());
 }
 
 fn beside_bars(write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {

@@ -10,12 +10,15 @@ use std::str::FromStr;
 use std::sync::OnceLock;
 
 use tracing::Subscriber;
+use tracing::field::Field;
+use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Registry, reload};
 
-use crate::output;
+use crate::output::{self, foreign};
 
 /// The default filter: warnings and errors, but not what the live view shows anyway (steps that fail
 /// or were lost), and not each stopped actor, which the actor library reports.
@@ -121,16 +124,31 @@ pub fn start(text: &str, format: Format) -> Result<(), Error> {
 /// Writes lines about what passes the filter, which the handle replaces.
 fn lines(filter: EnvFilter, format: Format) -> (impl Subscriber + Send + Sync, Handle) {
     let (filter, handle) = reload::Layer::new(filter);
-    let lines = tracing_subscriber::fmt::layer().with_writer(Stderr);
+    let lines = tracing_subscriber::fmt::layer();
     let lines = if format.is_json() {
         // The spans are those of libraries, and have nothing that an event lacks.
+        let lines = lines.with_writer(Stderr(output::write_stderr));
         let lines = lines.json().flatten_event(true);
         lines.with_current_span(false).with_span_list(false).boxed()
     } else {
-        lines.with_ansi(output::is_colored()).boxed()
+        let lines = lines.with_writer(Stderr(output::write_filtered));
+        let fields = debug_fn(write_field).delimited(" ");
+        lines
+            .with_ansi(output::is_colored())
+            .fmt_fields(fields)
+            .boxed()
     };
     let subscriber = tracing_subscriber::registry().with(filter).with(lines);
     (subscriber, handle)
+}
+
+/// A field of the pretty log. Any value may be foreign text, which must neither control the terminal nor add a line.
+fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    let value = foreign::escaped_line(&format!("{value:?}"));
+    match field.name() {
+        "message" => line.write_str(&value),
+        name => write!(line, "{name}={value}"),
+    }
 }
 
 /// Whether a text is a filter.
@@ -209,18 +227,18 @@ fn log_panics() {
 
 /// Standard error, a line at a time and beside the progress bars.
 #[derive(Clone, Copy, Debug)]
-struct Stderr;
+struct Stderr(fn(&[u8]) -> io::Result<()>);
 
 impl<'a> MakeWriter<'a> for Stderr {
     type Writer = LineWriter;
 
     fn make_writer(&'a self) -> LineWriter {
-        LineWriter(Vec::new())
+        LineWriter(Vec::new(), *self)
     }
 }
 
 /// Collects what one event writes.
-struct LineWriter(Vec<u8>);
+struct LineWriter(Vec<u8>, Stderr);
 
 impl Write for LineWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -236,7 +254,8 @@ impl Write for LineWriter {
 impl Drop for LineWriter {
     fn drop(&mut self) {
         // A log line that nobody can read is lost, like any other message to nobody.
-        let _ = output::write_stderr(&self.0);
+        let Stderr(write) = self.1;
+        let _ = write(&self.0);
     }
 }
 

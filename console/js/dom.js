@@ -1,8 +1,10 @@
 // Builds elements from strings and never from markup, so that no data of a run can become code.
 
-import { asText } from "./format.js";
+import { asText, undisguised } from "./format.js";
 
 const HANDLERS = ["onclick", "onchange", "oninput", "onsubmit"];
+/** Attributes that people read. */
+const LABELS = ["title", "aria-label", "placeholder"];
 
 /** An HTML element. `name` is `tag.class.class`; `on...` are handlers, `style` is an object, the rest are attributes. */
 export function h(name, attributes = {}, ...children) {
@@ -23,17 +25,21 @@ function build(namespace, name, attributes, children) {
     if (value == null || value === false) continue;
     if (HANDLERS.includes(key)) element[key] = value;
     else if (key === "style") Object.assign(element.style, value);
-    else element.setAttribute(key, asText(value));
+    else element.setAttribute(key, LABELS.includes(key) ? readable(value) : asText(value));
   }
-  element.append(...nodes(children));
+  // The text of a textarea is sent back, so it keeps its characters.
+  element.append(...nodes(children, tag === "textarea" ? asText : readable));
   return element;
 }
 
+/** Any text may be foreign, so none may reorder what a person reads. */
+const readable = (value) => undisguised(asText(value));
+
 /** A child that is left out becomes a comment, so that its siblings keep their places in `patch`. */
-function nodes(children) {
+function nodes(children, text = readable) {
   return children.flat(Infinity).map((child) => {
     if (child instanceof Node) return child;
-    return child == null || child === false ? new Comment() : new Text(asText(child));
+    return child == null || child === false ? new Comment() : new Text(text(child));
   });
 }
 

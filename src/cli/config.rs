@@ -115,7 +115,7 @@ pub(super) fn warn(loaded: &Loaded) {
 fn show(question: &Question, log: Option<&str>) -> Result<u8, Failure> {
     let loaded = question.service.load(log, Purpose::Show)?;
     match question.output {
-        Shape::Text => output::print(&loaded.text())?,
+        Shape::Text => output::print_data(&loaded.text())?,
         Shape::Json => output::print_json(&loaded.json())?,
     }
     Ok(0)

@@ -77,7 +77,7 @@ async fn serve(client: Client) -> Result<u8, Failure> {
     let printing = tokio::task::spawn_blocking(move || {
         let printed = BufReader::new(&outer)
             .lines()
-            .try_for_each(|line| output::print(&line?));
+            .try_for_each(|line| output::print_data(&line?));
         printed.or_else(|_| outer.shutdown(Shutdown::Both))
     });
     inner.set_nonblocking(true)?;

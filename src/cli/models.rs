@@ -8,6 +8,7 @@ use crane_core::money::Usd;
 
 use super::failure::{FAILED, Failure};
 use super::format::{Format, Shape};
+use super::place::quoted_word;
 use super::remote::{Found, Place, attend};
 use super::session;
 use super::tools::local::look_at;
@@ -113,7 +114,8 @@ async fn list(arguments: List) -> Result<u8, Failure> {
 pub(super) fn pause_hint(model: &LanguageModel, option: &str) -> Option<String> {
     let (name, until) = (&model.name, output::seconds(model.paused_until?));
     Some(format!(
-        "hint: model {name} is paused until {until} after a 429, and steps then continue spread over time; to end the pause: crane models reset {name}{option}"
+        "hint: model {name} is paused until {until} after a 429, and steps then continue spread over time; to end the pause: crane models reset {}{option}",
+        quoted_word(name)
     ))
 }
 
@@ -189,14 +191,7 @@ async fn try_model(target: Target, prompt: ModelPrompt) -> Result<u8, Failure> {
             }
         }
         (Shape::Text, None) => {
-            let is_unsafe = |letter: char| letter.is_control() && !matches!(letter, '\n' | '\t');
-            output::print(
-                &trial
-                    .text
-                    .as_deref()
-                    .unwrap_or_default()
-                    .replace(is_unsafe, ""),
-            )?;
+            output::print(trial.text.as_deref().unwrap_or_default())?;
             output::note(&summary(name, &trial));
         }
     }

@@ -160,12 +160,17 @@ pub(super) fn log_origin(filter: &str) -> Origin {
 
 /// As a shell reads it.
 pub(super) fn quoted(path: &Path) -> String {
-    let path = path.display().to_string();
+    quoted_word(path.display())
+}
+
+/// Any argument of a hint as a shell reads it: a host, or the name of a tool, step, signal or node.
+pub(super) fn quoted_word(word: impl std::fmt::Display) -> String {
+    let word = word.to_string();
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:,@%".contains(c);
-    if !path.is_empty() && path.chars().all(is_plain) {
-        path
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word
     } else {
-        format!("'{}'", path.replace('\'', "'\\''"))
+        format!("'{}'", word.replace('\'', "'\\''"))
     }
 }
 

@@ -164,10 +164,10 @@ fn draw(arguments: &Graph) -> Result<u8, Failure> {
     let document = read(&arguments.plan, &arguments.place, &config)?;
     let declared = declared::tools(&document, &arguments.work, &arguments.place, &config)?;
     let plan = request::checked_plan(&document, &config, declared)?;
-    output::print(&match arguments.format {
-        Drawing::Text => graph::text(&plan),
-        Drawing::Mermaid => graph::mermaid(&plan),
-        Drawing::Dot => graph::dot(&plan),
-    })?;
+    match arguments.format {
+        Drawing::Text => output::print(&graph::text(&plan))?,
+        Drawing::Mermaid => output::print_data(&graph::mermaid(&plan))?,
+        Drawing::Dot => output::print_data(&graph::dot(&plan))?,
+    }
     Ok(0)
 }

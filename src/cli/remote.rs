@@ -19,7 +19,7 @@ use crane_core::plan::Finding;
 use super::door::Contact;
 use super::failure::Failure;
 use super::interrupt::Interrupt;
-use super::place::{ConfigFile, Data, quoted};
+use super::place::{ConfigFile, Data, quoted, quoted_word};
 use super::request::errors;
 use crate::config::{Config, Hidden, PostgresConfig};
 use crate::output;
@@ -251,7 +251,7 @@ impl ServerOptions {
             ..Options::new(server)
         })?;
         let option = match was_typed {
-            true => format!(" --server {}{options}", client.servers()),
+            true => format!(" --server {}{options}", quoted_word(client.servers())),
             false => options,
         };
         Ok(Remote { client, option })

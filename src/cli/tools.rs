@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use super::failure::{FAILED, Failure};
 use super::format::{Format, Shape};
+use super::place::quoted_word;
 use super::remote::{Found, Place};
 use crate::output;
 
@@ -167,14 +168,15 @@ async fn show(arguments: Show) -> Result<u8, Failure> {
 
 /// How to list and change the runs that a breaker or a pause of the tool holds up, and how to end a pause.
 fn hints(tool: &Tool) -> Vec<String> {
-    let name = &tool.name;
+    let name = quoted_word(&tool.name);
     let hosts = tool.origins.iter();
     let hosts =
         hosts.filter(|host| host.breaker.state != State::Closed || host.paused_until.is_some());
     // Unlike `--waiting-for`, this also finds a run in the moment in which it runs.
     let selections = hosts.filter_map(|host| {
         let (_, host) = host.origin.split_once("://")?;
-        let filter = format!("--status running,waiting --text //{host}/");
+        let text = quoted_word(format_args!("//{host}/"));
+        let filter = format!("--status running,waiting --text {text}");
         Some((format!("call {host}"), filter))
     });
     let mut selections: Vec<(String, String)> = selections.take(HINTED_HOSTS).collect();
@@ -253,4 +255,28 @@ async fn force(arguments: Force, mode: Mode) -> Result<u8, Failure> {
         }
     }
     Ok(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_shell_reads_the_host_of_a_hint_as_one_word() {
+        let breaker =
+            json!({"state": "open", "mode": "auto", "failures_in_a_row": 5, "transitions": []});
+        let origin =
+            json!({"origin": "http://a$(b);'c", "breaker": breaker, "running": 0, "waiting": 0});
+        let tool = json!({
+            "name": "http", "description": "", "input_schema": {}, "stateful": false, "idempotent": true,
+            "timeout_ms": 1, "concurrency": 1, "breaker": breaker, "origins": [origin],
+        });
+        let hints = hints(&serde_json::from_value(tool).unwrap());
+        assert_eq!(hints.len(), 2);
+        for hint in hints {
+            assert!(hint.ends_with(r" --text '//a$(b);'\''c/'"), "{hint}");
+        }
+    }
 }

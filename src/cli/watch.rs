@@ -14,6 +14,7 @@ use crane_core::{Run, RunId, RunStatus, Seq};
 
 use super::failure::{FAILED, Failure};
 use super::format::Shape;
+use super::place::quoted_word;
 use super::screen::Screen;
 use crate::node::Node;
 use crate::output;
@@ -158,7 +159,7 @@ pub(super) fn advise(run: &Run, option: &str, fork: Option<(RunId, RunStatus)>) 
 /// The command for a fork that makes the `unknown` calls of a run again, if it surely does: a fork keeps the failed calls
 /// of a completed agent.
 pub(super) fn repeat_command(id: RunId, option: &str, unknown: &[String]) -> Option<String> {
-    let steps = unknown.join(" --repeat ");
+    let steps = Vec::from_iter(unknown.iter().map(quoted_word)).join(" --repeat ");
     let is_nested = steps.contains('.');
     (!unknown.is_empty() && !is_nested)
         .then(|| format!("crane runs fork {id}{option} --repeat {steps}"))

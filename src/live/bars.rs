@@ -10,6 +10,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::loops::{Key, Standing};
 use super::sentence;
+use crate::output::foreign::for_display;
 use crate::output::{self, one_line};
 
 /// Steps that have a bar of their own at a time; more would scroll.
@@ -35,7 +36,7 @@ impl Text {
             bar.set_length(u64::from(all));
             bar.set_position(u64::from(ended));
         }
-        bar.set_message(self.what.clone());
+        bar.set_message(for_display(&self.what));
     }
 }
 
@@ -180,7 +181,7 @@ impl Bars {
                 None => "{spinner} {prefix}: {msg}, {elapsed}",
             }));
             text.show_on(&bar);
-            bar.set_prefix(text.name);
+            bar.set_prefix(for_display(&text.name));
             bar.enable_steady_tick(TICK);
             self.steps.insert(key, bar);
         }

@@ -10,6 +10,7 @@ use indicatif::ProgressBar;
 
 use super::Live;
 use crate::output;
+use crate::output::foreign::{controls_display, for_display};
 
 /// Steps whose unfinished lines a terminal shows at a time.
 const OPEN_LINES: usize = 4;
@@ -85,7 +86,7 @@ impl Live {
         let lines = take_lines(&mut text.rest, columns);
         if let Some(bars) = self.bars.as_ref().filter(|_| position < OPEN_LINES) {
             let bar = text.bar.get_or_insert_with(|| bars.add_line(position));
-            bar.set_message(format!("{}{}", text.prefix, text.rest));
+            bar.set_message(for_display(&format!("{}{}", text.prefix, text.rest)));
         }
         for line in lines {
             match (std::mem::take(&mut text.is_begun), &mut self.held) {
@@ -103,9 +104,8 @@ impl Live {
 
 /// The text without characters that move the cursor or change the direction of a line, but with its line ends.
 pub fn harmless(text: &str) -> String {
-    let turns = |character| matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let mut text = text.replace('\t', "    ");
-    text.retain(|character| character == '\n' || !(character.is_control() || turns(character)));
+    text.retain(|character| !controls_display(character));
     text
 }
 

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use crane_core::tool::OUTCOME_UNKNOWN;
 use crane_core::{Run, RunStatus, StepIndex, StepStatus, Timestamp};
-use owo_colors::{OwoColorize, Style};
+use owo_colors::Style;
+
+use super::foreign::{escaped, own_style};
 
 /// Colors, or their absence.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +26,8 @@ impl Paint {
 
     fn style(self, text: impl Display, style: Style) -> String {
         if self.colored {
-            text.style(style).to_string()
+            let begin = own_style(style.prefix_formatter());
+            format!("{begin}{text}{}", own_style(style.suffix_formatter()))
         } else {
             text.to_string()
         }
@@ -155,7 +158,7 @@ pub fn one_line(text: &str, most: usize) -> String {
             character
         });
     }
-    line
+    escaped(&line)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 use console::{Term, measure_text_width, pad_str, truncate_str};
 
+use super::foreign::escaped;
 use super::one_line;
 
 /// Spaces between two columns.
@@ -59,6 +60,10 @@ impl Table {
         if let (Some(chars), Some(last)) = (self.last_chars, cells.last_mut()) {
             is_cut = last.trim().chars().count() > chars;
             *last = one_line(last, chars);
+        }
+        // Before the columns are measured, and so that no cell adds a row.
+        for cell in &mut cells {
+            *cell = escaped(cell).replace(['\n', '\t'], " ");
         }
         self.rows.push(Row { cells, is_cut });
     }
@@ -157,7 +162,7 @@ fn terminal_width() -> Option<usize> {
 
 /// A line that fits into the terminal of standard output.
 pub fn fitted(line: &str) -> String {
-    cut(line, terminal_width())
+    cut(&escaped(line), terminal_width())
 }
 
 fn cut(line: &str, width: Option<usize>) -> String {
@@ -177,7 +182,7 @@ mod tests {
         let columns = ["RUN", "STATUS", "STEPS", "CREATED", "TOOK", "GOAL"];
         let mut table = Table::new(columns).optional(&["TOOK", "CREATED"]);
         let goal = "The total of an order, with shipping and tax, for a customer abroad";
-        let status = "\u{1b}[32mcompleted\u{1b}[0m";
+        let status = &*crate::output::COLORS.good("completed");
         let row = [ID, status, "4/4", "2026-12-17T18:31:00Z", "1.25 s", goal];
         table.row(row.map(str::to_owned));
         table

@@ -10,6 +10,7 @@ mod agents;
 mod broken;
 mod doors;
 mod files;
+mod foreign;
 mod hints;
 mod interruptions;
 mod keys;

@@ -6,7 +6,7 @@
 import { param } from "../address.js";
 import { follow, get, path } from "../api.js";
 import { h, patch } from "../dom.js";
-import { cut } from "../format.js";
+import { cut, undisguised } from "../format.js";
 import { Run, hasEnded } from "../model.js";
 import { paced, poll } from "../pace.js";
 import { eventsPanel } from "./run/events.js";
@@ -19,7 +19,7 @@ import { timelinePanel } from "./run/timeline.js";
 export async function runPage(root, signal, id) {
   const url = path`/runs/${id}`;
   const run = new Run(await get(`${url}?view=steps`, signal));
-  document.title = `${cut(run.view.goal || id, 60)} · Crane`;
+  document.title = `${undisguised(cut(run.view.goal || id, 60))} · Crane`;
 
   const reload = async () => {
     run.reset(await get(`${url}?view=steps`, signal));

@@ -1,7 +1,7 @@
 // Forms, dialogs, and fields made from a JSON Schema.
 
 import { h } from "../dom.js";
-import { asText, json, parse } from "../format.js";
+import { asText, json, line, parse, undisguised } from "../format.js";
 import { button } from "./widgets.js";
 
 export const submit = (text) => h("button.primary", { type: "submit" }, text);
@@ -85,8 +85,11 @@ export function schemaFields(label, schema) {
 }
 
 function valueField(label, schema, required) {
+  // A field shows its text as it is, so characters that reorder it are named beside it.
+  const isDisguised = typeof schema.default === "string" && undisguised(schema.default) !== schema.default;
+  const hint = isDisguised ? line(schema.description, `Has hidden characters: ${schema.default}`) : schema.description;
   const using = (input, convert) => ({
-    element: field(label, input, schema.description),
+    element: field(label, input, hint),
     read: () => (input.value === "" ? undefined : convert(input.value)),
   });
   const allows = (type) => [schema.type].flat().includes(type);

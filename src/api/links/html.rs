@@ -1,6 +1,8 @@
 //! HTML that no text can break out of: tags and names of attributes are constants of the program, and
 //! everything else is escaped.
 
+use crate::output::foreign;
+
 /// HTML in the making.
 #[derive(Debug, Default)]
 pub(super) struct Html(String);
@@ -43,14 +45,19 @@ impl Html {
             self.0.push(' ');
             self.0.push_str(name);
             self.0.push_str("=\"");
-            self.text(value);
+            self.value(value);
             self.0.push('"');
         }
         self.0.push('>');
     }
 
-    /// Text, escaped.
+    /// Text that a person reads. Characters that could reorder it, and so disguise what is approved, are made visible.
     pub(super) fn text(&mut self, text: &str) {
+        self.value(&foreign::escaped(&text.replace('\0', "\u{fffd}")));
+    }
+
+    /// Text that a form sends back, and which therefore keeps all its characters.
+    pub(super) fn value(&mut self, text: &str) {
         for character in text.chars() {
             match character {
                 '&' => self.0.push_str("&amp;"),

@@ -12,6 +12,7 @@ use super::form::{self, Control, Field, Fields, ONLY};
 use super::html::Html;
 use super::{KEY, WAIT};
 use crate::api::error::ApiError;
+use crate::output::foreign::controls_display;
 
 const STYLES: &str = "
 :root { color-scheme: light dark; font: 100%/1.5 system-ui, sans-serif; }
@@ -221,7 +222,7 @@ fn form(
             html.element("label", &[], |html| {
                 html.text("Comment");
                 html.element("textarea", &[("name", "comment"), ("rows", "2")], |html| {
-                    html.text(comment);
+                    html.value(comment);
                 });
             });
             for (value, text) in [("yes", "Yes"), ("no", "No")] {
@@ -254,6 +255,9 @@ fn label(html: &mut Html, field: &Field<'_>, text: &str, is_required: bool) {
     html.text(field.words("title").unwrap_or(name));
     if let Some(description) = field.words("description") {
         html.line("small", description);
+    }
+    if text.contains(|character| character != '\r' && controls_display(character)) {
+        html.line("small", &format!("The value has hidden characters: {text}"));
     }
     let mut attributes = vec![("name", field.name)];
     attributes.extend(is_required.then_some(("required", "")));
@@ -291,11 +295,11 @@ fn label(html: &mut Html, field: &Field<'_>, text: &str, is_required: bool) {
         }
         Control::Lines => {
             attributes.push(("rows", "4"));
-            html.element("textarea", &attributes, |html| html.text(text));
+            html.element("textarea", &attributes, |html| html.value(text));
         }
         Control::Json => {
             attributes.extend([("rows", "6"), ("placeholder", "JSON")]);
-            html.element("textarea", &attributes, |html| html.text(text));
+            html.element("textarea", &attributes, |html| html.value(text));
         }
     }
 }

@@ -223,3 +223,16 @@ async fn reads_json_that_is_sent_as_a_form_and_hides_links_in_it() {
         json!({ "callback": "answer://w" })
     );
 }
+
+#[tokio::test]
+async fn the_page_shows_characters_that_would_reorder_its_question() {
+    let bench = Bench::new().await;
+    let schema = json!({"type": "string", "enum": ["to \u{202e}bob"]});
+    let step = json!({"id": "w", "wait": {"ask": "Pay \u{202e}9001?", "schema": schema}, "depends_on": ["tell"]});
+    let (_, link) = waiting(&bench, step, 1).await;
+    let page = open(&bench, &link).await.text;
+    assert!(page.contains(r"<h1>Pay \u202e9001?"), "{page}");
+    // What the form sends back is unchanged.
+    assert!(page.contains("\"to \u{202e}bob\">to \\u202ebob<"), "{page}");
+    assert_eq!(page.matches('\u{202e}').count(), 1, "{page}");
+}

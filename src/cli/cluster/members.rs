@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{find, unknown};
 use crate::cli::failure::Failure;
+use crate::cli::place::quoted_word;
 use crate::cli::remote::{Remote, ServerOptions, attend};
 use crate::output;
 
@@ -91,8 +92,9 @@ async fn follow(server: &Remote, node: &str) -> Result<Replication, Failure> {
         } else if reached.elapsed() > PATIENCE {
             return Err(Failure::failed(format!(
                 "node {node} was added, but has not responded for {}; see its log, or undo this with \
-                 `crane cluster remove {node}{}`",
+                 `crane cluster remove {}{}`",
                 output::duration(PATIENCE),
+                quoted_word(node),
                 server.option
             )));
         }

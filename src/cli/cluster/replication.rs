@@ -3,6 +3,7 @@
 use crane_api_types::{Cluster, Replica, Replication};
 
 use super::is_down;
+use crate::cli::place::quoted_word;
 use crate::output::{COLORS, Table};
 
 /// Leader, members and warnings. `option` is what another command needs to use the same server.
@@ -46,7 +47,7 @@ fn way_out(cluster: &Cluster, option: &str) -> String {
     let others = others
         .map(|one| &one.node)
         .filter(|node| **node != cluster.node);
-    let stop = |node| format!("       crane node drain {node}{option}");
+    let stop = |node| format!("       crane node drain {}{option}", quoted_word(node));
     let stops: Vec<String> = others.chain([&cluster.node]).map(stop).collect();
     let stops = stops.join("\n");
     format!(

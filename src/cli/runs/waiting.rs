@@ -13,6 +13,7 @@ use crane_core::run::view::http_origin;
 use crane_core::{Run, RunId, RunStatus, StepIndex, StepStatus};
 
 use crate::cli::models::pause_hint;
+use crate::cli::place::quoted_word;
 use crate::cli::remote::Remote;
 use crate::cli::watch;
 use crate::live::callee;
@@ -215,7 +216,8 @@ async fn print_rate_causes(run: &Run, remote: &Remote) {
         };
         let name = origin.as_deref().unwrap_or(tool);
         Some(format!(
-            "hint: {name} is paused until {until} after a 429, and steps then continue spread over time; to end the pause: crane tools reset {tool}{option}"
+            "hint: {name} is paused until {until} after a 429, and steps then continue spread over time; to end the pause: crane tools reset {}{option}",
+ quoted_word(tool)
         ))
     });
     for hint in hints.collect::<BTreeSet<String>>() {

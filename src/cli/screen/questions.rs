@@ -10,6 +10,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::answer;
+use crate::cli::place::quoted_word;
 use crate::live::harmless;
 use crate::output::one_line;
 
@@ -116,7 +117,7 @@ impl Question {
 
     /// The command that answers it; `option` leads it to the run.
     pub(super) fn how_to_answer(&self, option: &str) -> String {
-        let (run, step, text) = (self.run, &self.step, &self.text);
+        let (run, step, text) = (self.run, quoted_word(&self.step), quoted_word(&self.text));
         // What is sent is the --data of these commands.
         let sending = format!("{} --data JSON", option.replace("--data ", "--data-dir "));
         match self.kind {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use crate::cli::place::quoted_word;
 use crate::node::Node;
 use crate::{output, tool_view};
 
@@ -30,9 +31,10 @@ pub(super) async fn report(node: &Node, url: Option<String>, option: &str) -> In
                 output::note(&format!(
                     "no worker serves {name}; listening on {url}, with the token in {}\n\
                      the tool was declared earlier; if you have renamed it, change the plan\n\
-                     to start one: crane work --tool {name}{option} -- COMMAND\n\
+                     to start one: crane work --tool {}{option} -- COMMAND\n\
                      or press Ctrl-C, and then: crane run --resume{option} --work \"COMMAND\"",
-                    data.join("node.json").display()
+                    data.join("node.json").display(),
+                    quoted_word(&name)
                 ));
             }
         }

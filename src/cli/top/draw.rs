@@ -12,7 +12,9 @@ use ratatui::widgets::{Row, StatefulWidget, Table, TableState, Widget};
 
 use super::overview::{Overview, RunCount};
 use super::state::TopState;
+use crate::cli::place::quoted_word;
 use crate::cli::{cluster, waits};
+use crate::output::foreign::controls_display;
 use crate::output::{self, one_line};
 
 /// The size of the screen without a terminal.
@@ -57,6 +59,12 @@ pub(super) fn screen(state: &TopState, buffer: &mut Buffer) {
         red_if(state.outage.is_some()).bold(),
     )
     .render(bottom, buffer);
+    // The screen is not written through `output`.
+    for cell in &mut buffer.content {
+        if cell.symbol().contains(controls_display) {
+            cell.set_char(char::REPLACEMENT_CHARACTER);
+        }
+    }
 }
 
 fn overview(
@@ -242,15 +250,15 @@ fn hints(overview: &Overview) -> Vec<String> {
     let (mut details, mut resets) = (Vec::new(), Vec::new());
     for model in &overview.models {
         if model.paused_until.is_some() {
-            resets.push(format!("crane models reset {}", model.name));
+            resets.push(format!("crane models reset {}", quoted_word(&model.name)));
         }
     }
     for tool in &overview.tools {
         if tool.paused_until.is_some() {
-            resets.push(format!("crane tools reset {}", tool.name));
+            resets.push(format!("crane tools reset {}", quoted_word(&tool.name)));
         }
         if tool.paused_until.is_some() || tool.breaker.state != State::Closed {
-            details.push(format!("crane tools show {}", tool.name));
+            details.push(format!("crane tools show {}", quoted_word(&tool.name)));
         }
     }
     [("for details", details), ("to end a pause", resets)]

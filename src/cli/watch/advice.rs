@@ -9,6 +9,7 @@ use crane_core::tool::ErrorKind;
 use crane_core::{Address, Run, StepIndex, StepStatus};
 
 use super::{has_failed_undos, repeats};
+use crate::cli::place::quoted_word;
 use crate::output;
 
 /// Longest input of a call in a warning, in characters.
@@ -175,7 +176,7 @@ pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String
         .filter(|step| run.find(step.as_str()).is_some_and(is_unknown))
         .map(|step| step.to_string())
         .collect();
-    let (id, step) = (run.id, steps.first()?);
+    let (id, step) = (run.id, quoted_word(steps.first()?));
     let inputs: String = steps
         .iter()
         .filter_map(|step| input_line(run, run.find(step)?))
@@ -186,7 +187,7 @@ pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String
              them:\n  crane runs retry {id}{option} --repeat {}\nFor a step that had its effect, write --assume \
              STEP=OUTPUT instead.{inputs}",
             steps.join(", "),
-            steps.join(" --repeat ")
+            Vec::from_iter(steps.iter().map(quoted_word)).join(" --repeat ")
         ));
     }
     Some(format!(

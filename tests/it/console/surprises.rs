@@ -16,7 +16,7 @@ fn survives_a_lost_file_odd_questions_and_an_old_dialog() {
     console.see("main", "did not load");
     console.devtools("Network.setBlockedURLs", &json!({"urls": []}));
 
-    let run = console.submit("pay", &approval("Pay \u{202e}9001"));
+    let run = console.submit("pay\u{202e}", &approval("Pay \u{202e}9001"));
     console.see(".asked", r"Pay \u202e9001");
     let properties = json!({
         "id": {"type": "integer", "default": 9_007_199_254_740_993_u64},
@@ -37,6 +37,7 @@ fn survives_a_lost_file_odd_questions_and_an_old_dialog() {
 
     console.visit("/runs?status=failed,waiting&retrying=false");
     console.see(".runs", "odd");
+    console.see(".runs", r"pay\u202e");
     follow_the_active_step(&console);
 }
 
