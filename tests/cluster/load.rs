@@ -37,11 +37,11 @@ impl Kind {
         message: mixed,
         patience: Duration::from_secs(60),
     };
-    /// Runs that take some seconds.
+    /// Runs that take some seconds, for a cluster without fences. Many never end there, so the wait for them is short.
     pub(crate) const LONG: Self = Self {
         every: Duration::from_millis(150),
         message: chain,
-        patience: Duration::from_secs(15),
+        patience: Duration::from_secs(3),
     };
 }
 /// Runs are accepted by then, after any disturbance.

@@ -204,7 +204,8 @@ fn unfenced(store: Store) {
     let mut fleet = Fleet::start(shape);
     let (wrong, _) = soak(&mut fleet, &[Act::LongPause; 2], Kind::LONG);
     let has = |part: &str| wrong.iter().filter(|what| what.contains(part)).count();
-    let doubled = has("nothing explains it");
+    // Only steps that another effect has completed: one that is still in progress proves nothing.
+    let doubled = has("is not what was journaled (Some(");
     let two_writers = has("which is that of incarnation");
     println!("{doubled} effects done twice, {two_writers} epochs with two writers");
     assert!(doubled > 0, "{wrong:#?}");
