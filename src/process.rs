@@ -148,7 +148,7 @@ pub(crate) fn ending(status: ExitStatus) -> String {
 pub(crate) async fn log_lines(
     name: &str,
     stream: Receiver,
-    mask: impl Fn(String) -> String,
+    mut mask: impl FnMut(String) -> String,
 ) -> String {
     let (mut stream, mut last) = (BufReader::new(stream), String::new());
     loop {

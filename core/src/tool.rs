@@ -111,6 +111,9 @@ pub const RELEASED: &str = "released by its worker";
 /// How the message of a worker's error begins when the call may have had its effect. It is not a kind of its own,
 /// because older nodes refuse unknown kinds.
 pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
+/// How the message begins when the call has had its effect, and its output cannot be used. It continues
+/// [`OUTCOME_UNKNOWN`], so that older nodes do not repeat such a call either.
+pub const INVALID_OUTPUT: &str = "outcome unknown: the tool has returned an invalid output: ";
 
 /// The kinds of failure of a call; they decide over retries and the breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -262,6 +265,19 @@ impl ToolError {
     /// A failure that will not pass.
     pub fn permanent(message: impl Into<Arc<str>>) -> Self {
         Self::new(ErrorKind::Permanent, message)
+    }
+
+    /// The call has returned, so it has had its effect, but its output cannot be used.
+    pub fn invalid_output(reason: impl fmt::Display) -> Self {
+        Self::new(
+            ErrorKind::OutcomeUnknown,
+            format!("{INVALID_OUTPUT}{reason}"),
+        )
+    }
+
+    /// Whether this is an [`Self::invalid_output`], also one that a worker has reported.
+    pub fn is_invalid_output(&self) -> bool {
+        self.kind == ErrorKind::OutcomeUnknown && self.message.starts_with(INVALID_OUTPUT)
     }
 }
 

@@ -1,6 +1,7 @@
 //! `crane work`: a worker that starts a command for each task. The protocol is in `crane_client::Worker`.
 
 mod script;
+mod stderr;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -114,7 +115,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         let schema = request::read_document(path, &request::server_limits())?;
         worker.declaration.input_schema = Some(schema.value);
     }
-    let script = Arc::new(Script::new(&arguments.command, arguments.variables)?);
+    let script = Arc::new(Script::new(
+        &arguments.command,
+        arguments.variables,
+        !arguments.not_idempotent,
+    )?);
     let client = arguments.place.running_node()?;
     let interrupt = Mutex::new(Interrupt::listen()?);
     let signal = async || interrupt.lock().await.next().await;

@@ -227,10 +227,20 @@ fn schema() -> Value {
 }
 
 impl Shared {
-    async fn call(
+    async fn call(&self, request: Request, context: &CallContext) -> Result<Outcome, ToolError> {
+        let mut has_acted = false;
+        match self.exchange(request, context, &mut has_acted).await {
+            Err(error) if has_acted => Err(response::after_effect(error)),
+            result => result,
+        }
+    }
+
+    /// Sends the request and follows its redirects. Sets `has_acted` when a service has carried one of them out.
+    async fn exchange(
         &self,
         mut request: Request,
         context: &CallContext,
+        has_acted: &mut bool,
     ) -> Result<Outcome, ToolError> {
         let client = self.client()?;
         let carried = Carried {
@@ -243,6 +253,7 @@ impl Shared {
                 .await
                 .map_err(|refused| ToolError::invalid_input(refused.to_string()))?;
             let response = send(client, &request).await?;
+            *has_acted |= response::shows_effect(&request, response.status());
             if !request.expects(response.status())
                 && let Some(next) = redirect::follow(&request, &response, carried)?
             {

@@ -279,6 +279,7 @@ fn verdict(result: &Result<Outcome, ToolError>) -> Verdict {
 /// The same of a failure.
 pub(crate) fn verdict_of(error: &ToolError) -> Verdict {
     match error.kind {
+        ErrorKind::OutcomeUnknown if error.is_invalid_output() => CallOutcome::Ignored.into(),
         ErrorKind::InvalidInput
         | ErrorKind::Permanent
         | ErrorKind::Expression

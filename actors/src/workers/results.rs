@@ -98,7 +98,7 @@ impl Sweeper {
     /// The value of what a worker has sent, with secrets and links hidden.
     fn masked(&self, id: TaskId, sent: &Json) -> Result<Value, ToolError> {
         let value = crane_core::number::read_exact(sent.as_str());
-        let value = value.map_err(|error| ToolError::permanent(format!("invalid output: {error}")));
+        let value = value.map_err(ToolError::invalid_output);
         let value = self.services.secrets.mask(value)?;
         let board = self.services.board.lock();
         let links = board

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_api_types::{Task, TaskError, TaskErrorKind, WorkResponse};
+use crane_core::tool::{INVALID_OUTPUT, OUTCOME_UNKNOWN};
 use crane_core::{Json, limits};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -44,14 +45,20 @@ impl Calls {
                 return self.upload(name, output).await;
             }
             Ok(Ok(outcome)) => return Some(outcome.map_err(shortened)),
-            Ok(Err(_)) => "the tool panicked",
+            Ok(Err(panic)) => {
+                let text = panic.downcast_ref::<String>().map(String::as_str);
+                match text.or_else(|| panic.downcast_ref::<&str>().copied()) {
+                    Some(text) => format!("the tool panicked: {text}"),
+                    None => "the tool panicked".to_owned(),
+                }
+            }
             Err(_) => {
                 // The node records the timeout and stops the task. Until then the worker has to hold it.
                 sleep(limits::SHORTEST_LEASE).await;
-                "the task took too long"
+                format!("{OUTCOME_UNKNOWN}the task took too long")
             }
         };
-        Some(Err(failure(TaskErrorKind::Transient, message.to_owned())))
+        Some(Err(failure(TaskErrorKind::Transient, message)))
     }
 
     async fn call(&self, mut task: Task) -> TaskOutcome {
@@ -79,7 +86,11 @@ impl Calls {
         let sending = self
             .nodes
             .send::<WorkResponse>(|node| node.0.http.put(node.route(&route)).json(&output));
-        let message = format!("the output was refused: {}", sending.await.err()?);
+        let message = format!(
+            "{INVALID_OUTPUT}cannot send its {} bytes: {}",
+            output.size(),
+            sending.await.err()?
+        );
         Some(Err(failure(TaskErrorKind::Permanent, message)))
     }
 }

@@ -17,6 +17,8 @@ use serde_json::{Map, Value};
 
 /// How the errors begin that `rmcp` makes up for requests whose session has ended.
 const SESSION_LOST: [&str; 2] = ["Session expired", "streamable HTTP "];
+/// How the SDKs of MCP report that a tool has returned something else than its output schema describes.
+const OUTPUT_REFUSED: &str = "Output validation error: ";
 
 /// The output for the result of a call: `text`, `json` and `content`.
 pub(super) fn output(result: &Value) -> Result<Value, ToolError> {
@@ -28,7 +30,7 @@ pub(super) fn output(result: &Value) -> Result<Value, ToolError> {
             ));
         }
         Some(other) => {
-            return Err(ToolError::permanent(format!(
+            return Err(ToolError::invalid_output(format!(
                 "unsupported type of result {other:?}"
             )));
         }
@@ -41,6 +43,9 @@ pub(super) fn output(result: &Value) -> Result<Value, ToolError> {
         .collect();
     let (text, json) = (texts.join("\n"), result.get("structuredContent"));
     if result["isError"] == true {
+        if is_output_refused(&text) {
+            return Err(ToolError::invalid_output(text));
+        }
         return Err(ToolError::permanent(match json {
             _ if !text.is_empty() => text,
             Some(json) => json.to_string(),
@@ -57,6 +62,12 @@ pub(super) fn output(result: &Value) -> Result<Value, ToolError> {
         output.insert("content".to_owned(), others.into_iter().cloned().collect());
     }
     Ok(output.into())
+}
+
+fn is_output_refused(message: &str) -> bool {
+    message
+        .trim_start_matches("MCP error -32602: ")
+        .starts_with(OUTPUT_REFUSED)
 }
 
 pub(super) fn of_request(error: ServiceError) -> ToolError {
@@ -84,6 +95,9 @@ pub(super) fn of_handshake(error: ClientInitializeError) -> String {
 
 fn of_response(error: &ErrorData) -> ToolError {
     let ErrorData { code, message, .. } = error;
+    if is_output_refused(message) {
+        return ToolError::invalid_output(message);
+    }
     let kind = if SESSION_LOST.iter().any(|lost| message.starts_with(lost)) {
         ErrorKind::Disconnected
     } else if *code == ErrorCode::INVALID_PARAMS {
@@ -177,5 +191,25 @@ mod tests {
             assert_eq!(output(&result), Ok(expected));
         }
         assert!(output(&json!({ "resultType": "input_required" })).is_err());
+    }
+
+    #[test]
+    fn counts_a_refused_output_as_an_effect() {
+        let failed =
+            |text| json!({ "isError": true, "content": [{ "type": "text", "text": text }] });
+        for (result, has_returned) in [
+            (json!({ "resultType": "other" }), true),
+            (failed("Output validation error: no id"), true),
+            (
+                failed("MCP error -32602: Output validation error: no id"),
+                true,
+            ),
+            (failed("Input validation error: no id"), false),
+        ] {
+            let is_invalid = output(&result).is_err_and(|error| error.is_invalid_output());
+            assert_eq!(is_invalid, has_returned, "{result}");
+        }
+        let refusal = ErrorData::invalid_params("Output validation error: no id", None);
+        assert_eq!(of_response(&refusal).kind, ErrorKind::OutcomeUnknown);
     }
 }

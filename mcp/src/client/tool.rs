@@ -85,12 +85,15 @@ impl Tool for McpTool {
             let result = connection
                 .call(call, context.clone())
                 .await
-                .map_err(|error| ToolError {
-                    retry_after: error.retry_after,
-                    ..upstream.error(
-                        error.kind,
-                        &config::hide(&context.secrets, error.to_string()),
-                    )
+                .map_err(|error| {
+                    let problem = config::hide(&context.secrets, error.to_string());
+                    match error.is_invalid_output() {
+                        true => ToolError::new(error.kind, problem),
+                        false => ToolError {
+                            retry_after: error.retry_after,
+                            ..upstream.error(error.kind, &problem)
+                        },
+                    }
                 })?;
             match result::output(&json!(result)) {
                 Ok(output) => Ok(context.mask(output).into()),

@@ -48,6 +48,8 @@ impl WorkerCommand {
         command
             .env(SERVER_VARIABLE, url)
             .env(TOKEN_VARIABLE, &self.token);
+        // No proxy could reach that port.
+        command.env_remove("CRANE_PROXY");
         // Otherwise Python keeps what it prints to a pipe until it ends.
         command.env("PYTHONUNBUFFERED", "1");
         command

@@ -1,6 +1,5 @@
 //! The command of `crane work`: its environment, its streams and its exit codes.
 
-use std::convert::identity;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -11,6 +10,7 @@ use std::sync::Arc;
 
 use crane_client::{Json, Task, TaskError, TaskErrorKind};
 use crane_core::limits;
+use crane_core::tool::{INVALID_OUTPUT, OUTCOME_UNKNOWN};
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,6 +18,7 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::time::timeout;
 
 use super::super::failure::Failure;
+use super::stderr::Tail;
 use crate::output;
 use crate::process::{self, Pipes, ProcessGroup, ProcessGuard};
 
@@ -27,18 +28,25 @@ const KEY_VARIABLE: &str = "CRANE_TASK_KEY";
 const TRACE_VARIABLE: &str = "TRACEPARENT";
 /// EX_USAGE and EX_DATAERR of sysexits.h: the same input would fail again.
 const PERMANENT: [i32; 2] = [64, 65];
+/// How timeout(1) reports a timeout, and a shell a program that SIGKILL or SIGTERM has ended.
+const CUT_OFF: [i32; 3] = [124, 137, 143];
 
 /// A command that is started for each task.
 pub(super) struct Script {
     program: OsString,
     arguments: Vec<OsString>,
     variables: Vec<String>,
+    is_idempotent: bool,
     guard: ProcessGuard,
 }
 
 impl Script {
     /// Refuses a program that is missing: it would take tasks only to fail them.
-    pub(super) fn new(command: &[OsString], mut variables: Vec<String>) -> Result<Self, Failure> {
+    pub(super) fn new(
+        command: &[OsString],
+        mut variables: Vec<String>,
+        is_idempotent: bool,
+    ) -> Result<Self, Failure> {
         let (program, arguments) = command
             .split_first()
             .ok_or_else(|| Failure::usage("missing command"))?;
@@ -58,6 +66,7 @@ impl Script {
             program: program.clone(),
             arguments: arguments.to_vec(),
             variables,
+            is_idempotent,
             guard: ProcessGuard::start()
                 .map_err(|error| Failure::failed(format!("cannot start a process: {error}")))?,
         })
@@ -81,7 +90,7 @@ impl Script {
     /// Runs the command for a task. All its processes are killed when the future is dropped.
     pub(super) async fn call(self: Arc<Self>, task: Task) -> Result<Json, TaskError> {
         let spawned = self.guard.spawn(&mut self.command(&task));
-        let (mut group, pipes) = spawned.map_err(|error| self.broken(&error))?;
+        let (mut group, pipes) = spawned.map_err(|error| self.broken("", &error))?;
         let Pipes {
             mut stdin,
             stdout,
@@ -89,12 +98,16 @@ impl Script {
         } = pipes;
         let input = format!("{}\n", task.input.as_ref().map_or("null", Json::as_str));
         let name = format!("{} {}", task.run_id, task.step);
-        let (mut printed, mut last_line) = (Vec::new(), String::new());
+        let (mut printed, mut last_line, mut tail) = (Vec::new(), String::new(), Tail::default());
         let streams = async {
             tokio::try_join!(
                 self.read(stdout, &mut printed),
                 async {
-                    last_line = process::log_lines(&name, stderr, identity).await;
+                    let keep = |line: String| {
+                        tail.push(&line);
+                        line
+                    };
+                    last_line = process::log_lines(&name, stderr, keep).await;
                     Ok(())
                 },
                 // A command need not read its input.
@@ -108,11 +121,23 @@ impl Script {
             Some(code) if PERMANENT.contains(&code) => TaskErrorKind::Permanent,
             Some(_) | None => TaskErrorKind::Transient,
         };
-        let colon = if last_line.is_empty() { "" } else { ": " };
-        Err(self.failure(
-            kind,
-            &format!("{}{colon}{last_line}", process::ending(status)),
-        ))
+        let is_cut_off = status.code().is_none_or(|code| CUT_OFF.contains(&code));
+        let (prefix, cause) = match last_line.strip_prefix(OUTCOME_UNKNOWN) {
+            Some(cause) => (OUTCOME_UNKNOWN, cause.to_owned()),
+            None if is_cut_off => (self.unanswered(), tail.trace().unwrap_or(last_line)),
+            None => ("", tail.trace().unwrap_or(last_line)),
+        };
+        let colon = if cause.is_empty() { "" } else { ": " };
+        let problem = format!("{}{colon}{cause}", process::ending(status));
+        Err(self.failure(kind, prefix, &problem))
+    }
+
+    /// How the error of a command begins that has started, and has not come to an end of its own.
+    fn unanswered(&self) -> &'static str {
+        match self.is_idempotent {
+            true => "",
+            false => OUTCOME_UNKNOWN,
+        }
     }
 
     /// Waits for the end of the command and of its streams.
@@ -133,37 +158,38 @@ impl Script {
                 status
             }
         };
-        status.map_err(|error| self.broken(&error))
+        status.map_err(|error| self.broken(self.unanswered(), &error))
     }
 
     async fn read(&self, stdout: Receiver, printed: &mut Vec<u8>) -> Result<(), TaskError> {
         let most = limits::COMMAND_OUTPUT_BYTES;
         let read = stdout.take(most as u64 + 1).read_to_end(printed).await;
-        if read.map_err(|error| self.broken(&error))? > most {
+        if read.map_err(|error| self.broken(self.unanswered(), &error))? > most {
             let problem = format!(
                 "printed more than {} MiB; write a file and print its name",
                 most >> 20
             );
-            return Err(self.failure(TaskErrorKind::Permanent, &problem));
+            return Err(self.failure(TaskErrorKind::Permanent, INVALID_OUTPUT, &problem));
         }
         Ok(())
     }
 
-    fn broken(&self, error: &io::Error) -> TaskError {
+    fn broken(&self, prefix: &str, error: &io::Error) -> TaskError {
         let hint = match Errno::from_io_error(error) {
             Some(Errno::NOEXEC) => "; a script needs a first line such as #!/bin/sh",
             _ => "",
         };
         self.failure(
             TaskErrorKind::Transient,
+            prefix,
             &format!("cannot be run: {error}{hint}"),
         )
     }
 
-    fn failure(&self, kind: TaskErrorKind, problem: &str) -> TaskError {
+    fn failure(&self, kind: TaskErrorKind, prefix: &str, problem: &str) -> TaskError {
         TaskError {
             kind: Some(kind),
-            message: Some(format!("{} {problem}", self.program.display())),
+            message: Some(format!("{prefix}{} {problem}", self.program.display())),
             retry_after: None,
         }
     }

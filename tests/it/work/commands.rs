@@ -34,6 +34,10 @@ fn maps_streams_and_exit_codes_to_results() {
         ("sleep 1000 & echo 2", json!(2)),
         (r#"printf %s '["ok \ud83d"]'"#, json!(["ok \u{fffd}"])),
         ("echo 12e4567", json!("12e4567")),
+        (r#"printf %s '["ok \ud83d"]'"#, json!(["ok \u{fffd}"])),
+        (r"printf %s 'C:\ud83d'", json!(r"C:\ud83d")),
+        // The signal ends the child, and does not reach the worker.
+        ("sleep 100 & trap '' TERM; kill 0; wait; echo 4", json!(4)),
         (
             "test -e tried && exec echo 3; touch tried; exit 75",
             json!(3),
@@ -48,7 +52,11 @@ fn maps_streams_and_exit_codes_to_results() {
     for (script, error) in [
         ("echo bad >&2; exit 64", "sh exited with code 64: bad"),
         ("exit 65", "sh exited with code 65"),
-        ("yes", "printed more than 64 MiB"),
+        (
+            r"printf 'Error: no\n  [cause]: no bank\n}\n' >&2; exit 64",
+            "code 64: Error: no | [cause]: no bank",
+        ),
+        ("yes", "invalid output: sh printed more than 64 MiB"),
     ] {
         home.file("tool.sh", script);
         let ended = home.crane("run plan.json --data d");
@@ -176,6 +184,37 @@ fn does_not_repeat_a_command_that_is_not_idempotent() {
     let events = node.follow(&id, "").frames().concat();
     assert!(events.contains("outcome_unknown"), "{events}");
     assert!(!events.contains("step_attempt_failed"), "{events}");
+}
+
+#[test]
+fn undoes_a_command_that_may_have_had_its_effect() {
+    let home = home_with("");
+    home.file("crane.toml", "[limits]\npayload_bytes = '2MiB'\n");
+    let node = Serving::start(&home);
+    let _worker = worker(&home, &node, "--not-idempotent");
+    let undone = plan(&json!({ "undo": { "tool": "echo", "input": { "message": "back" } } }));
+    let retry = |plan: &Value| {
+        let id = node.submit(&json!({ "plan": plan }));
+        let events = node.follow(&id, "").frames().concat();
+        (events, home.crane(&format!("runs retry {id} --data d")))
+    };
+    for (script, may_have_acted) in [
+        (r"head -c 3000000 /dev/zero | tr '\0' x", true),
+        ("kill -9 $$", true),
+        ("timeout 0.01 sleep 100", true),
+        ("echo 'outcome unknown: no receipt' >&2; exit 1", true),
+        ("exit 1", false),
+    ] {
+        home.file("tool.sh", script);
+        let (events, _) = retry(&undone);
+        assert_eq!(events.contains("a:undo"), may_have_acted, "{events}");
+        let (_, retried) = retry(&plan(&json!({})));
+        assert_eq!(
+            retried.stderr.contains("--repeat"),
+            may_have_acted,
+            "{script}: {retried:?}"
+        );
+    }
 }
 
 #[test]

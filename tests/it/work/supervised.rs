@@ -118,6 +118,7 @@ fn a_server_restarts_workers_and_keeps_its_secrets() {
     let variables = [
         ("KEY", "s3cret-value"),
         ("CRANE__NODE__NAME", "s3cret"),
+        ("CRANE_PROXY", "http://me:s3cret@127.0.0.1:1"),
         ("PLAIN", "1"),
     ];
     let node = Serving::with(&home, &variables);

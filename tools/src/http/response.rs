@@ -68,6 +68,24 @@ pub(super) async fn read(
     Ok((Value::Object(output), body.received))
 }
 
+/// Whether the service has carried out a request that changes something. 302 and 303 point to the result of a form.
+pub(super) fn shows_effect(request: &Request, status: StatusCode) -> bool {
+    !request.method.is_safe()
+        && (status.is_success() || matches!(status, StatusCode::FOUND | StatusCode::SEE_OTHER))
+}
+
+/// The error of a call that fails after its effect, with a kind that does not deny the effect.
+pub(super) fn after_effect(error: ToolError) -> ToolError {
+    match error.kind {
+        ErrorKind::Limit | ErrorKind::Timeout => error,
+        kind if kind.is_retryable() => ToolError {
+            kind: ErrorKind::Disconnected,
+            ..error
+        },
+        _ => ToolError::invalid_output(error),
+    }
+}
+
 fn media_type(headers: &HeaderMap) -> MediaType {
     headers
         .get(CONTENT_TYPE)

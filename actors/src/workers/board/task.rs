@@ -226,7 +226,8 @@ impl TaskOutcome {
 
 /// What the failure of a task means for the breaker of its tool.
 pub(super) fn verdict(error: &ToolError) -> Verdict {
-    if !error.kind.is_retryable() && error.kind != ErrorKind::OutcomeUnknown {
+    let got_no_answer = error.kind == ErrorKind::OutcomeUnknown && !error.is_invalid_output();
+    if !error.kind.is_retryable() && !got_no_answer {
         return CallOutcome::Ignored.into();
     }
     Verdict {

@@ -84,6 +84,33 @@ async fn fails_when_a_compressed_body_is_damaged() {
 }
 
 #[tokio::test]
+async fn does_not_deny_the_effect_of_a_request_that_was_carried_out() {
+    let mut cut = gzip(&[b'x'; 1_000]);
+    cut.truncate(15);
+    let (gone, busy) = (
+        always(ResponseTemplate::new(404)).await,
+        always(ResponseTemplate::new(429).insert_header("retry-after", "1")).await,
+    );
+    let redirect = |status, to: String| ResponseTemplate::new(status).insert_header("location", to);
+    for (response, kind) in [
+        (
+            encoded("gzip", b"plain text and no gzip".to_vec()),
+            ErrorKind::OutcomeUnknown,
+        ),
+        (encoded("gzip", cut), ErrorKind::Disconnected),
+        (redirect(303, gone.uri()), ErrorKind::OutcomeUnknown),
+        (redirect(303, busy.uri()), ErrorKind::Disconnected),
+        (redirect(307, gone.uri()), ErrorKind::Permanent),
+        (ResponseTemplate::new(402), ErrorKind::Permanent),
+    ] {
+        let server = always(response).await;
+        let input = json!({"url": server.uri(), "method": "POST"});
+        let error = call(input).await.unwrap_err();
+        assert_eq!(error.kind, kind, "{error}");
+    }
+}
+
+#[tokio::test]
 async fn quotes_a_compressed_error_response() {
     let text = format!("out of luck {}", "x".repeat(100_000));
     let server = always(encoded("gzip", gzip(text.as_bytes()))).await;
