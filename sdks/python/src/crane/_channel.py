@@ -76,8 +76,7 @@ class AsyncChannel(Channel):
 
     async def send(self, request: bytes, timeout: float) -> None:
         if self._writer is None:
-            opening = asyncio.open_connection(self._endpoint.host, self._endpoint.port, ssl=self._endpoint.tls)
-            self._reader, self._writer = await self._within(min(timeout, CONNECT_SECONDS), opening)
+            self._reader, self._writer = await self._within(min(timeout, CONNECT_SECONDS), self._open())
         self._writer.write(request)
 
     async def receive(self, response: Response, timeout: float) -> None:
@@ -100,8 +99,25 @@ class AsyncChannel(Channel):
     async def sleep(seconds: float) -> None:
         await asyncio.sleep(seconds)
 
+    async def _open(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        to = self._endpoint
+        if not (to.proxy and to.tls):
+            return await asyncio.open_connection(*to.first_hop, ssl=to.tls)
+        reader, writer = await asyncio.open_connection(*to.first_hop)
+        try:
+            writer.write(to.proxy.tunnel_request(to.host, to.port))
+            response = Response()
+            while not response.status:
+                response.feed(await reader.read(PIECE_BYTES))
+            to.proxy.check_tunnel(response)
+            # Before Python 3.11, an open stream cannot begin TLS.
+            tunnel = writer.get_extra_info("socket").dup()
+        finally:
+            writer.transport.abort()
+        return await asyncio.open_connection(sock=tunnel, ssl=to.tls, server_hostname=to.host)
+
     async def _within(self, timeout: float, operation: Awaitable[T]) -> T:
         try:
             return await asyncio.wait_for(operation, timeout)
         except (OSError, ValueError, asyncio.TimeoutError) as error:
-            raise Unreachable(self._endpoint.url, error, self._writer is not None) from error
+            raise Unreachable(self._endpoint.route, error, self._writer is not None) from error

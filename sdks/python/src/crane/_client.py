@@ -40,6 +40,7 @@ class Client:
     """Starts, follows and changes runs. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN.
 
     `server` may name several nodes, separated by commas. The client stays with one until that fails.
+    `proxy` is the URL of an HTTP proxy, by default CRANE_PROXY; "" means none.
 
     Methods raise `ApiError` or `Unreachable`. While the server is unavailable, requests that cannot take effect
     twice are repeated for `retry_for` seconds.
@@ -47,8 +48,10 @@ class Client:
 
     _channel: ClassVar[type[Channel]] = AsyncChannel
 
-    def __init__(self, server: str | None = None, token: str | None = None, *, retry_for: float = 15) -> None:
-        self._transport = Transport(self._channel, endpoints(server, token), retry_for)
+    def __init__(
+        self, server: str | None = None, token: str | None = None, *, retry_for: float = 15, proxy: str | None = None
+    ) -> None:
+        self._transport = Transport(self._channel, endpoints(server, token, proxy), retry_for)
 
     async def __aenter__(self) -> "Client":
         return self

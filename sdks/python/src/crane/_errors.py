@@ -1,17 +1,9 @@
 """The errors that the SDK raises, and those that tools raise."""
 
-import asyncio
-import concurrent.futures
 import json
-from typing import Any, cast
+from typing import Any
 
 from ._values import Duration, duration
-
-# Before Python 3.11, the three timeouts are different classes.
-_TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
-_LOST = (ConnectionResetError, ConnectionAbortedError, BrokenPipeError)
-# The same in http.client, httpx, requests and aiohttp, whose errors have other bases.
-_NAMES = {"IncompleteRead", "ReadTimeout", "ReadError", "RemoteProtocolError", "ServerDisconnectedError"}
 
 
 class Permanent(Exception):
@@ -73,25 +65,3 @@ class ApiError(Error):
 def is_retryable(error: Error) -> bool:
     """Whether the same request may succeed later."""
     return not isinstance(error, ApiError) or error.status in (408, 429) or error.status >= 500
-
-
-def members(error: BaseException) -> list[BaseException]:
-    """The error, and all that are inside it if it is an exception group."""
-    inside = getattr(error, "exceptions", ())
-    grouped = cast("tuple[object, ...]", inside) if isinstance(inside, tuple) else ()
-    return [error, *(one for part in grouped if isinstance(part, BaseException) for one in members(part))]
-
-
-def is_unanswered(error: BaseException) -> bool:
-    """Whether the error, one inside it or one of their causes is a timeout or a lost connection."""
-    pending = members(error)
-    seen: set[int] = set()
-    while pending:
-        one = pending.pop()
-        if isinstance(one, _TIMEOUTS + _LOST) or type(one).__name__ in _NAMES:
-            return True
-        seen.add(id(one))
-        cause = one.__cause__ or one.__context__
-        if cause is not None and id(cause) not in seen:
-            pending.extend(members(cause))
-    return False

@@ -10,6 +10,7 @@ from contextlib import suppress
 from urllib.parse import quote, urlsplit
 
 from ._errors import ApiError, Unreachable
+from ._proxy import Proxy, configured
 from ._response import Response
 
 CONNECT_SECONDS = 3.0
@@ -33,9 +34,9 @@ def backoff(failures: int) -> float:
 
 
 class Endpoint:
-    """A node's address and the token for it. CRANE_TOKEN is the default."""
+    """A node's address, the token for it, and the proxy that leads there. CRANE_TOKEN is the default."""
 
-    def __init__(self, url: str, token: str | None) -> None:
+    def __init__(self, url: str, token: str | None, proxy: Proxy | None = None) -> None:
         self.url = url.strip().rstrip("/")
         self.token = (os.environ.get("CRANE_TOKEN", "") if token is None else token).strip()
         parts = urlsplit(self.url)
@@ -49,6 +50,14 @@ class Endpoint:
         if self.token:
             headers["Authorization"] = f"Bearer {self.token}"
         self._headers = _header_lines(headers)
+        self.proxy = proxy
+        self.first_hop = (proxy.host, proxy.port) if proxy else (self.host, self.port)
+        self.route = f"{self.url} through the proxy {proxy.address}" if proxy else self.url
+        # Some proxies close a connection after each response and do not say so, which would lose the next request.
+        self.keeps_alive = bool(self.tls or not proxy)
+        if proxy and not self.tls:
+            self._base = f"http://{parts.netloc}{self._base}"
+            self._headers += f"{proxy.header_lines}Connection: close\r\n"
 
     def encode(self, method: str, path: str, body: bytes, headers: Mapping[str, str]) -> bytes:
         """Returns the bytes of a request to a path below /api/v1."""
@@ -57,10 +66,10 @@ class Endpoint:
         return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode() + body
 
 
-def endpoints(server: str | None, token: str | None) -> list[Endpoint]:
+def endpoints(server: str | None, token: str | None, proxy: str | None = None) -> list[Endpoint]:
     """Returns the nodes in `server`, which commas separate. CRANE_SERVER is the default."""
     urls = server or os.environ.get("CRANE_SERVER") or "http://127.0.0.1:8080"
-    return [Endpoint(url, token) for url in urls.split(",")]
+    return [Endpoint(url, token, configured(proxy)) for url in urls.split(",")]
 
 
 def _header_lines(headers: Mapping[str, str]) -> str:
@@ -88,7 +97,7 @@ class Connection:
         response = Response()
         while not response.is_complete:
             self.receive(response, timeout)
-        if not response.keeps_alive:
+        if not (response.keeps_alive and self.endpoint.keeps_alive):
             self.close()
         if response.status >= 300:
             raise ApiError(response.status, response.take())
@@ -103,7 +112,7 @@ class Connection:
                 # In pieces, because the timeout applies to each call as a whole.
                 for at in range(0, len(request), PIECE_BYTES):
                     connection.sendall(request[at : at + PIECE_BYTES])
-        except OSError as error:
+        except (OSError, ValueError) as error:
             raise self._failed(error) from error
 
     def receive(self, response: Response, timeout: float) -> None:
@@ -111,6 +120,10 @@ class Connection:
         try:
             response.feed(self._open(timeout).recv(PIECE_BYTES))
         except (OSError, ValueError) as error:
+            # A proxy that refuses a request without reading it resets the connection behind its response.
+            if isinstance(error, ConnectionResetError) and response.status >= 400:
+                response.is_complete = True
+                return
             raise self._failed(error) from error
 
     def is_reusable(self) -> bool:
@@ -137,8 +150,10 @@ class Connection:
     def _open(self, timeout: float) -> socket.socket:
         if not self._socket:
             to = self.endpoint
-            plain = socket.create_connection((to.host, to.port), min(timeout, CONNECT_SECONDS))
+            plain = socket.create_connection(to.first_hop, min(timeout, CONNECT_SECONDS))
             plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if to.proxy and to.tls:
+                _tunnel(plain, to, to.proxy)
             self._socket = to.tls.wrap_socket(plain, server_hostname=to.host) if to.tls else plain
         if self._socket.gettimeout() != timeout:
             self._socket.settimeout(timeout)
@@ -147,4 +162,16 @@ class Connection:
     def _failed(self, error: Exception) -> Unreachable:
         sent = self._socket is not None
         self.close()
-        return Unreachable(self.endpoint.url, error, sent)
+        return Unreachable(self.endpoint.route, error, sent)
+
+
+def _tunnel(connection: socket.socket, to: Endpoint, proxy: Proxy) -> None:
+    try:
+        connection.sendall(proxy.tunnel_request(to.host, to.port))
+        response = Response()
+        while not response.status:
+            response.feed(connection.recv(PIECE_BYTES))
+        proxy.check_tunnel(response)
+    except BaseException:
+        connection.close()
+        raise

@@ -7,6 +7,9 @@ from ._values import encode, present
 
 INLINE_BYTES = 512 * 1024
 """A larger output gets a request of its own."""
+UNKNOWN = "outcome unknown: "
+"""How a message begins that tells the server that the call may have had its effect."""
+_INVALID_OUTPUT = f"{UNKNOWN}the tool has returned an invalid output: "
 _REQUEST_BYTES = 999_000
 _MESSAGE_CHARACTERS = 4_000
 
@@ -18,8 +21,13 @@ def success(task: str, output: bytes) -> bytes:
 
 def failure(task: str, kind: str, message: str, retry_after: str | None = None) -> bytes:
     """Encodes the result of a failed attempt."""
-    message = message[:_MESSAGE_CHARACTERS].encode(errors="replace").decode()
+    message = message[:_MESSAGE_CHARACTERS]
     return encode({"task": task, "error": present(kind=kind, message=message, retry_after=retry_after)})
+
+
+def invalid_output(task: str, reason: str) -> bytes:
+    """Encodes the result of a tool that has returned, and so has had its effect, but whose output cannot be used."""
+    return failure(task, "permanent", _INVALID_OUTPUT + reason)
 
 
 @dataclass(slots=True)
@@ -82,11 +90,16 @@ class Ledger:
     def isolate(self, batch: Batch, reason: str) -> None:
         """Handles an invalid request: each result is sent alone, and fails its step if that is invalid, too."""
         for task, result in batch.results.items():
-            is_invalid = task in self._suspects
-            self.results[task] = (
-                failure(task, "permanent", f"cannot send the result: {reason}") if is_invalid else result
-            )
+            self.results[task] = _replacement(task, result, reason) if task in self._suspects else result
             self._suspects.add(task)
+
+
+def _replacement(task: str, result: bytes, reason: str) -> bytes:
+    """A result that says as much about the effect of the call as the one that the server has refused."""
+    if result.startswith(success(task, b"")[:-1]):
+        return invalid_output(task, f"cannot send it: {reason}")
+    prefix = UNKNOWN if b'"message":"%b' % UNKNOWN.encode() in result else ""
+    return failure(task, "permanent", f"{prefix}cannot send the result: {reason}")
 
 
 def _take(waiting: dict[str, bytes], room: int) -> tuple[dict[str, bytes], int]:

@@ -35,7 +35,7 @@ class Nodes:
             self._known = {node.url: node for node in self._configured}
             for url in named:
                 with suppress(ValueError):
-                    node = Endpoint(url, self.current.token)
+                    node = Endpoint(url, self.current.token, self.current.proxy)
                     # A token that was configured for TLS never travels without it.
                     if node.tls or not any(configured.tls for configured in self._configured):
                         self._known.setdefault(node.url, node)

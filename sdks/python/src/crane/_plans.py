@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from ._values import well_formed
+
 YAML = "application/yaml"
 
 Plan = Sequence[Mapping[str, Any]] | Mapping[str, Any]
@@ -29,4 +31,4 @@ def read_yaml(plan: YamlPlan) -> bytes:
             f'invalid plan "{plan:.40}"; a string must contain YAML. Pass a file as Path("plan.yaml"), '
             "or use plan_name= or prompt= with submit"
         )
-    return plan.encode()
+    return well_formed(plan).encode()

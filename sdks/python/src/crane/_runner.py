@@ -5,30 +5,30 @@ import functools
 import inspect
 import logging
 import time
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Any
+from typing import Any, cast
 
 from pydantic_core import from_json
 
+from . import _failures, _losses
 from ._context import Context
-from ._errors import ApiError, OutcomeUnknown, Permanent, Transient, is_unanswered, members
+from ._errors import ApiError
 from ._http import path
-from ._ledger import INLINE_BYTES, Ledger, failure, success
+from ._isolation import is_in_tool
+from ._ledger import INLINE_BYTES, Ledger, invalid_output, success
 from ._nodes import Nodes
+from ._outputs import Unwritable
 from ._session import Session
 from ._threads import Threads
 from ._tool import Tool
-from ._values import encode
 
 log = logging.getLogger("crane")
 
 _CLEANUP_SECONDS = 1
 _FORGET_SECONDS = 60
-# Tells the server that the call may have had its effect.
-_UNKNOWN = "outcome unknown: "
 
 
 @dataclass(slots=True)
@@ -39,7 +39,15 @@ class _Job:
     # Set only while an async tool runs. A thread cannot be interrupted, and keeps its slot until it returns.
     interruptible: asyncio.Task[Any] | None = None
     is_stopped_by_server: bool = False
+    # Whether the function has returned. It has had its effect then, whatever becomes of its output.
     has_succeeded: bool = False
+
+
+@dataclass(slots=True)
+class _Written:
+    """An output as JSON."""
+
+    data: bytes
 
 
 class Runner:
@@ -124,10 +132,13 @@ class Runner:
         if timeout <= 0:
             self._time_out(job)
         result = None
+        is_in_tool.set(True)
         try:
             async with self._slots:
                 result = await self._execute(job)
-        except (Exception, asyncio.CancelledError, SystemExit) as error:
+        except (KeyboardInterrupt, GeneratorExit):
+            raise
+        except BaseException as error:
             if not job.context.cancelled:
                 result = _failure(job, error, self._tools.get(job.task["tool"]))
             elif isinstance(error, Exception):
@@ -142,32 +153,48 @@ class Runner:
         input = job.task["input"] if "input" in job.task else from_json(await self._transfer(job, "GET", "input"))
         if context.cancelled:
             return None
-        value = (
-            tool.invoke(input, context)
-            if tool.is_async
-            else await self._threads.run(lambda: tool.invoke(input, context))
-        )
-        if inspect.isawaitable(value):
-            job.interruptible = asyncio.current_task()
-            value = await value
-            job.interruptible = None
-        job.has_succeeded = True
+        value = await self._call(job, tool, input)
         # A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
         if context.cancelled and not job.is_stopped_by_server:
             self._log_late(job, context.cancel_reason)
             return None
-        try:
-            output = encode(value)
-        except ValueError as error:
-            raise Permanent(f"invalid output: {error}; return JSON values, models or dataclasses") from None
+        output = value.data if isinstance(value, _Written) else _write(job, tool, value).data
         if len(output) <= INLINE_BYTES:
             return success(job.id, output)
         try:
             await self._transfer(job, "PUT", "output", output)
         except ApiError as error:
-            raise Permanent(f"cannot send an output of {len(output)} bytes: {error}") from None
+            return invalid_output(job.id, f"cannot send its {len(output)} bytes: {error}")
         self._session.forget(job.id)
         return None
+
+    async def _call(self, job: _Job, tool: Tool[..., Any], input: object) -> object:
+        """Runs the function to its end. What can block stays off the event loop, such as a generator in an output."""
+
+        def finish(value: object) -> object:
+            if inspect.isawaitable(value) or isinstance(value, AsyncIterator):
+                return cast(object, value)
+            job.has_succeeded = not (tool.is_generator and isinstance(value, Iterator))
+            if isinstance(value, Iterator):
+                value = _collect(cast(Iterator[object], value), job.context)
+            job.has_succeeded = True
+            return _write(job, tool, value)
+
+        if tool.is_async:
+            value = tool.invoke(input, job.context)
+        else:
+            value = await self._threads.run(lambda: finish(tool.invoke(input, job.context)))
+        job.interruptible = asyncio.current_task()
+        if inspect.isawaitable(value):
+            value = await value
+        if isinstance(value, AsyncIterator):
+            job.has_succeeded = not tool.is_generator
+            value = [item async for item in cast(AsyncIterator[object], value)]
+        job.interruptible = None
+        job.has_succeeded = True
+        if isinstance(value, Iterator):
+            return await self._threads.run(functools.partial(finish, cast(object, value)))
+        return value
 
     async def _transfer(self, job: _Job, method: str, part: str, body: bytes = b"") -> bytes:
         target = path("work", job.id, part)
@@ -203,23 +230,35 @@ def _cancel(job: _Job, reason: str) -> None:
         job.interruptible = None
 
 
+def _collect(items: Iterator[object], context: Context) -> list[object]:
+    collected: list[object] = []
+    for item in items:
+        if context.cancelled:
+            raise asyncio.CancelledError
+        collected.append(item)
+    return collected
+
+
+def _write(job: _Job, tool: Tool[..., Any], value: object) -> _Written:
+    value = tool.output.fitted(value)
+    data = tool.output.write(value)
+    _losses.remember(job.context.run_id, tool.output, value, data)
+    return _Written(data)
+
+
 def _is_once(tool: Tool[..., Any] | None) -> bool:
     return tool is not None and tool.declaration.get("idempotent") is False
 
 
 def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> bytes:
-    name = type(error).__name__
-    for one in members(error):
-        if isinstance(one, OutcomeUnknown):
-            return failure(job.id, "permanent", _UNKNOWN + (str(one) or type(one).__name__))
-    if isinstance(error, Permanent):
-        return failure(job.id, "permanent", str(error) or name)
-    if isinstance(error, Transient):
-        return failure(job.id, "transient", str(error) or name, error.retry_after)
-    details = (type(error), error, _tool_traceback(error))
-    job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
-    prefix = _UNKNOWN if _is_once(tool) and is_unanswered(error) else ""
-    return failure(job.id, "transient", prefix + (f"{name}: {error}" if str(error) else name))
+    if isinstance(error, Unwritable):
+        return invalid_output(job.id, str(error))
+    if not _failures.is_deliberate(error):
+        details = (type(error), error, _tool_traceback(error))
+        job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
+    if job.has_succeeded:
+        return invalid_output(job.id, _failures.describe(error))
+    return _failures.report(job.id, error, _is_once(tool))
 
 
 def _tool_traceback(error: BaseException) -> TracebackType | None:

@@ -206,7 +206,7 @@ class Session:
             return self._recover(connection, batch, error)
         except ValueError as error:
             connection.close()
-            return self._recover(connection, batch, Unreachable(connection.endpoint.url, error))
+            return self._recover(connection, batch, Unreachable(connection.endpoint.route, error))
         self._nodes.succeeded(response.get("nodes"))
         for refused in response.get("refused", ()):
             if on_refused := self._unacknowledged.get(refused["task"]):
@@ -231,7 +231,7 @@ class Session:
 
     def _recover(self, connection: Connection, batch: Batch, error: Error) -> None:
         status = error.status if isinstance(error, ApiError) else None
-        if status in (401, 403):
+        if status in (401, 403, 407):
             raise error
         with self._lock:
             if self._is_closed:

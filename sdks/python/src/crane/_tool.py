@@ -1,18 +1,31 @@
 """A function as a tool: its declaration, its arguments, and steps that call it. Nothing here uses the network."""
 
+import copy
 import functools
 import inspect
+import warnings
 from collections.abc import Callable, Mapping
-from typing import Annotated, Any, Generic, ParamSpec, TypeVar, get_args, get_type_hints
+from types import MethodType
+from typing import Annotated, Any, Generic, ParamSpec, TypeVar, get_args
 
-from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, ValidationError, create_model
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
+from pydantic_core import from_json
 
+from . import _losses
+from ._callables import Described
 from ._context import Context
 from ._errors import Permanent
+from ._inputs import InputSchema, Misnamed, masks, with_accepted_names
+from ._outputs import Output
+from ._shapes import Layout, dotted
 from ._values import duration, encode, present
 
 P = ParamSpec("P")
 R = TypeVar("R", covariant=True)
+
+
+class _UnknownType(TypeError, NameError):
+    """A type hint has a name that does not exist when the program runs."""
 
 
 class Step(dict[str, Any]):
@@ -29,35 +42,37 @@ class Tool(Generic[P, R]):
     """A function that plans can call. Calling it directly calls the function and nothing else."""
 
     def __init__(self, function: Callable[P, R], name: str | None, settings: Mapping[str, object]) -> None:
-        functools.update_wrapper(self, function)
+        functools.update_wrapper(self, function, updated=("__dict__",) if inspect.isroutine(function) else ())
+        described = Described(function)
         self.function = function
-        self.name = name or function.__name__
-        self.is_async: bool = inspect.iscoroutinefunction(function)
+        self.name = name or described.name
+        self.settings = settings
+        self.is_async: bool = described.is_async
+        self.is_generator: bool = described.is_generator
+        self.is_unbound_method: bool = described.is_unbound_method
         self._contexts: list[str] = []
         self._parameters: dict[str, str] = {}
-        hints = get_type_hints(function, include_extras=True)
-        fields: dict[str, Any] = {}
-        config = ConfigDict(extra="forbid")
-        for parameter in inspect.signature(function).parameters.values():
-            hint = hints.get(parameter.name, Any)
-            if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
-                raise TypeError(f'invalid parameter "{parameter}" of tool "{self.name}"; steps pass input by name')
-            if parameter.kind is parameter.VAR_KEYWORD:
-                config["extra"] = "allow"
-            elif hint is Context or Context in get_args(hint):
-                self._contexts.append(parameter.name)
-            else:
-                # The prefix allows parameters with names that pydantic reserves, such as `json` and `schema`.
-                field = f"field_{parameter.name}"
-                default = ... if parameter.default is parameter.empty else parameter.default
-                fields[field] = (Annotated[hint, Field(alias=parameter.name)], default)
-                self._parameters[field] = parameter.name
-        self._input = create_model(self.name, __config__=config, **fields)
+        self._input = self._input_model(described)
+        self._layout = Layout(self._input.__pydantic_core_schema__, is_output=False)
+        try:
+            self.output = Output(described.hint("return"))
+        except NameError:
+            self.output = Output(Any)
         self.declaration: dict[str, Any] = present(
-            description=inspect.getdoc(function) or self.name,
-            input_schema=self._input.model_json_schema(),
-            output_schema=_output_schema(hints.get("return", Any)),
+            description=described.description or self.name,
+            input_schema=self._input.model_json_schema(schema_generator=InputSchema),
+            output_schema=self.output.schema(),
         ) | dict(settings)
+        _losses.expect(self._layout)
+        for problem in self._problems():
+            warnings.warn(problem, stacklevel=4)
+
+    def __get__(self, instance: object, owner: type | None = None) -> "Tool[P, R]":
+        if instance is None or not self.is_unbound_method:
+            return self
+        bound = copy.copy(self)
+        bound.function = MethodType(self.function, instance)
+        return bound
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.function(*args, **kwargs)
@@ -72,12 +87,7 @@ class Tool(Generic[P, R]):
 
     def invoke(self, input: object, context: Context) -> R:
         """Calls the function with a step's input, converted to its types. Raises `Permanent` for invalid input."""
-        try:
-            # Strict models accept dates and the like as strings only when they come from JSON.
-            parsed = self._input.model_validate_json(encode(input))
-        except ValidationError as error:
-            problems = "; ".join(f"{'.'.join(map(str, e['loc']))}: {e['msg']}" for e in error.errors())
-            raise Permanent(f"invalid input: {problems}") from None
+        parsed = self._parse(input, context.run_id)
         arguments = dict(parsed.model_extra or {})
         for field, name in self._parameters.items():
             arguments[name] = getattr(parsed, field)
@@ -86,10 +96,77 @@ class Tool(Generic[P, R]):
         function: Callable[..., R] = self.function
         return function(**arguments)
 
+    def _parse(self, input: object, run_id: str) -> BaseModel:
+        try:
+            # Strict models accept dates and the like as strings only when they come from JSON.
+            data = encode(input)
+            if self._layout.has_renamed:
+                data = encode(with_accepted_names(self._layout, from_json(data)))
+            parsed = self._input.model_validate_json(data)
+        except ValidationError as error:
+            problems = [f"{'.'.join(map(str, e['loc']))}: {e['msg']}" for e in error.errors()]
+        except Misnamed as error:
+            problems = [str(error)]
+        else:
+            if self.is_unbound_method and next(iter(self._parameters)) not in parsed.model_fields_set:
+                raise Permanent(self._method_problem())
+            masked = [
+                (name,) for field, name in self._parameters.items() if _losses.is_mask(run_id, getattr(parsed, field))
+            ]
+            problems = [
+                f"{dotted(path)}: is the mask of a secret, whose value no output has; pass it as secret://NAME"
+                for path in (*masks(self._layout, parsed), *masked)
+            ] + [
+                f"{dotted(path)}: differs from what a tool has returned, because the field is excluded or changes "
+                "when it is written and read; pass it in a parameter of its own"
+                for path in _losses.find(run_id, self._layout, parsed)
+            ]
+            if not problems:
+                return parsed
+        raise Permanent(f"invalid input: {'; '.join(problems)}") from None
 
-def _output_schema(hint: Any) -> dict[str, Any] | None:
-    try:
-        return TypeAdapter[Any](hint).json_schema(mode="serialization") or None
-    except PydanticUserError:
-        # The schema is optional, and the values of a type that has none may still be valid JSON.
-        return None
+    def _input_model(self, described: Described) -> type[BaseModel]:
+        fields: dict[str, Any] = {}
+        config = ConfigDict(extra="forbid")
+        for parameter in described.parameters:
+            if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
+                raise TypeError(f'invalid parameter "{parameter}" of tool "{self.name}"; steps pass input by name')
+            if parameter.kind is parameter.VAR_KEYWORD:
+                config["extra"] = "allow"
+                continue
+            # A required `self` would have plans refused without a word about the cause.
+            is_self = self.is_unbound_method and parameter is described.parameters[0]
+            hint = Any if is_self else self._hint(described, parameter.name)
+            if hint is Context or Context in get_args(hint):
+                self._contexts.append(parameter.name)
+                continue
+            # The prefix allows parameters with names that pydantic reserves, such as `json` and `schema`.
+            field = f"field_{parameter.name}"
+            default = None if is_self else ... if parameter.default is parameter.empty else parameter.default
+            fields[field] = (Annotated[hint, Field(alias=parameter.name)], default)
+            self._parameters[field] = parameter.name
+        return create_model(self.name, __config__=config, **fields)
+
+    def _hint(self, described: Described, parameter: str) -> Any:
+        try:
+            return described.hint(parameter)
+        except NameError as error:
+            raise _UnknownType(
+                f'cannot read the type of parameter "{parameter}" of tool "{self.name}": {error}; '
+                "define or import it at the top level of the module, and not under TYPE_CHECKING"
+            ) from None
+
+    def _method_problem(self) -> str:
+        method = getattr(self.function, "__name__", self.name)
+        return f'tool "{self.name}" is a method without an object; declare it as worker.tool(shop.{method}) instead'
+
+    def _problems(self) -> list[str]:
+        """What makes some calls of this tool fail or go wrong."""
+        return ([self._method_problem()] if self.is_unbound_method else []) + [
+            f'tool "{self.name}" gets the default for the excluded field "{member.name}" of a '
+            f"{getattr(record.cls, '__name__', 'dictionary')} that comes from an output; "
+            "pass it in a parameter of its own"
+            for record in self._layout.records
+            for member in record.members
+            if member.is_excluded and not member.is_required
+        ]

@@ -117,15 +117,21 @@ class Transport:
         except BaseException:
             channel.close()
             raise
-        if response.keeps_alive and len(self._idle) < _IDLE_CONNECTIONS:
+        if response.keeps_alive and node.keeps_alive and len(self._idle) < _IDLE_CONNECTIONS:
             self._idle.append((channel, node, time.monotonic()))
         else:
             channel.close()
         return data, response.headers
 
     def _failed(self, node: Endpoint, error: Error) -> None:
+        # A proxy reports a node that it cannot reach with a page of its own, and with any status from 500 on.
+        is_away = (
+            not isinstance(error, ApiError)
+            or error.status == 503
+            or (node.proxy is not None and error.status >= 500 and error.error_type == "http_error")
+        )
         # Another request may have failed there first.
-        if node is self._current and (not isinstance(error, ApiError) or error.status == 503):
+        if node is self._current and is_away:
             self._current = self._endpoints[(self._endpoints.index(node) + 1) % len(self._endpoints)]
 
     def _take(self, node: Endpoint) -> Channel:

@@ -1,12 +1,24 @@
 """Values in the form that the API accepts: JSON and durations."""
 
+import copy
+import dataclasses
 import math
+from collections import deque
+from collections.abc import Iterable, Iterator
 from datetime import timedelta
+from pathlib import PurePath
+from typing import Any, cast
 
+from pydantic import BaseModel
 from pydantic_core import to_json
 
 Duration = float | timedelta | str
 """Seconds, a `timedelta`, or a string as in plans, such as "10m"."""
+
+MASK = "**********"
+"""What pydantic writes in place of a secret."""
+
+_SEQUENCES = (list, tuple, set, frozenset, deque)
 
 
 def duration(value: Duration) -> str:
@@ -17,9 +29,96 @@ def duration(value: Duration) -> str:
     return f"{max(0, math.ceil(seconds * 1000))}ms"
 
 
-def encode(value: object) -> bytes:
-    """Encodes a value as JSON, including models, dataclasses and dates. NaN and infinity become null."""
-    return to_json(value, by_alias=True, inf_nan_mode="null")
+def encode(value: object, serializer: Any = None) -> bytes:
+    """Encodes a value as JSON, including models, dataclasses, dates and arrays, by pydantic's `serializer` if given.
+
+    NaN and infinity become null, and unpaired surrogates U+FFFD.
+    """
+    try:
+        data = _encode(value, serializer)
+    except ValueError as error:
+        if "surrogates not allowed" not in str(error):
+            raise
+        return _encode(_repaired(value, set()), serializer)
+    # In a key of a declared dictionary, pydantic replaces each of the three bytes of a surrogate.
+    if serializer and "\ufffd\ufffd\ufffd".encode() in data:
+        try:
+            return _encode(_repaired(value, set()), serializer)
+        except ValueError:
+            return data
+    return data
+
+
+def _encode(value: object, serializer: Any) -> bytes:
+    if serializer:
+        return serializer.to_json(value, by_alias=True, warnings=False, fallback=plain)
+    return to_json(value, by_alias=True, inf_nan_mode="null", fallback=plain)
+
+
+def plain(value: Any) -> object:
+    """Converts the numbers and arrays of numpy and its like. Raises `ValueError` for all other objects."""
+    if is_secret(value):
+        return MASK
+    if not hasattr(value, "tolist"):
+        raise ValueError(f"Unable to serialize unknown type: {type(cast(object, value))}")
+    return value.tolist()
+
+
+def is_secret(value: object) -> bool:
+    """Whether the value has one of pydantic's secret types."""
+    return hasattr(value, "get_secret_value")
+
+
+def well_formed(text: str) -> str:
+    """Replaces each unpaired surrogate with U+FFFD."""
+    return text if text.isascii() else text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+
+
+def parts(value: Any) -> Iterable[tuple[Any, Any]]:
+    """The keys and values of what is directly inside a container, a model or a dataclass."""
+    if isinstance(value, dict):
+        return cast(dict[Any, Any], value).items()
+    if isinstance(value, _SEQUENCES):
+        return enumerate(cast(Iterable[Any], value))
+    if isinstance(value, BaseModel):
+        excluded = {name for name, field in type(value).model_fields.items() if field.exclude}
+        fields = vars(value) | (value.model_extra or {})
+        return [(name, item) for name, item in fields.items() if name not in excluded]
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return [(field.name, getattr(value, field.name, None)) for field in dataclasses.fields(value)]
+    return ()
+
+
+def _repaired(value: Any, inside: set[int]) -> Any:
+    """Copies the parts of a value that have unpaired surrogates."""
+    if isinstance(value, str | PurePath):
+        text = well_formed(str(value))
+        return value if text == str(value) else type(value)(text) if isinstance(value, PurePath) else text
+    if isinstance(value, Iterator):
+        # The first attempt has used it up.
+        raise ValueError("a string has an unpaired surrogate beside an iterator; use a list in place of the iterator")
+    if id(value) in inside:
+        return value
+    inside.add(id(value))
+    before = list(parts(value))
+    after = [(_repaired(key, inside), _repaired(item, inside)) for key, item in before]
+    inside.discard(id(value))
+    if all(old[0] is new[0] and old[1] is new[1] for old, new in zip(before, after, strict=True)):
+        return value
+    if isinstance(value, dict):
+        return dict(after)
+    if isinstance(value, _SEQUENCES):
+        kind: Any = type(cast(object, value))
+        return getattr(kind, "_make", kind)(item for _, item in after)
+    value = copy.copy(value)
+    extra: dict[str, Any] = getattr(value, "model_extra", None) or {}
+    for (name, _), (new_name, item) in zip(before, after, strict=True):
+        if name in extra:
+            del extra[name]
+            extra[new_name] = item
+        else:
+            object.__setattr__(value, name, item)
+    return value
 
 
 def present(**members: object) -> dict[str, object]:

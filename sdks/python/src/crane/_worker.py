@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, overload
 
 from ._errors import Error
 from ._http import endpoints, path
+from ._isolation import isolated
 from ._ledger import Ledger
 from ._nodes import Nodes
 from ._runner import Runner
@@ -63,7 +64,7 @@ class Worker:
 
     `server` may name several nodes, separated by commas. `name` is a label for people, by default `SCRIPT@HOST:PID`.
     `slots` is the number of tasks at the same time, and `grace` the seconds that running tasks get when the worker
-    stops.
+    stops. `proxy` is the URL of an HTTP proxy, by default CRANE_PROXY; "" means none.
     """
 
     def __init__(
@@ -74,11 +75,13 @@ class Worker:
         name: str | None = None,
         slots: int = 64,
         grace: float = 25,
+        proxy: str | None = None,
     ) -> None:
         if not 1 <= slots <= _MAX_SLOTS:
             raise ValueError(f"invalid slots {slots}; use 1 to {_MAX_SLOTS}, and more processes for more")
         self.server = server
         self.token = token
+        self.proxy = proxy
         self.name = name or Path(sys.argv[0]).stem.strip("-_") or "python"
         self._is_named = bool(name)
         self.slots = slots
@@ -114,8 +117,14 @@ class Worker:
         name = options.pop("name", None)
 
         def add(function: Callable[P, R]) -> Tool[P, R]:
-            tool = Tool(function, name, options)
-            if tool.name in self.tools:
+            given: Any = function
+            if isinstance(function, Tool) and function.is_unbound_method:
+                tool = Tool(given.function, name or given.name, {**given.settings, **options})
+            else:
+                tool = Tool(given, name, options)
+            earlier = self.tools.get(tool.name)
+            # The method of an object takes the place of the one that was decorated in its class.
+            if earlier and earlier.function is not getattr(tool.function, "__func__", None):
                 raise ValueError(f'duplicate tool "{tool.name}"; choose another name with name=')
             self.tools[tool.name] = tool
             return tool
@@ -124,6 +133,8 @@ class Worker:
 
     def run(self) -> None:
         """Serves until SIGTERM or Ctrl-C, each of which calls `stop`. Sets up logging unless the program has."""
+        if _is_loop_running():
+            raise RuntimeError("worker.run() cannot be called in a running event loop; use `await worker.serve()`")
         if not log.hasHandlers():
             logging.basicConfig(format="%(levelname)s %(name)s: %(message)s")
             log.setLevel(log.level or logging.INFO)
@@ -137,10 +148,10 @@ class Worker:
         """
         if not self.tools:
             raise ValueError("missing tools; decorate a function with @worker.tool before the worker starts")
-        nodes = Nodes(endpoints(self.server, self.token))
+        nodes = Nodes(endpoints(self.server, self.token, self.proxy))
         stop, hurry = map(asyncio.wrap_future, self._stops)
         try:
-            with closing(Threads()) as threads:
+            with isolated(), closing(Threads()) as threads:
                 tools = await threads.run(lambda: self._declare(nodes, stop.done))
                 if stop.done():
                     return
@@ -182,3 +193,10 @@ class Worker:
             if not is_stopped():
                 raise
         return declared
+
+
+def _is_loop_running() -> bool:
+    try:
+        return asyncio.get_running_loop().is_running()
+    except RuntimeError:
+        return False

@@ -41,8 +41,10 @@ def _blocking(
 class Client:
     """Starts, follows and changes runs, with the arguments and methods of `crane.Client`, without `await`."""
 
-    def __init__(self, server: str | None = None, token: str | None = None, *, retry_for: float = 15) -> None:
-        self._client = _BlockingClient(server, token, retry_for=retry_for)
+    def __init__(
+        self, server: str | None = None, token: str | None = None, *, retry_for: float = 15, proxy: str | None = None
+    ) -> None:
+        self._client = _BlockingClient(server, token, retry_for=retry_for, proxy=proxy)
 
     def __enter__(self) -> "Client":
         return self

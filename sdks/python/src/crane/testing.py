@@ -56,7 +56,7 @@ class Server:
 
     def client(self) -> sync.Client:
         """Returns a synchronous client of this server."""
-        return sync.Client(self.url)
+        return sync.Client(self.url, proxy="")
 
     def start(self) -> None:
         """Starts the server. After `kill` it has the same address and data as before."""
@@ -92,30 +92,32 @@ class Server:
 def server(*workers: Worker, config: str = "") -> Generator[Server, None, None]:
     """Runs a server on a free port with temporary data, and each of `workers` in a thread.
 
-    Within the block CRANE_SERVER names this server. `config` is the content of its crane.toml.
+    Within the block CRANE_SERVER names this server, and CRANE_PROXY is not set. `config` is the content of
+    the server's crane.toml.
     """
     with ExitStack() as stack:
         node = Server(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-"))))
         (node.directory / "crane.toml").write_text(config)
         stack.callback(node.kill)
         node.start()
-        stack.callback(_set_default_server, os.environ.get("CRANE_SERVER"))
-        _set_default_server(node.url)
+        for name, value in (("CRANE_SERVER", node.url), ("CRANE_PROXY", None)):
+            stack.callback(_set_variable, name, os.environ.get(name))
+            _set_variable(name, value)
         for worker in workers:
             stack.enter_context(_serving(worker, node.url))
         yield node
 
 
-def _set_default_server(url: str | None) -> None:
-    if url is None:
-        os.environ.pop("CRANE_SERVER", None)
+def _set_variable(name: str, value: str | None) -> None:
+    if value is None:
+        os.environ.pop(name, None)
     else:
-        os.environ["CRANE_SERVER"] = url
+        os.environ[name] = value
 
 
 @contextmanager
 def _serving(original: Worker, url: str) -> Generator[None, None, None]:
-    worker = Worker(url, original.token, name=original.label, slots=original.slots, grace=0)
+    worker = Worker(url, original.token, name=original.label, slots=original.slots, grace=0, proxy="")
     worker.tools = original.tools
     ready = Future[None]()
     with ThreadPoolExecutor(1) as thread:

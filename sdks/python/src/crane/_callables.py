@@ -1,0 +1,62 @@
+"""What a function, a method, a `functools.partial` or a callable object says about itself."""
+
+import functools
+import inspect
+import sys
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any, cast, get_type_hints
+
+
+class Described:
+    """The name, the documentation and the open parameters of a callable."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        owner: Any = function
+        bound: set[str] = set()
+        while isinstance(owner, functools.partial):
+            partial = cast("functools.partial[Any]", owner)
+            bound.update(partial.keywords)
+            owner = partial.func
+        is_object = not (inspect.isroutine(owner) or inspect.isclass(owner) or hasattr(owner, "__wrapped__"))
+        self._target: Any = owner.__call__ if is_object else owner
+        self.name: str = _name(function) or _name(owner) or _name(type(cast(object, owner)))
+        self.description = inspect.getdoc(self._target) if self._target.__doc__ else None
+        self.description = self.description or inspect.getdoc(owner)
+        self.is_async = inspect.iscoroutinefunction(self._target) or inspect.isasyncgenfunction(self._target)
+        inner = inspect.unwrap(self._target)
+        self.is_generator = inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner)
+        self._signature = _signature(function)
+        self.parameters = [one for one in self._signature.parameters.values() if one.name not in bound]
+        scope = getattr(function, "__qualname__", "").split(".")[-2:-1]
+        is_in_class = inspect.isfunction(function) and scope not in ([], ["<locals>"])
+        self.is_unbound_method = is_in_class and [one.name for one in self.parameters[:1]] in (["self"], ["cls"])
+        try:
+            self._hints: dict[str, Any] | None = get_type_hints(self._target, include_extras=True)
+        except NameError:
+            self._hints = None
+
+    def hint(self, name: str) -> Any:
+        """The type of a parameter, or of "return". Raises `NameError` if it has a name that does not exist."""
+        if self._hints is not None:
+            return self._hints.get(name, Any)
+        parameter = self._signature.parameters.get(name)
+        annotation = parameter.annotation if parameter else self._signature.return_annotation
+        if annotation is inspect.Parameter.empty:
+            return Any
+        names: dict[str, Any] = getattr(inspect.unwrap(self._target), "__globals__", {})
+        holder = SimpleNamespace(__annotations__={name: annotation})
+        return get_type_hints(holder, names, include_extras=True)[name]
+
+
+def _name(function: object) -> str:
+    return getattr(function, "__name__", "")
+
+
+def _signature(function: Callable[..., Any]) -> inspect.Signature:
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        # Otherwise a name that exists only for type checkers raises `NameError`.
+        return inspect.signature(function, annotation_format=Format.FORWARDREF)
+    return inspect.signature(function)
