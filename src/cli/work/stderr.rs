@@ -1,4 +1,4 @@
-//! What the standard error of a failed command says about the cause.
+//! What the standard error of a failed command reports about the cause.
 
 use std::collections::VecDeque;
 
