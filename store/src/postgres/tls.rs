@@ -87,7 +87,9 @@ impl Tls {
 
 /// Everything of one kind in a PEM file; `what` is its plural.
 fn read_all<T: PemObject>(what: &str, path: &Path) -> Result<Vec<T>, Error> {
-    let all = T::pem_file_iter(path).and_then(|all| all.collect::<Result<Vec<T>, _>>());
+    let pem = std::fs::read(path).and_then(crane_core::text::to_utf8);
+    let pem = pem.map_err(|error| unreadable(what, path, error))?;
+    let all = T::pem_slice_iter(&pem).collect::<Result<Vec<T>, _>>();
     match all.map_err(|error| unreadable(what, path, error))? {
         all if all.is_empty() => Err(unreadable(what, path, format!("it contains no {what}"))),
         all => Ok(all),
