@@ -26,6 +26,8 @@ use crate::token::Tokens;
 pub(crate) const DEFAULT_DATA: &str = "./crane-data";
 /// The default address of the API.
 const DEFAULT_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
+/// Longest time for which ended runs can be kept: 50 years, so that a backup of any age opens with its runs.
+const LONGEST_RETENTION: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
 /// Longest name of a node or a zone, or id of a cluster, in characters.
 pub(super) const NAME_CHARS: usize = 64;
 
@@ -166,7 +168,7 @@ fn store(mut store: Section<'_>) -> (StoreConfig, Vec<cluster::Complaint>) {
             age: store.duration(
                 "retention_age",
                 default.retention.age,
-                SECOND..=limits::LONGEST_DURATION,
+                SECOND..=LONGEST_RETENTION,
             ),
             bytes: store.size(
                 "retention_bytes",

@@ -7,7 +7,7 @@ use crate::program::serving::Serving;
 use crate::program::{Home, repository};
 
 /// The kept runs get older every day.
-pub(crate) const RETENTION: (&str, &str) = ("CRANE__STORE__RETENTION_AGE", "876000h");
+pub(crate) const RETENTION: (&str, &str) = ("CRANE__STORE__RETENTION_AGE", "18250d");
 
 /// A home whose `crane-data` has format 1.
 pub(crate) fn kept() -> Home {
