@@ -32,6 +32,7 @@ mod language_models;
 mod links;
 mod mcp;
 mod measure;
+mod memory;
 mod metrics;
 mod middleware;
 mod models;
@@ -96,7 +97,7 @@ pub fn router(api: Api) -> Router {
         Err(error) => tracing::error!(%error, "the OpenAPI document cannot be written"),
     }
     let cors = cors::layer(&api.config.cors_origins);
-    let middleware = Middleware::new(&api.config, &document);
+    let middleware = Middleware::new(&api.config, &document, Some(api.node.runtime().clone()));
     let finish = |router: Router<Api>, api: Api| {
         router
             .fallback(fallback::not_found)

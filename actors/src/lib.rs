@@ -27,6 +27,7 @@ pub mod activity;
 pub mod clock;
 pub mod follow;
 pub mod links;
+pub mod memory;
 pub mod metrics;
 pub mod models;
 pub mod planner;

@@ -10,10 +10,11 @@ use crane_core::run::view::ValueBudget;
 use crane_store::RunStore;
 
 use crate::error::ReadError;
+use crate::memory::{Hold, Memory, is_large};
 
-/// Reads the values of references from a node's store. Cheap to clone.
+/// Reads the values of references from a node's store, large ones when there is room for them. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct PayloadReader(pub(crate) Arc<dyn RunStore>);
+pub struct PayloadReader(pub(crate) Arc<dyn RunStore>, pub(crate) Memory);
 
 impl PayloadReader {
     /// The value itself, or that of a reference.
@@ -21,12 +22,29 @@ impl PayloadReader {
     /// # Errors
     /// When the store fails, or a payload is missing or damaged.
     pub async fn whole(&self, value: &Json) -> Result<Json, ReadError> {
+        let _room = self
+            .room(value.reference().map_or(0, |payload| payload.bytes))
+            .await;
+        self.read(value).await
+    }
+
+    /// Waits for room to read so many bytes; the store may have a copy of them meanwhile.
+    async fn room(&self, bytes: usize) -> Option<Hold> {
+        let hold = is_large(bytes).then(|| self.1.urgent_hold())?;
+        Box::pin(hold.cover(2 * bytes)).await;
+        Some(hold)
+    }
+
+    /// As [`PayloadReader::whole`], for a caller that has made room.
+    pub(crate) async fn read(&self, value: &Json) -> Result<Json, ReadError> {
         let Some(payload) = value.reference() else {
             return Ok(value.clone());
         };
-        let bytes = self.range(value, 0..payload.bytes).await?;
+        let bytes = self.read_range(value, 0..payload.bytes).await?;
         let text = String::from_utf8(bytes).map_err(|_| damaged(payload))?;
-        Ok(Json::from_trusted(text))
+        let whole = Json::from_string(text);
+        self.1.count(&whole);
+        Ok(whole)
     }
 
     /// These bytes of the JSON text of a value, and fewer where it ends before.
@@ -34,6 +52,13 @@ impl PayloadReader {
     /// # Errors
     /// As [`PayloadReader::whole`].
     pub async fn range(&self, value: &Json, range: Range<usize>) -> Result<Vec<u8>, ReadError> {
+        let _room = self
+            .room(range.end.min(value.size()).saturating_sub(range.start))
+            .await;
+        self.read_range(value, range).await
+    }
+
+    async fn read_range(&self, value: &Json, range: Range<usize>) -> Result<Vec<u8>, ReadError> {
         let mut bytes = Vec::new();
         let mut offset = 0;
         for fragment in fragments(value) {
@@ -66,10 +91,16 @@ impl PayloadReader {
 
     /// The values of these references, for the run that has asked for them.
     pub async fn load(&self, references: &[Json]) -> Result<Vec<Payload>, ReadError> {
+        let _room = self.room(references.iter().map(Json::size).sum()).await;
+        self.read_all(references).await
+    }
+
+    /// As [`PayloadReader::load`], for a caller that has made room.
+    pub(crate) async fn read_all(&self, references: &[Json]) -> Result<Vec<Payload>, ReadError> {
         let mut loaded = Vec::with_capacity(references.len());
         for reference in references {
             if let Some(&PayloadRef { hash, .. }) = reference.reference() {
-                let value = self.whole(reference).await?;
+                let value = self.read(reference).await?;
                 loaded.push(Payload { hash, value });
             }
         }
@@ -86,6 +117,14 @@ impl PayloadReader {
         values: Vec<&mut Json>,
         budget: &mut ValueBudget,
     ) -> Result<(), ReadError> {
+        let mut trial = *budget;
+        let is_read = |value: &&&mut Json| trial.admits(value) && value.reference().is_some();
+        let bytes = values
+            .iter()
+            .filter(is_read)
+            .map(|value| value.size())
+            .sum();
+        let _room = self.room(bytes).await;
         // The output of one step is often the input of the next, or the result.
         let mut known = HashMap::new();
         for value in values {
@@ -106,7 +145,7 @@ impl PayloadReader {
     }
 
     async fn whole_unless_damaged(&self, value: &Json) -> Result<Json, ReadError> {
-        match self.whole(value).await {
+        match self.read(value).await {
             Err(error) if error.is_damage() => {
                 tracing::error!(%error, "a payload cannot be read");
                 Ok(value.clone())

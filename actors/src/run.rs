@@ -25,6 +25,7 @@ mod children;
 mod driver;
 mod effects;
 mod loading;
+mod memory;
 mod pending_ack;
 mod tasks;
 
@@ -35,7 +36,7 @@ use std::sync::Arc;
 
 use crane_core::run::{Effect, Input, Rejected};
 use crane_core::trace::Span;
-use crane_core::{Attempt, Record, Run, Seq, StepIndex};
+use crane_core::{Attempt, Json, Record, Run, Seq, StepIndex};
 use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use tokio::sync::oneshot;
@@ -83,6 +84,10 @@ pub(crate) enum RunMsg {
     Released,
     /// The actor has stayed for a while though it could sleep.
     Lingered,
+    /// There is room in memory for the payloads of these references.
+    Room(Vec<Json>),
+    /// The run has had its large values in memory for another while.
+    MemoryTurn,
     /// Tell how the run stands, once that is durable.
     Describe(oneshot::Sender<Run>),
     /// Panic, for tests of supervision.
@@ -173,6 +178,10 @@ pub(crate) struct RunState {
     is_lingering: bool,
     /// Orders for child runs that have no response yet.
     open_orders: usize,
+    /// Only a run with large values has a share in the node's memory.
+    memory: Option<Box<memory::RunMemory>>,
+    /// Whether [`RunMsg::MemoryTurn`] will come.
+    has_memory_alarm: bool,
 }
 
 /// How a run's actor ended of its own accord.
@@ -223,6 +232,7 @@ impl RunState {
         self.is_saved()
             && self.queue.is_empty()
             && self.steps.is_empty()
+            && !self.waits_for_room()
             && (self.open_orders == 0 || self.term.is_closing())
     }
 
@@ -288,6 +298,8 @@ impl Actor for RunActor {
             worked_at: None,
             is_lingering: false,
             open_orders: 0,
+            memory: None,
+            has_memory_alarm: false,
         }))
     }
 
@@ -322,6 +334,11 @@ impl Actor for RunActor {
             RunMsg::ChildResponded(report) => state.child_responded(report),
             RunMsg::Drain => {}
             RunMsg::Lingered => state.is_lingering = false,
+            RunMsg::Room(references) => {
+                state.end_wait_for_room();
+                Box::pin(state.read(&references)).await?;
+            }
+            RunMsg::MemoryTurn => state.has_memory_alarm = false,
             RunMsg::Interrupt => state.interrupt(),
             RunMsg::Leased => state.leased(),
             RunMsg::Released => state.released(),

@@ -160,6 +160,11 @@ impl Runtime {
         &self.services.payloads
     }
 
+    /// The node's memory for large values.
+    pub fn memory(&self) -> &crate::memory::Memory {
+        &self.services.memory
+    }
+
     /// What is known of a run without reading its events; `None` when this node's store has no such run.
     ///
     /// # Errors

@@ -294,6 +294,29 @@ impl Secrets {
         }
     }
 
+    /// A large output with every secret and link hidden, and the links of its call in every encoding. It is not parsed.
+    pub(crate) fn mask_json(&self, output: Json, given: &[GivenSecret]) -> Json {
+        let masker = self.masker();
+        let hide = |token: &str| {
+            let Some(text) = crane_core::json::content(token) else {
+                let is_number =
+                    token.starts_with(|first: char| first == '-' || first.is_ascii_digit());
+                return (is_number && masker.knows(token))
+                    .then(|| Value::from(masker::MASK).to_string());
+            };
+            let mut hidden = masker.text(&text);
+            hidden = links::hidden(hidden.as_deref().unwrap_or(&text)).or(hidden);
+            for link in given {
+                hidden = link
+                    .masker
+                    .text(hidden.as_deref().unwrap_or(&text))
+                    .or(hidden);
+            }
+            hidden.map(|hidden| Value::from(hidden).to_string())
+        };
+        crane_core::json::replace_tokens(output.as_str(), hide).map_or(output, Json::from_string)
+    }
+
     fn mask_value(&self, value: Value) -> Value {
         let mut value = self.masker().value(value);
         links::hide(&mut value);

@@ -19,6 +19,7 @@ use crate::error::{LoadError, ReadError, StartError};
 use crate::hub::{Hub, StepProgress};
 use crate::lease::Lease;
 use crate::links::Links;
+use crate::memory::Memory;
 use crate::metrics::{ActorKind, Failure, RuntimeMetrics};
 use crate::models::ledger::Ledger;
 use crate::options::{Options, Owning};
@@ -41,6 +42,7 @@ use crate::workers::board::SharedBoard;
 pub(crate) struct Services {
     pub(crate) store: Arc<dyn RunStore>,
     pub(crate) payloads: PayloadReader,
+    pub(crate) memory: Memory,
     pub(crate) clock: Clock,
     pub(crate) limits: Limits,
     pub(crate) tools: Registry,
@@ -94,11 +96,13 @@ impl Services {
             Owning::All => None,
             Owning::Leased(leased) => Some(Arc::new(Lease::new(leased))),
         };
+        let memory = Memory::new(options.limits.memory_bytes);
         Ok(Self {
             places: Places::new(options.limits.pending_runs),
             slots: Arc::new(Semaphore::new(options.limits.active_runs)),
             texts: Texts::new(options.secrets.text_filter()),
-            payloads: PayloadReader(options.store.clone()),
+            payloads: PayloadReader(options.store.clone(), memory.clone()),
+            memory,
             ledger: Ledger::new(
                 options.models.labels.clone(),
                 options.store.clone(),

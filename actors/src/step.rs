@@ -205,6 +205,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
             delivery: Delivery::AtLeastOnce,
             model: None,
         }),
+        large: None,
         needs_durable_permit: false,
         started_at: None,
         accepted: None,

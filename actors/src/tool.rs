@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use crate::hub::{Hub, StepProgress};
 use crate::links;
+use crate::memory::Hold;
 use crate::secrets::GivenSecret;
 pub use crate::texts::TextWriter;
 use crate::texts::Texts;
@@ -38,6 +39,44 @@ pub trait Tool: Send + Sync + 'static {
         input: Value,
         context: CallContext,
     ) -> BoxFuture<'static, Result<Outcome, ToolError>>;
+
+    /// A tool whose outputs may be large returns itself here, and a node then calls that in place of [`Tool::call`].
+    fn downloader(&self) -> Option<&dyn Downloader> {
+        None
+    }
+}
+
+/// A tool that takes part in the node's [memory](crate::memory).
+pub trait Downloader: Send + Sync {
+    /// As [`Tool::call`]. Before it reads a large value, it adds what that needs to `hold`; waiting for that is not part
+    /// of the call's timeout.
+    fn download(
+        &self,
+        input: Value,
+        context: CallContext,
+        hold: Hold,
+    ) -> BoxFuture<'static, Result<Downloaded, ToolError>>;
+}
+
+/// What a [`Downloader`] returns.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Downloaded {
+    /// What [`Tool::call`] would.
+    Parsed(Outcome),
+    /// An output that is too large to be parsed, and what the call has used up.
+    Text(Json, Usage),
+}
+
+impl From<Downloaded> for Outcome {
+    fn from(downloaded: Downloaded) -> Self {
+        match downloaded {
+            Downloaded::Parsed(outcome) => outcome,
+            Downloaded::Text(output, usage) => Self::Done {
+                output: output.to_value(),
+                usage,
+            },
+        }
+    }
 }
 
 /// What a call has used up; counted for each tool (`crane_tool_usage_total`).

@@ -17,11 +17,13 @@ mod engine;
 mod error;
 mod expression;
 mod guard;
+mod lazy;
 mod members;
 mod mentions;
 mod missing;
 mod names;
 mod order;
+mod outline;
 mod path;
 mod scope;
 mod secret;
@@ -45,8 +47,11 @@ pub use template::{Condition, Template};
 pub(crate) use compile::{Compiler, Uses};
 pub(crate) use mentions::named_steps;
 pub(crate) use names::Known;
+pub(crate) use outline::Outline;
 pub(crate) use path::StepName;
 pub(crate) use used::{InputNames, StepReads};
+#[cfg(test)]
+pub(crate) use walk::SCANNED;
 pub(crate) use walk::{depth, items};
 
 /// Whether `text` is changed when it is resolved: it holds a `${`.

@@ -1,6 +1,8 @@
 //! JSON as it is stored and handed on: text that was checked once and is shared, not copied.
 
+mod document;
 mod surrogates;
+mod tokens;
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,8 +12,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::expr::Outline;
+use crate::limits::INDEXED_BYTES;
 use crate::payload::PayloadRef;
+use document::{Document, Text};
 pub use surrogates::{parse, parse_with, replace_lone_surrogates, without_lone_surrogates};
+pub(crate) use tokens::tokens;
+pub use tokens::{content, parsed_bytes, replace_tokens, write_exact};
 
 /// A JSON document as its text. Cloning is a reference count.
 ///
@@ -25,8 +32,16 @@ pub struct Json(Content);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Content {
+    /// Shorter than [`INDEXED_BYTES`].
     Text(Arc<str>),
-    Reference(Arc<PayloadRef>),
+    Long(Arc<Long>),
+}
+
+/// Both behind one pointer, so that a value takes as little room as its shared text.
+#[derive(PartialEq, Eq, Hash)]
+enum Long {
+    Document(Document),
+    Reference(PayloadRef),
 }
 
 impl Json {
@@ -34,14 +49,55 @@ impl Json {
     pub fn from_value(value: &Value) -> Self {
         // Not by `Display`, which is slower. A value has no way to fail to be written.
         match serde_json::to_string(value) {
-            Ok(text) => Self::from_trusted(text),
+            Ok(text) => Self::from_string(text),
             Err(_) => Self::null(),
         }
     }
 
     /// Wraps text that is known to be JSON, such as text read back from the store.
     pub fn from_trusted(text: impl Into<Arc<str>>) -> Self {
-        Self(Content::Text(text.into()))
+        let text = text.into();
+        match text.len() < INDEXED_BYTES {
+            true => Self(Content::Text(text)),
+            false => Self::long(Text::Shared(text)),
+        }
+    }
+
+    /// As [`Json::from_trusted`], without a copy of a long text.
+    pub fn from_string(text: String) -> Self {
+        match text.len() < INDEXED_BYTES {
+            true => Self::from_trusted(text),
+            false => Self::long(Text::Owned(text.into())),
+        }
+    }
+
+    fn long(text: Text) -> Self {
+        Self(Content::Long(Arc::new(Long::Document(Document::new(text)))))
+    }
+
+    fn as_long(&self) -> Option<&Long> {
+        match &self.0 {
+            Content::Text(_) => None,
+            Content::Long(long) => Some(long),
+        }
+    }
+
+    /// The index of a long text, which all its clones share.
+    pub(crate) fn outline(&self) -> Option<&Arc<Outline>> {
+        let Long::Document(document) = self.as_long()? else {
+            return None;
+        };
+        let text = document.as_str();
+        u32::try_from(text.len()).ok()?;
+        Some(document.outline.get_or_init(|| Outline::of(text)))
+    }
+
+    /// Keeps a guard until the last clone of a long text is dropped, which is how a node counts its memory. Does
+    /// nothing for a short text, a reference, or a text that has a guard.
+    pub fn attach<G: Send + Sync + 'static>(&self, guard: impl FnOnce() -> G) {
+        if let Some(Long::Document(document)) = self.as_long() {
+            document.guard.get_or_init(|| Box::new(guard()));
+        }
     }
 
     /// `null`.
@@ -53,23 +109,24 @@ impl Json {
     pub fn as_str(&self) -> &str {
         match &self.0 {
             Content::Text(text) => text,
-            Content::Reference(payload) => payload.shown(),
+            Content::Long(long) => match &**long {
+                Long::Document(document) => document.as_str(),
+                Long::Reference(payload) => payload.shown(),
+            },
         }
     }
 
     /// Length of the text in bytes; of a reference that of its payload.
     pub fn size(&self) -> usize {
-        match &self.0 {
-            Content::Text(text) => text.len(),
-            Content::Reference(payload) => payload.bytes,
-        }
+        self.reference()
+            .map_or_else(|| self.as_str().len(), |payload| payload.bytes)
     }
 
     /// The payload that has the value, if it is stored apart.
     pub fn reference(&self) -> Option<&PayloadRef> {
-        match &self.0 {
-            Content::Text(_) => None,
-            Content::Reference(payload) => Some(payload),
+        match self.as_long()? {
+            Long::Document(_) => None,
+            Long::Reference(payload) => Some(payload),
         }
     }
 
@@ -99,7 +156,7 @@ impl fmt::Display for Json {
 
 impl From<PayloadRef> for Json {
     fn from(payload: PayloadRef) -> Self {
-        Self(Content::Reference(Arc::new(payload)))
+        Self(Content::Long(Arc::new(Long::Reference(payload))))
     }
 }
 
@@ -113,9 +170,9 @@ impl Serialize for Json {
     /// Outside the text as it is, after a check that it is JSON: no value is built. On disk a string.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if !serializer.is_human_readable() {
-            return match &self.0 {
-                Content::Text(text) => serializer.serialize_str(text),
-                Content::Reference(payload) => serializer.serialize_str(&payload.encode()),
+            return match self.reference() {
+                None => serializer.serialize_str(self.as_str()),
+                Some(payload) => serializer.serialize_str(&payload.encode()),
             };
         }
         match serde_json::from_str::<&RawValue>(self.as_str()) {
@@ -130,7 +187,7 @@ impl<'de> Deserialize<'de> for Json {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
             let raw = Box::<RawValue>::deserialize(deserializer)?;
-            return Ok(Self::from_trusted(raw.get()));
+            return Ok(Self::from_string(Box::<str>::from(raw).into()));
         }
         deserializer.deserialize_str(Stored)
     }

@@ -4,6 +4,7 @@ mod agents;
 mod children;
 mod cluster;
 mod forks;
+mod memory;
 mod models;
 mod observing;
 mod starting;
@@ -18,6 +19,7 @@ pub use agents::*;
 pub use children::*;
 pub use cluster::*;
 pub use forks::*;
+pub use memory::*;
 pub use models::*;
 pub use observing::*;
 pub use starting::*;
@@ -254,6 +256,8 @@ pub struct Limits {
     pub run_payload_bytes: usize,
     /// Bytes of a run: its encoded state and events, without payloads that are stored apart.
     pub run_bytes: usize,
+    /// Bytes of memory that a node holds for large values; work waits for room.
+    pub memory_bytes: usize,
     /// Bytes of a request, and so of a plan file.
     pub request_bytes: usize,
     /// Attempts a retry policy may ask for.
@@ -281,6 +285,7 @@ impl Default for Limits {
             inline_bytes: 16 << 10,
             run_payload_bytes: 1 << 30,
             run_bytes: 8 << 20,
+            memory_bytes: 1 << 30,
             request_bytes: 4 << 20,
             attempts: 100,
             lost_attempts: 3,

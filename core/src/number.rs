@@ -89,7 +89,7 @@ pub fn inexact(json: &str) -> impl Iterator<Item = Range<usize>> {
 }
 
 /// The place behind the string that starts at `start`.
-fn end_of_string(bytes: &[u8], start: usize) -> usize {
+pub(crate) fn end_of_string(bytes: &[u8], start: usize) -> usize {
     let mut at = start + 1;
     while let Some(byte) = bytes.get(at) {
         match byte {

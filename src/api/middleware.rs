@@ -19,8 +19,9 @@ use std::time::Duration;
 use axum::extract::{MatchedPath, Request};
 use axum::http::{HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
+use crane_actors::Runtime;
 use crane_core::limits;
-use futures_util::future::Either;
+use futures_util::future::{BoxFuture, Either};
 use pin_project_lite::pin_project;
 use tokio::time::Instant;
 use tower::{Layer, Service};
@@ -30,6 +31,7 @@ use super::auth::{self, Access};
 use super::error::Failure;
 use super::links;
 use super::measure::{self, RouteMetrics};
+use super::memory;
 use super::query::Parameters;
 use super::request_id;
 use super::time_limit::InTime;
@@ -53,6 +55,8 @@ struct Rules {
     unmatched: Arc<Route>,
     /// How long a request may take until its response begins.
     allowed: Duration,
+    /// Whose memory large bodies take.
+    runtime: Option<Runtime>,
 }
 
 #[derive(Debug)]
@@ -64,7 +68,7 @@ struct Route {
 
 impl Middleware {
     /// The rules of this configuration for the routes of the document.
-    pub(super) fn new(config: &ApiConfig, document: &OpenApi) -> Self {
+    pub(super) fn new(config: &ApiConfig, document: &OpenApi, runtime: Option<Runtime>) -> Self {
         measure::describe();
         let routes = document.paths.paths.iter().map(|(path, item)| {
             let route = Route {
@@ -87,6 +91,7 @@ impl Middleware {
                 parameters: Parameters::default(),
             }),
             allowed: config.request_timeout,
+            runtime,
         }))
     }
 }
@@ -134,6 +139,7 @@ pub(super) struct Surrounded<S> {
 impl<S> Service<Request> for Surrounded<S>
 where
     S: Service<Request, Response = Response, Error = Infallible>,
+    S::Future: Send + 'static,
 {
     type Response = Response;
     type Error = Infallible;
@@ -168,10 +174,20 @@ where
                 // Nothing behind this layer can log a token.
                 request.headers_mut().remove(header::AUTHORIZATION);
                 let allowed = self.rules.allowed(&request);
-                Either::Right(InTime::new(self.inner.call(request), allowed))
+                Either::Right(match &self.rules.runtime {
+                    Some(runtime) if memory::may_be_large(request.body()) => {
+                        let handler = |request| self.inner.call(request);
+                        Either::Left(memory::serve(runtime, request, allowed, handler))
+                    }
+                    Some(_) | None => Either::Right(InTime::new(self.inner.call(request), allowed)),
+                })
             }
         };
-        Answering { response, record }
+        Answering {
+            response,
+            record,
+            rules: Arc::clone(&self.rules),
+        }
     }
 }
 
@@ -179,8 +195,9 @@ pin_project! {
     /// A response in the making.
     pub(super) struct Answering<F> {
         #[pin]
-        response: Either<Ready<Response>, InTime<F>>,
+        response: Either<Ready<Response>, Either<BoxFuture<'static, Response>, InTime<F>>>,
         record: Record,
+        rules: Arc<Rules>,
     }
 }
 
@@ -192,7 +209,10 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let response = poll_ready!(this.response.poll(cx));
+        let mut response = poll_ready!(this.response.poll(cx));
+        if let Some(runtime) = &this.rules.runtime {
+            response = memory::counted(runtime, response);
+        }
         Poll::Ready(Ok(this.record.finish(response)))
     }
 }
@@ -267,7 +287,7 @@ mod tests {
             .route("/slow", get(slow))
             .route("/panic", get(panics))
             .route("/stream", get(async || Body::from_stream(late())))
-            .layer(Middleware::new(&config, &OpenApi::default()))
+            .layer(Middleware::new(&config, &OpenApi::default(), None))
     }
 
     async fn panics() -> &'static str {

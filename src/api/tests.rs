@@ -7,6 +7,7 @@ mod bulk;
 mod changing;
 mod cluster;
 mod documents;
+mod downloads;
 mod following;
 mod forks;
 mod life;

@@ -49,10 +49,13 @@ where
             Ok(Ok(Err(never))) => match never {},
             // The panic is a log line of its own.
             Ok(Err(_)) => ApiError::internal("the handler panicked").into_response(),
-            Err(_) => {
-                let detail = format!("the request took longer than {:?}", this.allowed);
-                ApiError::new(ErrorType::Unavailable, detail).into_response()
-            }
+            Err(_) => too_late(*this.allowed),
         })
     }
+}
+
+/// The response to a request that has taken too long.
+pub(super) fn too_late(allowed: Duration) -> Response {
+    let detail = format!("the request took longer than {allowed:?}");
+    ApiError::new(ErrorType::Unavailable, detail).into_response()
 }

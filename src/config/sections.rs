@@ -145,6 +145,7 @@ fn limits(mut section: Section<'_>) -> Limits {
         inline_bytes: section.size("inline_bytes", default.inline_bytes, KIB..=shown),
         run_payload_bytes: section.size("run_payload_bytes", default.run_payload_bytes, KIB..=TIB),
         run_bytes: section.size("run_bytes", default.run_bytes, KIB..=run),
+        memory_bytes: section.size("memory_bytes", default.memory_bytes, 16 * MIB..=TIB),
         request_bytes: section.size("request_bytes", default.request_bytes, KIB..=64 * MIB),
         attempts: section.count("attempts", default.attempts, 1..=1_000_000),
         lost_attempts: section.count("lost_attempts", default.lost_attempts, 1..=1_000),

@@ -17,6 +17,8 @@ use super::tls::Tls;
 
 /// Requests that one HTTP/2 connection may have in progress.
 const PARALLEL_REQUESTS: u32 = 100;
+/// Bytes of the body of each of them that a client may send ahead.
+const STREAM_WINDOW: u32 = 1 << 20;
 /// Smallest buffer that hyper reads a head into.
 const LEAST_BUFFER: usize = 8 << 10;
 
@@ -39,6 +41,9 @@ pub(super) fn http(limits: &RequestLimits) -> auto::Builder<TokioExecutor> {
         .max_buf_size(limits.head_bytes.max(LEAST_BUFFER));
     http.http2()
         .max_concurrent_streams(PARALLEL_REQUESTS)
+        // A body that waits for memory must not use up the window of the others.
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(PARALLEL_REQUESTS * STREAM_WINDOW)
         .max_header_list_size(u32::try_from(limits.head_bytes).unwrap_or(u32::MAX));
     http
 }

@@ -112,6 +112,8 @@ struct Received {
     incoming: Incoming,
     limits: RequestLimits,
     start: Instant,
+    /// Since when the node has not asked for more, such as while it waits for memory. That is not the client's time.
+    unasked_since: Option<Instant>,
     bytes: u64,
     timeout: Option<Pin<Box<Sleep>>>,
 }
@@ -122,6 +124,7 @@ impl Received {
             incoming,
             limits,
             start: Instant::now(),
+            unasked_since: None,
             bytes: 0,
             timeout: None,
         }
@@ -141,10 +144,15 @@ impl hyper::body::Body for Received {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
+        if let Some(since) = self.unasked_since.take() {
+            self.start += since.elapsed();
+        }
         if let Poll::Ready(frame) = Pin::new(&mut self.incoming).poll_frame(cx) {
             if let Some(Ok(frame)) = &frame {
                 self.bytes += frame.data_ref().map_or(0, Bytes::len) as u64;
             }
+            self.unasked_since =
+                crane_actors::memory::is_large(self.bytes as usize).then(Instant::now);
             return Poll::Ready(frame.map(|frame| frame.map_err(io::Error::other)));
         }
         let deadline = self.deadline();

@@ -25,10 +25,12 @@ mod resolver;
 mod response;
 mod secrets;
 
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crane_actors::tool::{CallContext, Outcome, Tool, Usage};
+use crane_actors::memory::{Hold, Memory};
+use crane_actors::tool::{CallContext, Downloaded, Downloader, Outcome, Tool};
 use crane_core::Limits;
 use crane_core::breaker::BreakerPolicy;
 use crane_core::limits::{HTTP_CONNECT_TIMEOUT, HTTP_HEADERS, HTTP_REDIRECTS, HTTP_RETRY_AFTER};
@@ -38,6 +40,7 @@ use reqwest::{Client, Response};
 use serde_json::{Value, json};
 use url::Url;
 
+use body::Room;
 use guard::{Guard, Refused};
 use proxy::Route;
 use request::Request;
@@ -164,10 +167,36 @@ impl Tool for HttpTool {
         input: Value,
         context: CallContext,
     ) -> BoxFuture<'static, Result<Outcome, ToolError>> {
+        let unlimited = Memory::new(usize::MAX).hold();
+        let download = self.download(input, context, unlimited);
+        download.map(|result| result.map(Outcome::from)).boxed()
+    }
+
+    fn downloader(&self) -> Option<&dyn Downloader> {
+        Some(self)
+    }
+}
+
+impl Downloader for HttpTool {
+    fn download(
+        &self,
+        input: Value,
+        context: CallContext,
+        hold: Hold,
+    ) -> BoxFuture<'static, Result<Downloaded, ToolError>> {
         let shared = self.shared.clone();
         async move {
             let request = Request::read(input, &context)?;
-            shared.call(request, &context).await
+            let room = Room::behind(hold);
+            // A server may hang up while its response waits for memory. The room is there when it is asked again.
+            loop {
+                let waited = room.waited();
+                let result = shared.call(&request, &context, &room).await;
+                let is_cut = matches!(&result, Err(error) if error.kind == ErrorKind::Disconnected);
+                if !(is_cut && request.method.is_safe() && room.waited() > waited) {
+                    return result;
+                }
+            }
         }
         .boxed()
     }
@@ -227,9 +256,17 @@ fn schema() -> Value {
 }
 
 impl Shared {
-    async fn call(&self, request: Request, context: &CallContext) -> Result<Outcome, ToolError> {
+    async fn call(
+        &self,
+        request: &Request,
+        context: &CallContext,
+        room: &Room,
+    ) -> Result<Downloaded, ToolError> {
         let mut has_acted = false;
-        match self.exchange(request, context, &mut has_acted).await {
+        match self
+            .exchange(Cow::Borrowed(request), context, &mut has_acted, room)
+            .await
+        {
             Err(error) if has_acted => Err(response::after_effect(error)),
             result => result,
         }
@@ -238,10 +275,11 @@ impl Shared {
     /// Sends the request and follows its redirects. Sets `has_acted` when a service has carried one of them out.
     async fn exchange(
         &self,
-        mut request: Request,
+        mut request: Cow<'_, Request>,
         context: &CallContext,
         has_acted: &mut bool,
-    ) -> Result<Outcome, ToolError> {
+        room: &Room,
+    ) -> Result<Downloaded, ToolError> {
         let client = self.client()?;
         let carried = Carried {
             recipients: &self.recipients,
@@ -257,18 +295,10 @@ impl Shared {
             if !request.expects(response.status())
                 && let Some(next) = redirect::follow(&request, &response, carried)?
             {
-                request = next;
+                request = Cow::Owned(next);
                 continue;
             }
-            let sent = request.body.as_ref().map_or(0, String::len) as u64;
-            let read = response::read(&request, response, self.bounds, context).await;
-            return read.map(|(output, received)| Outcome::Done {
-                output,
-                usage: Usage {
-                    request_bytes: sent,
-                    response_bytes: received,
-                },
-            });
+            return response::read(&request, response, self.bounds, context, room).await;
         }
         Err(ToolError::permanent(format!(
             "{} failed: more than {HTTP_REDIRECTS} redirects",

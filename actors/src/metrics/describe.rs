@@ -100,6 +100,14 @@ const GAUGES: &[(&str, &str)] = &[
         "Cost of the reported tokens in US dollars, by model.",
     ),
     (
+        "crane_memory_held_bytes",
+        "Bytes that are taken or reserved for large values, of limits.memory_bytes.",
+    ),
+    (
+        "crane_memory_waiters",
+        "Downloads, runs, steps and requests that wait for room for a large value.",
+    ),
+    (
         "crane_workers",
         "Sessions of workers in the cluster, by state: idle, busy, closing.",
     ),

@@ -14,6 +14,7 @@ use crate::background::background;
 use crate::concurrency::keeper;
 use crate::error::ChangeError;
 use crate::lease::is_loss;
+use crate::memory::is_large;
 use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
 use crate::submit::SubmitError;
@@ -51,6 +52,7 @@ impl RunState {
     /// Takes turns as long as there is something to decide and nothing waits for the disk.
     pub(super) async fn proceed(&mut self) -> Result<(), ActorProcessingErr> {
         self.describe();
+        self.give_way();
         while !self.is_waiting()
             && !self.stopping
             && (!self.queue.is_empty() || self.record_tasks())
@@ -60,8 +62,10 @@ impl RunState {
                 return Ok(());
             }
             let effects = self.take_turn();
+            self.count_memory();
             self.carry_out(effects).await?;
         }
+        self.count_memory();
         self.offer_to_stop();
         Ok(())
     }
@@ -100,16 +104,17 @@ impl RunState {
             // Brings the next turn, together with all that arrives until this one is on disk.
             self.queue.push_back(Queued::silent(Input::TimerFired));
         }
-        let mut replies = Replies::new();
+        let (mut replies, mut again) = (Replies::new(), Vec::new());
         for (position, reply, copy) in tracked.into_iter().rev() {
             match (verdicts.swap_remove(position), copy) {
                 (Err(Rejected::NotLoaded), Some((by, input))) => {
-                    self.queue.push_front(Queued { input, by, reply })
+                    again.push(Queued { input, by, reply })
                 }
                 _ if matches!(reply, Reply::None) => {}
                 (verdict, _) => replies.push((reply, verdict)),
             }
         }
+        self.decide_again(again);
         replies.reverse();
         self.hold(turn.records);
         self.spans.extend(turn.spans);
@@ -118,6 +123,8 @@ impl RunState {
                 effect,
                 Effect::Load(_) | Effect::Recall(..) | Effect::OrderChild(..)
             ) || !turn.eager && self.is_offer(effect)
+                // Its step may have to read it from the store.
+                || matches!(effect, Effect::StartStep(start) if is_large(start.input.size()))
         });
         if turn.eager || !self.is_saved() && (needs_disk || !self.are_patient(&replies)) {
             let effects = turn.effects;
@@ -180,6 +187,7 @@ impl RunState {
         for (reply, _) in self.take_replies() {
             reply.turn_away(shard);
         }
+        self.end_wait_for_room();
         for queued in std::mem::take(&mut self.queue) {
             queued.turn_away(shard);
         }
@@ -343,6 +351,7 @@ impl RunState {
         self.stopping = true;
         self.planning = None;
         self.quarantined = None;
+        self.memory = None;
         self.me.actor().stop(None);
     }
 

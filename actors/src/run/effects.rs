@@ -13,6 +13,7 @@ use super::{RunMsg, RunState, Running};
 use crate::background::background;
 use crate::error::ChangeError;
 use crate::mailbox::Mailbox;
+use crate::memory::LargeInput;
 use crate::metrics::StepCounts;
 use crate::metrics::count::Count;
 use crate::planning;
@@ -58,7 +59,7 @@ impl RunState {
         }
     }
 
-    async fn start_step(&mut self, start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
+    async fn start_step(&mut self, mut start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
         self.refresh_tools();
         let tool = self.tools.set.entry(start.tool.as_str()).cloned();
         let declared = match self.services.board.tool(&start.tool) {
@@ -88,7 +89,12 @@ impl RunState {
             return Ok(());
         }
         let since = tokio::time::Instant::now();
+        let large = match tool.is_some() && start.model.is_none() {
+            true => LargeInput::take(&self.services, &self.run, &mut start),
+            false => None,
+        };
         let work = Box::new(Work {
+            large,
             term: Some(self.term.clone()),
             tool,
             run: self.run.id,

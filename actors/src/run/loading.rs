@@ -17,11 +17,19 @@ const DAMAGED: &str = "a stored input or output of the run is missing or damaged
                        Restore it from a backup and retry the run";
 
 impl RunState {
+    /// Reads payloads now, or when there is room for them.
+    pub(super) async fn load(&mut self, references: &[Json]) -> Result<(), ActorProcessingErr> {
+        match self.has_room_for(references) {
+            true => self.read(references).await,
+            false => Ok(()),
+        }
+    }
+
     /// Reads payloads and puts them in front of all other inputs. The actor waits for them, since nothing of its run
     /// can start meanwhile.
-    pub(super) async fn load(&mut self, references: &[Json]) -> Result<(), ActorProcessingErr> {
+    pub(super) async fn read(&mut self, references: &[Json]) -> Result<(), ActorProcessingErr> {
         let loaded = loop {
-            match self.services.payloads.load(references).await {
+            match self.services.payloads.read_all(references).await {
                 Ok(loaded) => break loaded,
                 // An outage ends, or the node's lease does.
                 Err(ReadError::Store(Error::Unavailable(_)))
@@ -49,6 +57,10 @@ impl RunState {
 
     /// The same for the conversation that an agent continues.
     pub(super) async fn recall(&mut self, agent: StepIndex, earlier: &EarlierStep) {
+        // Reading the other run may have to wait for room.
+        if let Some(memory) = &self.memory {
+            memory.hold.set(0);
+        }
         // A node restores its runs before its router is connected.
         let connected = async {
             loop {

@@ -175,6 +175,9 @@ impl Runtime {
         let now = self.services.clock.now();
         self.services.metrics.show_waits(&waits, now);
         self.services.board.lock().show_metrics(now);
+        let memory = self.services.memory.in_use();
+        metrics::gauge!("crane_memory_held_bytes").set(memory.bytes as f64);
+        metrics::gauge!("crane_memory_waiters").set(memory.waiters as f64);
         for tool in self.services.tools.current().guarded() {
             tool.metrics.show(tool.gates.load(now));
         }

@@ -171,6 +171,7 @@ impl Runtime {
         background(async move {
             let call = Call {
                 input,
+                large: None,
                 secrets: Vec::new(),
                 links: Vec::new(),
                 origin: None,

@@ -119,3 +119,19 @@ async fn reads_a_file_at_each_call_and_hides_its_former_values() {
         "{error}"
     );
 }
+
+#[test]
+fn hides_in_the_text_of_an_output_what_it_hides_in_its_value() {
+    let secrets = secrets(&[
+        ("a", value("s3c\"ret-value"), &[]),
+        ("b", value("123456789"), &[]),
+    ]);
+    let link = GivenSecret::new("link", "http://node/a b".to_owned());
+    let output = json!({"s3c\"ret-value": ["a s3c%22ret-value b", 123_456_789, 1_234_567_890, "http://node/a%20b", null]});
+    let hidden = secrets.mask_json(Json::from_value(&output), std::slice::from_ref(&link));
+    assert_eq!(
+        hidden.to_value(),
+        json!({"***": ["a *** b", "***", 1_234_567_890, "***", null]})
+    );
+    assert_eq!(hidden.to_value(), link.hide_in(secrets.mask_value(output)));
+}

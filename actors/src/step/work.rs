@@ -6,12 +6,11 @@ use std::time::Duration;
 use crane_core::event::{Accepted, Labels};
 use crane_core::model::ModelCall;
 use crane_core::run::{Outcome, StartStep};
-use crane_core::tool::ToolError;
 use crane_core::trace::{SpanKey, TraceContext};
 use crane_core::{Json, RunId, Timestamp, limits};
 
+use crate::memory::{self, LargeInput};
 use crate::models::{self, Calling};
-use crate::secrets::{Filled, GivenSecret};
 use crate::services::Services;
 use crate::term::ShardTerm;
 use crate::tool::{self, Followers, Origin};
@@ -29,6 +28,8 @@ pub(crate) struct Work {
     pub(crate) tool: Option<Arc<ToolEntry>>,
     pub(crate) run: RunId,
     pub(crate) start: Box<StartStep>,
+    /// The input if it is large; `start` has its reference then.
+    pub(crate) large: Option<Box<LargeInput>>,
     /// Whether the call, if it has to wait, begins only when the end of its wait is durable.
     pub(crate) needs_durable_permit: bool,
     /// When the first attempt of the step started.
@@ -60,23 +61,6 @@ impl Report {
 }
 
 impl Work {
-    /// The input with its secrets and links, and the links as what has to be hidden.
-    async fn fill(&self, services: &Services) -> Result<(Filled, Vec<GivenSecret>), ToolError> {
-        let StartStep {
-            tool,
-            input,
-            secrets,
-            links,
-            ..
-        } = &*self.start;
-        let store = services.store.as_ref();
-        let links = services.links.give(store, self.run, input, links).await?;
-        let filled = services.secrets.fill(tool, input, secrets, &links).await?;
-        let links = links.into_iter();
-        let links = links.map(|link| GivenSecret::new("link", link.url));
-        Ok((filled, links.collect()))
-    }
-
     fn origin(&self) -> Origin {
         Origin {
             run: self.run,
@@ -177,8 +161,9 @@ impl Work {
         };
         let start = &self.start;
         let filled = match start.secrets.is_empty() && start.links.is_empty() {
+            _ if self.large.is_some() => Ok((serde_json::Value::Null.into(), Vec::new())),
             true => Ok((start.input.to_value().into(), Vec::new())),
-            false => Box::pin(self.fill(services)).await,
+            false => Box::pin(memory::fill(services, self.run, start, &start.input)).await,
         };
         let (input, links) = match filled {
             Ok(filled) => filled,
@@ -190,6 +175,7 @@ impl Work {
             tool,
             Call {
                 input: input.value,
+                large: self.large.as_deref(),
                 secrets: input.secrets,
                 links,
                 origin: Some(self.origin()),
@@ -212,7 +198,9 @@ impl Work {
             taken_until: is_taken.then(|| services.clock.now().after(left)),
             outcome: match called.result {
                 Ok(tool::Outcome::Done { output, .. }) => {
-                    Outcome::Completed(Json::from_value(&output))
+                    let output = called.text.unwrap_or_else(|| Json::from_value(&output));
+                    services.memory.count(&output);
+                    Outcome::Completed(output)
                 }
                 Ok(tool::Outcome::Later) => Outcome::Aborted,
                 Err(error) => match called.put_off {

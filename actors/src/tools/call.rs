@@ -5,25 +5,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
-use crane_core::limits;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::TraceContext;
+use crane_core::{Json, limits};
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::entry::{CallPermit, PutOff, Refused, ToolEntry, WaitLimit};
 use super::gate::Verdict;
 use super::gates::Endpoint;
+use crate::memory::LargeInput;
 use crate::metrics::{CallEnd, Refusal};
 use crate::secrets::GivenSecret;
 use crate::services::Services;
 use crate::term::ShardTerm;
-use crate::tool::{CallContext, Followers, Origin, Outcome};
+use crate::tool::{CallContext, Downloaded, Downloader, Followers, Origin, Outcome};
 use crate::waiting::WaitRecorder;
 
 /// What a call is made with.
 pub(crate) struct Call<'a> {
     pub(crate) input: Value,
+    /// Where `input`, `secrets` and `links` come from if the input is large.
+    pub(crate) large: Option<&'a LargeInput>,
     /// The secrets in the input.
     pub(crate) secrets: Vec<GivenSecret>,
     /// The links in the input, to find them in every encoding.
@@ -44,6 +47,8 @@ pub(crate) struct Call<'a> {
 #[derive(Debug)]
 pub(crate) struct Called {
     pub(crate) result: Result<Outcome, ToolError>,
+    /// A large output, in place of the one in `result`. A dry run has none.
+    pub(crate) text: Option<Json>,
     /// Time inside the tool; zero when it was not called.
     pub(crate) took: Duration,
     /// Whether it was called.
@@ -56,6 +61,7 @@ impl Called {
     pub(crate) fn refused(error: ToolError) -> Self {
         Self {
             result: Err(error),
+            text: None,
             took: Duration::ZERO,
             reached: false,
             put_off: None,
@@ -88,6 +94,11 @@ pub(crate) async fn call(
     entry: &Arc<ToolEntry>,
     mut call: Call<'_>,
 ) -> Called {
+    if let Some(large) = call.large
+        && let Err(refused) = Box::pin(read_input(services, term, large, &mut call)).await
+    {
+        return *refused;
+    }
     if !entry.schema().accepts(&call.input) {
         entry.metrics.refused(Refusal::InvalidInput);
         let error = ToolError::invalid_input(entry.schema().explain(&call.input));
@@ -103,13 +114,18 @@ pub(crate) async fn call(
             Some(permit) => Ok(permit),
             // Boxed, since few calls wait, and a future is moved as a whole.
             None => {
+                // Those who have the permits may be waiting for this memory.
+                if let Some(large) = call.large {
+                    call.input = Value::Null;
+                    large.hold.set(0);
+                }
                 let (gate, recorder) = ((gated, &endpoint), call.recorder);
                 let wait_limit = call.wait_limit.after(begun.elapsed());
                 let acquire = || gated.acquire(&endpoint, 0, wait_limit, &services.clock);
                 Box::pin(admit(services, term, gate, recorder, acquire)).await
             }
         };
-        let permit = match admitted {
+        let mut permit = match admitted {
             Ok(permit) => permit,
             Err(refusal) => {
                 let (origin, gate) = (call.origin.as_ref(), (gated, &endpoint));
@@ -121,10 +137,19 @@ pub(crate) async fn call(
                 };
             }
         };
-        // Only a tool with endpoints may be called more than once.
-        let input = match &endpoint {
-            Some(_) => call.input.clone(),
-            None => std::mem::take(&mut call.input),
+        if let Some(large) = call.large.filter(|_| call.input.is_null()) {
+            if let Err(refused) = Box::pin(read_input(services, term, large, &mut call)).await {
+                return *refused;
+            }
+            if !term.is_none_or(ShardTerm::may_call) {
+                continue;
+            }
+            permit.restart();
+        }
+        // Only a tool with endpoints may be called more than once, and a large input is read again for that.
+        let input = match endpoint.is_some() && call.large.is_none() {
+            true => call.input.clone(),
+            false => std::mem::take(&mut call.input),
         };
         let called = once(services, term, entry, permit, input, &call).await;
         match &called.result {
@@ -141,6 +166,22 @@ pub(crate) async fn call(
             Ok(_) | Err(_) => return called,
         }
     }
+}
+
+/// Puts a large input into its call, once there is room for it.
+async fn read_input(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    large: &LargeInput,
+    call: &mut Call<'_>,
+) -> Result<(), Box<Called>> {
+    let (filled, links) = tokio::select! {
+        biased;
+        parsed = large.parse(services) => parsed.map_err(Called::refused)?,
+        Refused { error, put_off, .. } = closing(term) => return Err(Box::new(Called { put_off, ..Called::refused(error) })),
+    };
+    (call.input, call.secrets, call.links) = (filled.value, filled.secrets, links);
+    Ok(())
 }
 
 /// Ends the wait of a call when its shard closes. If it were cut off later, nobody could tell that it has had no effect.
@@ -173,10 +214,16 @@ async fn once(
     };
     let mut counted = Counted { entry, end: None };
     let timeout = call.timeout.unwrap_or(entry.spec().timeout);
-    let future = entry.tool().call(input, context);
-    let result = match tokio::time::timeout(timeout, future).await {
-        Ok(result) => hide_links(services.secrets.mask_outcome(result), &call.links),
-        Err(_) => {
+    let (result, text) = match entry.tool().downloader() {
+        Some(tool) => Box::pin(download(services, tool, (input, context), timeout, call)).await,
+        None => {
+            let future = entry.tool().call(input, context);
+            (tokio::time::timeout(timeout, future).await.ok(), None)
+        }
+    };
+    let result = match result {
+        Some(result) => hide_links(services.secrets.mask_outcome(result), &call.links),
+        None => {
             if call.origin.is_some() {
                 services.metrics.timeouts.increment(1);
             }
@@ -197,9 +244,35 @@ async fn once(
     drop(counted);
     Called {
         result,
+        text,
         took,
         reached: true,
         put_off: None,
+    }
+}
+
+/// Calls a tool that may wait for memory. Returns its result unless the time is over, and [`Called::text`].
+async fn download(
+    services: &Services,
+    tool: &dyn Downloader,
+    (input, context): (Value, CallContext),
+    timeout: Duration,
+    call: &Call<'_>,
+) -> (Option<Result<Outcome, ToolError>>, Option<Json>) {
+    let hold = call
+        .large
+        .map_or_else(|| services.memory.hold(), |large| large.hold.clone());
+    match hold
+        .timeout(timeout, tool.download(input, context, hold.clone()))
+        .await
+    {
+        Some(Ok(Downloaded::Text(output, usage))) if call.origin.is_some() => {
+            let text = services.secrets.mask_json(output, &call.links);
+            services.memory.count(&text);
+            let output = Value::Null;
+            (Some(Ok(Outcome::Done { output, usage })), Some(text))
+        }
+        other => (other.map(|result| result.map(Outcome::from)), None),
     }
 }
 

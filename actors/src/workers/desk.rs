@@ -214,6 +214,21 @@ impl Desk {
             .unwrap_or_else(|_| vec![Acknowledgment::NotNow; count]))
     }
 
+    /// A hold for the output of a task. If the task is on this node, waiting for room does not use up its timeout.
+    pub fn hold_for(&self, token: &str) -> crate::memory::Hold {
+        let services = &self.0.services;
+        let is_here = |id: &TaskId| {
+            let board = services.board.lock();
+            board
+                .task(*id)
+                .is_some_and(|task| task.token.as_deref() == Some(token))
+        };
+        match TaskId::of(token).filter(is_here) {
+            Some(id) => self.0.hold_for(id),
+            None => services.memory.urgent_hold(),
+        }
+    }
+
     /// The input of a task.
     ///
     /// # Errors

@@ -15,8 +15,8 @@ use super::declaration::DeclaredTool;
 use super::sweeper::Sweeper;
 use super::token::TaskId;
 use crate::background::background;
+use crate::memory::{self, LargeInput};
 use crate::metrics::Refusal;
-use crate::secrets::GivenSecret;
 use crate::services::Services;
 use crate::term::ShardTerm;
 use crate::tool::Origin;
@@ -27,7 +27,7 @@ impl Sweeper {
         &self,
         run: &Run,
         term: &Arc<ShardTerm>,
-        start: Box<StartStep>,
+        mut start: Box<StartStep>,
         tool: Arc<DeclaredTool>,
     ) {
         let services = &self.services;
@@ -41,6 +41,11 @@ impl Sweeper {
         // A later attempt is recorded at once, so that crashes in a row do not poison a step that only waits.
         if services.slots.available_permits() == 0 || id.attempt.0 > 1 {
             task.due = task.since;
+        }
+        if let Some(large) = LargeInput::take(services, run, &mut start) {
+            services.board.lock().insert(task);
+            background(self.clone().prepare_large(id, large, content, Some(tool)));
+            return;
         }
         if start.secrets.is_empty() && start.links.is_empty() {
             let checked = check(services, &tool, &start.input.to_value(), &mut content);
@@ -59,6 +64,31 @@ impl Sweeper {
                 filled.and_then(|input| check(&this.services, &tool, &input, &mut content));
             this.prepared(id, checked.map(|()| content));
         });
+    }
+
+    /// Checks a large input against its tool when there is room for that. It is filled in again for its worker.
+    async fn prepare_large(
+        self,
+        id: TaskId,
+        large: Box<LargeInput>,
+        mut content: TaskContent,
+        tool: Option<Arc<DeclaredTool>>,
+    ) {
+        let prepared = large
+            .parse(&self.services)
+            .await
+            .and_then(|(filled, links)| {
+                if !filled.secrets.is_empty() || !links.is_empty() {
+                    let bytes = Json::from_value(&filled.value).size();
+                    content.to_fill = Some(Box::new((large.start.clone(), bytes)));
+                }
+                content.links = links;
+                if let Some(tool) = &tool {
+                    check(&self.services, tool, &filled.value, &mut content)?;
+                }
+                Ok(content)
+            });
+        self.prepared(id, prepared);
     }
 
     /// The input of a task is ready, or cannot be made. A worker that holds the task has it already.
@@ -139,9 +169,17 @@ impl Sweeper {
             while self.services.board.lock().task(id).is_some() && !self.services.is_stopping() {
                 let missing = match run.running_attempt(id.step) {
                     Ok(None) => break,
-                    Ok(Some(start)) => {
+                    Ok(Some(mut start)) => {
+                        run.drop_large_payloads();
                         let mut content = content_of(&run, &start);
-                        let filled = match start.secrets.is_empty() && start.links.is_empty() {
+                        let is_plain = start.secrets.is_empty() && start.links.is_empty();
+                        if !is_plain
+                            && let Some(large) = LargeInput::take(&self.services, &run, &mut start)
+                        {
+                            self.clone().prepare_large(id, large, content, None).await;
+                            break;
+                        }
+                        let filled = match is_plain {
                             true => Ok(()),
                             false => fill(&self.services, id, &start, &mut content)
                                 .await
@@ -236,6 +274,7 @@ fn content_of(run: &Run, start: &StartStep) -> TaskContent {
             accepted.span(run.id, SpanKey::Attempt(start.step, start.attempt))
         }),
         input: large.unwrap_or(&start.input).clone(),
+        to_fill: None,
         links: Vec::new(),
         fits: Vec::new(),
     }
@@ -248,19 +287,9 @@ async fn fill(
     start: &StartStep,
     content: &mut TaskContent,
 ) -> Result<Value, ToolError> {
-    let links = services
-        .links
-        .give(services.store.as_ref(), id.run, &start.input, &start.links)
-        .await?;
-    let filled = services
-        .secrets
-        .fill(&start.tool, &start.input, &start.secrets, &links)
-        .await?;
+    let (filled, links) = memory::fill(services, id.run, start, &start.input).await?;
     content.input = Json::from_value(&filled.value);
-    content.links = links
-        .into_iter()
-        .map(|link| GivenSecret::new("link", link.url))
-        .collect();
+    content.links = links;
     Ok(filled.value)
 }
 

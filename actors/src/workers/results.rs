@@ -13,6 +13,7 @@ use super::messages::{Acknowledgment, TaskEnd, TaskProgress};
 use super::sweeper::Sweeper;
 use super::token::{TaskId, parts_of};
 use crate::error::ChangeError;
+use crate::memory::is_large;
 use crate::metrics::tasks::TaskOutcome;
 
 impl Sweeper {
@@ -77,6 +78,9 @@ impl Sweeper {
     fn outcome(&self, id: TaskId, end: TaskEnd) -> Outcome {
         match end {
             TaskEnd::Release => Outcome::Released,
+            TaskEnd::Output(output) if is_large(output.size()) => self
+                .masked_text(id, output)
+                .map_or_else(Outcome::Failed, Outcome::Completed),
             TaskEnd::Output(output) => match self.masked(id, &output) {
                 Ok(output) => Outcome::Completed(Json::from_value(&output)),
                 Err(error) => Outcome::Failed(error),
@@ -109,6 +113,25 @@ impl Sweeper {
             .iter()
             .flatten()
             .fold(value, |value, link| link.hide_in(value)))
+    }
+
+    /// The same for a large output, which is not parsed.
+    fn masked_text(&self, id: TaskId, sent: Json) -> Result<Json, ToolError> {
+        let mut text = String::new();
+        crane_core::json::write_exact(sent.as_str(), &mut text)
+            .map_err(ToolError::invalid_output)?;
+        drop(sent);
+        let board = self.services.board.lock();
+        let links = board
+            .task(id)
+            .and_then(|task| Some(task.content.as_ref()?.links.clone()));
+        drop(board);
+        let output = self
+            .services
+            .secrets
+            .mask_json(Json::from_string(text), &links.unwrap_or_default());
+        self.services.memory.count(&output);
+        Ok(output)
     }
 
     /// What followers get of the progress of a task; `None` if it is too large, or the task is not on the board.

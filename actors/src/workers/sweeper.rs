@@ -12,6 +12,7 @@ use super::board::{Board, Chore};
 use super::token::TaskId;
 use crate::background::background;
 use crate::error::ChangeError;
+use crate::memory::{COPIES, Hold, LargeInput, is_large};
 use crate::queued::{Queued, Reply};
 use crate::services::Services;
 use crate::shards::{ShardMsg, Shards};
@@ -71,6 +72,11 @@ impl Sweeper {
                 Chore::End(id, outcome) => drop(this.end(id, outcome).await),
                 Chore::Fit(id, tool, hash) => {
                     let input = this.input(id).await.zip(tool.schema(&hash));
+                    let room = this.services.memory.hold();
+                    if let Some((input, _)) = &input {
+                        room.cover(crane_core::json::parsed_bytes(input.as_str()))
+                            .await;
+                    }
                     let fits = input.map(|(input, schema)| schema.accepts(&input.to_value()));
                     this.services.board.lock().change(id, |task| {
                         if let Some(content) = &mut task.content {
@@ -85,17 +91,38 @@ impl Sweeper {
 
     /// The whole input of a task on the board; `None` if it cannot be read now.
     pub(super) async fn input(&self, id: TaskId) -> Option<crane_core::Json> {
-        let input = self
-            .services
-            .board
-            .lock()
-            .task(id)?
-            .content
-            .as_ref()?
-            .input
-            .clone();
-        let whole = self.services.payloads.whole(&input).await;
+        let (input, to_fill) = {
+            let board = self.services.board.lock();
+            let content = board.task(id)?.content.as_ref()?;
+            (content.input.clone(), content.to_fill.clone())
+        };
+        let hold = self.hold_for(id);
+        if let Some(to_fill) = to_fill {
+            let large = LargeInput::stored(id.run, to_fill.0, hold);
+            let (filled, _) = large.parse(&self.services).await.ok()?;
+            let input = crane_core::Json::from_value(&filled.value);
+            self.services.memory.count(&input);
+            return Some(input);
+        }
+        if is_large(input.size()) {
+            hold.cover(COPIES * input.size()).await;
+        }
+        let whole = self.services.payloads.read(&input).await;
         whole.inspect_err(|error| tracing::warn!(run_id = %id.run, %error, "the input of a task cannot be read")).ok()
+    }
+
+    /// A hold for the input or output of a task. While it waits, the timeout of the task moves.
+    pub(super) fn hold_for(&self, id: TaskId) -> Hold {
+        let services = self.services.clone();
+        self.services.memory.extending_hold(move |more| {
+            services.board.lock().change(id, |task| {
+                if let Some(holder) = &mut task.holder {
+                    holder.until = holder.until.after(more);
+                    task.is_recorded = false;
+                    task.look_at(services.clock.now());
+                }
+            });
+        })
     }
 
     /// Sends a run the input that `make` returns, and waits until its events are durable.
@@ -141,7 +168,9 @@ impl Sweeper {
     pub(super) async fn record(&self, id: TaskId) -> bool {
         let clock = &self.services.clock;
         let lease = |task: &super::board::task::Task| {
-            task.holder.as_ref().map(|holder| holder.lease.clone())
+            task.holder
+                .as_ref()
+                .map(|holder| (holder.lease.clone(), holder.until))
         };
         let mut recorded = None;
         let delivered = self.deliver(id, |board| {

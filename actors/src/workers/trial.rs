@@ -46,6 +46,7 @@ pub(crate) async fn try_out(
     };
     let (sender, answer) = oneshot::channel();
     let content = TaskContent {
+        to_fill: None,
         step: Address::new("test"),
         key: format!("{run}/test/1"),
         trace: None,

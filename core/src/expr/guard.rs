@@ -15,6 +15,9 @@
 use minijinja::value::{Value, ValueKind};
 use minijinja::{Error, State};
 
+use super::outline::Excerpt;
+use crate::json;
+
 /// The filter that weighs a value and gives it back.
 pub(super) const FILTER: &str = "__guard";
 
@@ -28,6 +31,16 @@ pub(super) fn charge(state: &State<'_, '_>, value: &Value) -> Result<Value, Erro
     let mut open = vec![value.clone()];
     let mut seen = 1;
     while let Some(next) = open.pop() {
+        if let Some(excerpt) = next.downcast_object_ref::<Excerpt>() {
+            let weigh = || weight(excerpt.text());
+            let outline = excerpt.outline.as_ref();
+            pay(
+                state,
+                &mut seen,
+                outline.map_or_else(weigh, |outline| *outline.weight.get_or_init(weigh)),
+            )?;
+            continue;
+        }
         match next.kind() {
             ValueKind::String => {
                 let bytes = next.as_str().unwrap_or_default().len() as u64;
@@ -50,6 +63,17 @@ pub(super) fn charge(state: &State<'_, '_>, value: &Value) -> Result<Value, Erro
         }
     }
     Ok(value.clone())
+}
+
+/// The weight of all that the list or object with this JSON text holds.
+fn weight(text: &str) -> u64 {
+    #[cfg(test)]
+    super::walk::count_scanned(text.len());
+    let weigh = |(_, token): (usize, &str)| match token {
+        "," | ":" | "]" | "}" => 0,
+        _ => 1 + json::content(token).map_or(0, |text| text.len() as u64 / TEXT_BYTES),
+    };
+    json::tokens(text).skip(1).map(weigh).sum()
 }
 
 /// Pays for `weight` more values after `seen` ones.

@@ -5,9 +5,11 @@ use std::cell::{Cell, RefCell};
 
 use minijinja::value::Value;
 
+use super::lazy::parse;
 use super::missing::Missing;
 use super::names::Reference;
-use super::path::{Path, Root, StepName, StepRef, Word};
+use super::outline::Excerpt;
+use super::path::{Path, Root, Segment, StepName, StepRef, Word};
 use super::syntax::slot;
 use super::walk::{Found, follow};
 use crate::ids::RunId;
@@ -48,14 +50,19 @@ pub trait ScopeSource {
         None
     }
 
+    /// The same where that text is all of a document, whose index is then used.
+    fn word_document(&self, _: Word) -> Option<&Json> {
+        None
+    }
+
     /// `signals.X.url`
     fn signal_url(&self, _: &str) -> Option<String> {
         None
     }
 }
 
-/// What expressions are evaluated in. Making one costs nothing; documents that an expression looks
-/// into are parsed when it does, and kept for the other expressions of the same scope.
+/// What expressions are evaluated in. Making one costs nothing; short documents that an expression looks
+/// into are parsed when it does, and kept for the other expressions of the same scope. Long ones have an index.
 pub struct Scope<'a> {
     source: &'a dyn ScopeSource,
     /// Whole documents that were parsed: the input (`None`) and outputs of steps.
@@ -86,6 +93,49 @@ pub(super) enum Piece<'a> {
     Text(String),
 }
 
+/// The JSON text at the root of a path.
+enum RootText<'a> {
+    Document(&'a Json),
+    /// A document that was made for this expression.
+    Made(Json),
+    Word(Cow<'a, str>),
+}
+
+impl<'a> RootText<'a> {
+    fn as_str(&self) -> &str {
+        match self {
+            Self::Document(document) => document.as_str(),
+            Self::Made(document) => document.as_str(),
+            Self::Word(text) => text,
+        }
+    }
+
+    /// All of it, if it has an index.
+    fn excerpt(&self) -> Option<Excerpt> {
+        match self {
+            Self::Document(document) => Excerpt::of(document),
+            Self::Made(document) => Excerpt::of(document),
+            Self::Word(_) => None,
+        }
+    }
+
+    fn follow(&self, segments: &[Segment]) -> Found<Cow<'a, str>> {
+        let text = match self {
+            Self::Document(document) => Some(document.as_str()),
+            Self::Word(Cow::Borrowed(text)) => Some(*text),
+            Self::Made(_) | Self::Word(Cow::Owned(_)) => None,
+        };
+        match (self.excerpt(), text) {
+            (Some(all), Some(text)) => all.follow(segments).map(|part| text[part.range].into()),
+            (Some(all), None) => all
+                .follow(segments)
+                .map(|part| part.text().to_owned().into()),
+            (None, Some(text)) => follow(text, segments).map(Cow::Borrowed),
+            (None, None) => follow(self.as_str(), segments).map(|part| part.to_owned().into()),
+        }
+    }
+}
+
 impl<'a> Scope<'a> {
     /// The scope of a run.
     pub fn new(source: &'a dyn ScopeSource) -> Self {
@@ -114,14 +164,14 @@ impl<'a> Scope<'a> {
     }
 
     /// The JSON text at `root`, when there is one.
-    fn text(&self, root: &Root) -> Option<Cow<'a, str>> {
+    fn text(&self, root: &Root) -> Option<RootText<'a>> {
         match root {
-            Root::StepError(step) => {
-                let error = self.source.step_error(step.at)?;
-                Some(Cow::Owned(error.as_str().to_owned()))
-            }
-            Root::Word(word) => self.source.word(*word),
-            _ => self.document(root).map(|json| Cow::Borrowed(json.as_str())),
+            Root::StepError(step) => self.source.step_error(step.at).map(RootText::Made),
+            Root::Word(word) => match self.source.word_document(*word) {
+                Some(document) => Some(RootText::Document(document)),
+                None => self.source.word(*word).map(RootText::Word),
+            },
+            _ => self.document(root).map(RootText::Document),
         }
     }
 
@@ -159,16 +209,10 @@ impl<'a> Scope<'a> {
                 hint: String::new(),
             });
         };
-        let found = match document {
-            Cow::Borrowed(text) => follow(text, &path.segments).map(Cow::Borrowed),
-            Cow::Owned(ref text) => {
-                follow(text, &path.segments).map(|part| Cow::Owned(part.to_owned()))
-            }
-        };
-        match found {
+        match document.follow(&path.segments) {
             Found::Text(text) => Ok(Piece::Json(text)),
             Found::Character(character) => Ok(Piece::Character(character)),
-            Found::Nothing(position) => Err(Missing::at(path, position, &document)),
+            Found::Nothing(position) => Err(Missing::at(path, position, document.as_str())),
         }
     }
 
@@ -213,6 +257,9 @@ impl<'a> Scope<'a> {
                 {
                     return Some(self.whole(root, document));
                 }
+                if root.is_document() {
+                    return self.part(&self.text(root)?, &path.segments);
+                }
             }
         }
         match self.find(path).ok()? {
@@ -227,19 +274,37 @@ impl<'a> Scope<'a> {
         }
     }
 
+    /// The value of a part of a text. Unlike [`Scope::find`] it does not search the text for a hint at what is missing.
+    fn part(&self, text: &RootText<'_>, segments: &[Segment]) -> Option<Value> {
+        let found = match text.excerpt() {
+            Some(all) => all
+                .follow(segments)
+                .map(|part| (part.range.len(), part.into_value())),
+            None => follow(text.as_str(), segments).map(|part| (part.len(), parse(part))),
+        };
+        match found {
+            Found::Text((length, value)) => {
+                self.bytes.update(|bytes| bytes + length);
+                Some(value)
+            }
+            Found::Character(character) => Some(Value::from(character.to_string())),
+            Found::Nothing(_) => None,
+        }
+    }
+
     /// A whole document; inputs of the run and outputs are parsed once in the life of the scope.
     fn whole(&self, root: &Root, document: &Json) -> Value {
         self.bytes.update(|bytes| bytes + document.size());
         let place = match root {
             Root::Input => None,
             Root::Output(step) => Some(step.at),
-            _ => return parse(document.as_str()),
+            _ => return value_of(document),
         };
         let mut documents = self.documents.borrow_mut();
         if let Some((_, known)) = documents.iter().find(|(known, _)| *known == place) {
             return known.clone();
         }
-        let value = parse(document.as_str());
+        let value = value_of(document);
         documents.push((place, value.clone()));
         value
     }
@@ -252,14 +317,14 @@ impl<'a> Scope<'a> {
             .document(&output)
             .map(|document| ("output", self.whole(&output, document)));
         let input = self.source.step_input(step.at);
-        let input = input.map(|input| ("input", parse(input.as_str())));
+        let input = input.map(|input| ("input", value_of(input)));
         let error = self.source.step_error(step.at);
-        let error = error.map(|error| ("error", parse(error.as_str())));
+        let error = error.map(|error| ("error", value_of(&error)));
         let status = [("status", Value::from(status))].into_iter();
         Value::from_pairs(status.chain(output).chain(input).chain(error))
     }
 }
 
-fn parse(text: &str) -> Value {
-    serde_json::from_str(text).unwrap_or_else(|_| Value::from(text))
+fn value_of(document: &Json) -> Value {
+    Excerpt::of(document).map_or_else(|| parse(document.as_str()), Excerpt::into_value)
 }

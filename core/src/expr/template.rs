@@ -118,7 +118,7 @@ impl Template {
                 }
             }
         }
-        Ok(Json::from_trusted(writer.into_text()))
+        Ok(Json::from_string(writer.into_text()))
     }
 
     /// Whether its expressions name nothing but `input`.

@@ -11,6 +11,7 @@ use crate::run::StepStatus;
 
 mod conditions;
 mod hostile;
+mod indexed;
 mod paths;
 mod refusals;
 mod templates;

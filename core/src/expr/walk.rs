@@ -4,7 +4,20 @@
 //! text is walked up to the place that is asked for, and that piece of it is returned. The result
 //! is the one that the engine gives (a property test holds it).
 
+use std::ops::Range;
+
 use super::path::Segment;
+
+#[cfg(test)]
+thread_local! {
+    /// Bytes of JSON text that the expressions of this thread have scanned or parsed.
+    pub(crate) static SCANNED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+#[cfg(test)]
+pub(super) fn count_scanned(bytes: usize) {
+    SCANNED.set(SCANNED.get() + bytes);
+}
 
 /// What a path leads to in a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,9 +30,9 @@ pub(super) enum Found<T> {
     Nothing(usize),
 }
 
-impl<'j> Found<&'j str> {
+impl<S> Found<S> {
     /// The same with the text in another form.
-    pub(super) fn map<T>(self, change: impl FnOnce(&'j str) -> T) -> Found<T> {
+    pub(super) fn map<T>(self, change: impl FnOnce(S) -> T) -> Found<T> {
         match self {
             Self::Text(text) => Found::Text(change(text)),
             Self::Character(character) => Found::Character(character),
@@ -67,7 +80,7 @@ fn character<'j>(
 }
 
 /// The value of `key` in the JSON object `text`; of a repeated key the last one, as parsers do.
-fn member<'j>(text: &'j str, key: &str) -> Option<&'j str> {
+pub(super) fn member<'j>(text: &'j str, key: &str) -> Option<&'j str> {
     let found = members(text).filter(|(name, _)| is_key(name, key));
     found.last().map(|(_, value)| value)
 }
@@ -96,6 +109,27 @@ pub(crate) fn items(text: &str) -> impl Iterator<Item = &str> {
         cursor.expect(b',');
         item
     })
+}
+
+/// Where the next value or name begins, behind spaces and one comma or colon.
+pub(super) fn start_behind(text: &str, at: usize) -> usize {
+    let mut cursor = Cursor { text, at };
+    if cursor
+        .expect(b',')
+        .or_else(|| cursor.expect(b':'))
+        .is_some()
+    {
+        cursor.peek();
+    }
+    cursor.at
+}
+
+/// The place of that value or name; `None` at the end of a list or object.
+pub(super) fn value_behind(text: &str, at: usize) -> Option<Range<usize>> {
+    let at = start_behind(text, at);
+    Cursor { text, at }
+        .value()
+        .map(|value| at..at + value.len())
 }
 
 /// Whether the JSON string `name` is `key`.
@@ -149,6 +183,8 @@ impl<'j> Cursor<'j> {
             b',' | b':' | b'}' | b']' => return None,
             _ => self.scalar(),
         }
+        #[cfg(test)]
+        count_scanned(self.at - start);
         self.text.get(start..self.at)
     }
 

@@ -168,11 +168,9 @@ impl Writer {
         if depth > limits::JSON_DEPTH {
             return Err(WriteError::TooDeep);
         }
-        let keys = value
-            .try_iter()
-            .map_err(|error| WriteError::Invalid(error.to_string()))?;
+        let members = value.as_object().and_then(|map| map.try_iter_pairs());
         let mut separator = "{";
-        for key in keys {
+        for (key, item) in members.into_iter().flatten() {
             let Some(name) = key.as_str() else {
                 return Err(WriteError::Invalid(format!(
                     "the key {key} of an object is not text: write it in quotes"
@@ -182,9 +180,6 @@ impl Writer {
             separator = ",";
             self.string(name)?;
             self.raw(":")?;
-            let item = value
-                .get_item(&key)
-                .map_err(|error| WriteError::Invalid(error.to_string()))?;
             self.value(&item, depth)?;
         }
         self.raw(if separator == "{" { "{}" } else { "}" })

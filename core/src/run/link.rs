@@ -151,6 +151,10 @@ impl ScopeSource for Marked<'_> {
         self.inside.word(word)
     }
 
+    fn word_document(&self, word: Word) -> Option<&Json> {
+        self.inside.word_document(word)
+    }
+
     fn signal_url(&self, name: &str) -> Option<String> {
         let placeholder = self.inside.signal_url(name)?;
         Some(MARK.repeat(placeholder.len()))

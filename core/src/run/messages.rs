@@ -349,12 +349,14 @@ pub struct Turn {
     /// Whether its events must be durable before anything follows from them. Those of a lazy turn
     /// may wait for the next eager one and be appended with it; until then they must not be published.
     pub eager: bool,
+    /// Bytes of the large inputs of the steps that it starts.
+    pub(super) input_bytes: usize,
 }
 
 impl Turn {
-    /// Whether it has as many events as a turn may have. What else follows is decided in the next turn, for which
+    /// Whether it has as many events or large inputs as a turn may have. What else follows is decided in the next turn, for which
     /// [`Input::TimerFired`] is enough.
     pub fn is_full(&self) -> bool {
-        self.records.len() >= limits::TURN_RECORDS
+        self.records.len() >= limits::TURN_RECORDS || self.input_bytes >= limits::TURN_INPUT_BYTES
     }
 }

@@ -10,7 +10,7 @@
 //! A decision does not declare what it reads. Every read goes through [`Payloads::value`], which notes what is
 //! missing, and nothing is committed that was decided without a value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::equality::equal_by;
@@ -19,7 +19,9 @@ use super::{Input, Run};
 use crate::event::{Event, Record};
 use crate::ids::Seq;
 use crate::json::Json;
-use crate::limits::{CACHED_PAYLOAD_BYTES, INLINE_SLICE_BYTES, Limits};
+use crate::limits::{
+    CACHED_PAYLOAD_BYTES, INLINE_SLICE_BYTES, Limits, READ_PAYLOAD_BYTES, UNCOUNTED_BYTES,
+};
 use crate::payload::{Payload, PayloadHash};
 use crate::tool::{ErrorKind, ToolError};
 
@@ -35,12 +37,15 @@ pub(super) struct Payloads {
     bytes: usize,
     /// Those in memory, each with the last event that needed it. Only the live actor has any.
     cached: BTreeMap<PayloadHash, (Payload, Seq)>,
+    /// Those that were loaded once, and the bytes of those that had to be loaded again.
+    loaded_once: BTreeSet<PayloadHash>,
+    reloaded_bytes: usize,
     reads: Reads,
     /// Whether a decision waits for payloads. None is dropped meanwhile, or it might never have all of them.
     is_loading: bool,
 }
 
-equal_by!(Payloads, folded: [named, bytes], ignored: [cached, reads, is_loading]);
+equal_by!(Payloads, folded: [named, bytes], ignored: [cached, loaded_once, reloaded_bytes, reads, is_loading]);
 
 /// The references that the decision in progress has read. Behind a lock, since a decision only borrows its run.
 #[derive(Debug, Default)]
@@ -112,6 +117,12 @@ impl Payloads {
     /// Keeps what was loaded for the decision whose first event will be `next`.
     pub(super) fn loaded(&mut self, payloads: Vec<Payload>, next: Seq) {
         self.is_loading = false;
+        for payload in &payloads {
+            if !self.loaded_once.insert(payload.hash) {
+                self.reloaded_bytes =
+                    READ_PAYLOAD_BYTES.min(self.reloaded_bytes + payload.value.size());
+            }
+        }
         let entry = |payload: Payload| (payload.hash, (payload, next));
         self.cached.extend(payloads.into_iter().map(entry));
     }
@@ -139,7 +150,8 @@ impl Payloads {
     }
 
     /// Drops payloads from memory that are durable with the events up to `saved`, least recently used first. There
-    /// is room for two of the largest, so that a loop does not read its list again for each item.
+    /// is room for two of the largest, and for those that were dropped too early, so that a loop does not read its values
+    /// again for each item.
     pub(super) fn trim(&mut self, saved: Seq) {
         if self.is_loading || self.cached.is_empty() {
             return;
@@ -149,7 +161,8 @@ impl Payloads {
         let mut entries: Vec<_> = self.cached.values().map(entry).collect();
         entries.sort_unstable();
         let sizes = entries.iter().map(|(_, _, size)| *size);
-        let room = CACHED_PAYLOAD_BYTES + 2 * sizes.clone().max().unwrap_or(0);
+        let room =
+            CACHED_PAYLOAD_BYTES + self.reloaded_bytes + 2 * sizes.clone().max().unwrap_or(0);
         let mut bytes: usize = sizes.sum();
         for (needed, hash, size) in entries {
             if bytes <= room || needed > saved {
@@ -186,6 +199,32 @@ impl Run {
     /// Bytes of the run's payloads that are stored apart.
     pub fn payload_bytes(&self) -> usize {
         self.payloads.bytes
+    }
+
+    /// The large payloads that it has in memory.
+    pub fn large_payloads(&self) -> impl Iterator<Item = &Json> {
+        let values = self
+            .payloads
+            .cached
+            .values()
+            .map(|(payload, _)| &payload.value);
+        values.filter(|value| value.size() > UNCOUNTED_BYTES)
+    }
+
+    /// Whether a decision waits for [`Input::Loaded`].
+    pub fn is_loading(&self) -> bool {
+        self.payloads.is_loading
+    }
+
+    /// Drops its large payloads from memory; it loads again what it needs. All its events must be durable, and it must
+    /// not be [loading](Run::is_loading).
+    pub fn drop_large_payloads(&mut self) {
+        let payloads = &mut self.payloads;
+        payloads
+            .cached
+            .retain(|_, (payload, _)| payload.value.size() <= UNCOUNTED_BYTES);
+        // Loading them again does not mean that it has too little room of its own.
+        payloads.loaded_once.clear();
     }
 
     /// The payloads to be stored with these records of its turns, which are not [saved](Run::saved) yet: those

@@ -17,7 +17,7 @@ use super::{Phase, Run};
 use crate::event::{Event, FailureReason, Record};
 use crate::ids::{Address, Attempt, Seq, StepIndex};
 use crate::json::Json;
-use crate::limits::Limits;
+use crate::limits::{Limits, UNCOUNTED_BYTES};
 use crate::plan::Step;
 use crate::time::Timestamp;
 use crate::tool::ToolError;
@@ -251,6 +251,11 @@ impl Run {
         for fact in decision.events.drain(..) {
             let mut record = fact.record(self.seq.next(), now);
             self.defer_end(&mut record.event);
+            if let Event::StepStarted { input } = &record.event
+                && input.size() > UNCOUNTED_BYTES
+            {
+                turn.input_bytes += input.size();
+            }
             let inline_bytes = self.inline_bytes(&record, limits);
             self.payloads.set_apart(&mut record, inline_bytes);
             // What is decided on a state always fits it; the tests hold this for every event.

@@ -17,6 +17,9 @@ use crate::plan::{Body, BodyKind, Repeat};
 /// The input of a run that has none.
 static NOTHING: LazyLock<Json> = LazyLock::new(|| Json::from_trusted("{}"));
 
+/// The result of a turn that has none.
+static NULL: LazyLock<Json> = LazyLock::new(Json::null);
+
 /// A run as the steps of one part see it.
 pub(super) struct Inside<'a> {
     run: &'a Run,
@@ -171,37 +174,32 @@ impl ScopeSource for Inside<'_> {
             Word::Turn if self.turn().is_none() => {
                 Some(self.run.slice_input()?.turn.as_ref()?.as_str().into())
             }
-            Word::Last if self.turn().is_none() => Some(
-                self.run
-                    .slice_input()?
-                    .last
-                    .as_ref()
-                    .map_or("null", Json::as_str)
-                    .into(),
-            ),
             Word::Key => Some(format!("\"{}\"", self.run.key_to_undo(self.undone?)?).into()),
-            Word::Output if self.undone.is_some() => Some(
-                self.value(self.run.output_to_undo(self.undone?))?
-                    .as_str()
-                    .into(),
-            ),
             Word::Turn => Some(Cow::Owned(self.turn()?.1.to_string())),
+            Word::Last | Word::Output => Some(self.word_document(word)?.as_str().into()),
+        }
+    }
+
+    fn word_document(&self, word: Word) -> Option<&Json> {
+        let document = match word {
+            Word::Last if self.turn().is_none() => self.run.slice_input()?.last.as_ref(),
             Word::Last => {
                 let (step, turn) = self.turn()?;
                 let Some(before) = turn.checked_sub(2) else {
-                    return Some(Cow::Borrowed("{}"));
+                    return Some(&*NOTHING);
                 };
                 let part = self.run.graph.inside(step).get(before as usize)?;
-                let result = self.value(self.run.result_of(*part));
-                Some(Cow::Borrowed(result.map_or("null", Json::as_str)))
+                self.value(self.run.result_of(*part))
             }
-            Word::Output => {
-                let output = self
+            Word::Output => match self.undone {
+                Some(undone) => return self.value(self.run.output_to_undo(undone)),
+                None => self
                     .output
-                    .or_else(|| self.value(self.run.result_of(self.part)));
-                Some(Cow::Borrowed(output.map_or("null", Json::as_str)))
-            }
-        }
+                    .or_else(|| self.value(self.run.result_of(self.part))),
+            },
+            Word::Item | Word::Index | Word::Turn | Word::Key => return None,
+        };
+        Some(document.unwrap_or(&*NULL))
     }
 
     fn signal_url(&self, name: &str) -> Option<String> {

@@ -12,6 +12,7 @@ mod forks;
 mod growth;
 mod hostile;
 mod interruption;
+mod large_values;
 mod links;
 mod loops;
 mod outdated;

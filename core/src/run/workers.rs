@@ -79,8 +79,10 @@ impl Run {
                 worker,
                 lease,
             } => {
-                let is_known =
-                    lease.is_some() && self.step(step).is_some_and(|state| state.lease == lease);
+                // The time of a task moves while its input or output waits for memory.
+                let is_same =
+                    |state: &super::StepState| state.lease == lease && state.until >= Some(until);
+                let is_known = lease.is_some() && self.step(step).is_some_and(is_same);
                 let event = Event::StepTaken {
                     until,
                     worker,

@@ -2,6 +2,7 @@
 
 mod declaring;
 mod leases;
+mod memory;
 mod tasks;
 mod waiting;
 

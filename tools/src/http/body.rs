@@ -1,7 +1,10 @@
 //! Reading a body: its transfer, its content codings (gzip, deflate), and the limit of both.
 
 use std::io::{self, Read};
+use std::time::Duration;
 
+use crane_actors::memory::{COPIES, Hold, is_large};
+use crane_core::limits::UNCOUNTED_BYTES;
 use crane_core::tool::{ErrorKind, ToolError};
 use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use reqwest::Response;
@@ -34,11 +37,38 @@ pub(super) struct Body {
     pub(super) is_decoded: bool,
 }
 
+/// The memory of a response: what the hold of its call has beyond the input.
+#[derive(Debug)]
+pub(super) struct Room {
+    hold: Hold,
+    input_bytes: usize,
+}
+
+impl Room {
+    pub(super) fn behind(hold: Hold) -> Self {
+        let input_bytes = hold.bytes();
+        Self { hold, input_bytes }
+    }
+
+    pub(super) fn waited(&self) -> Duration {
+        self.hold.waited()
+    }
+
+    /// Waits for room for a large body of this length, and lets the buffer grow to it.
+    async fn make(&self, buffer: &mut Vec<u8>, length: usize) {
+        if is_large(length) {
+            self.hold.cover(self.input_bytes + COPIES * length).await;
+            buffer.reserve_exact(length.saturating_sub(buffer.len()));
+        }
+    }
+}
+
 /// Receives the body and decodes it, up to `limit` bytes.
 pub(super) async fn receive(
     request: &Request,
     response: &mut Response,
     limit: usize,
+    memory: &Room,
 ) -> Result<Body, ToolError> {
     let codings = codings(response.headers());
     let longest = match &codings {
@@ -49,11 +79,19 @@ pub(super) async fn receive(
         is_complete: true,
         ..Body::default()
     };
+    let announced = response
+        .content_length()
+        .and_then(|bytes| usize::try_from(bytes).ok());
     while let Some(chunk) = response
         .chunk()
         .await
         .map_err(|error| super::failed(request, &error))?
     {
+        let length = body.bytes.len() + chunk.len();
+        if is_large(length) {
+            let expected = announced.unwrap_or(length.next_power_of_two());
+            memory.make(&mut body.bytes, expected.min(longest)).await;
+        }
         let room = longest - body.bytes.len();
         if chunk.len() > room {
             body.bytes.extend_from_slice(&chunk[..room]);
@@ -67,7 +105,9 @@ pub(super) async fn receive(
         if body.bytes.is_empty() {
             break;
         }
-        body = decode(coding, &body, limit).map_err(|error| damaged(request, coding, &error))?;
+        body = decode(coding, &body, limit, memory)
+            .await
+            .map_err(|error| damaged(request, coding, &error))?;
     }
     body.received = received;
     Ok(body)
@@ -89,21 +129,24 @@ fn codings(headers: &HeaderMap) -> Option<Vec<Coding>> {
     (codings.len() <= CODINGS).then_some(codings)
 }
 
-fn decode(coding: Coding, body: &Body, limit: usize) -> io::Result<Body> {
+async fn decode(coding: Coding, body: &Body, limit: usize, memory: &Room) -> io::Result<Body> {
     let input = body.bytes.as_slice();
     let mut bytes = Vec::new();
+    let mut decoder: Box<dyn Read + Send> = match coding {
+        Coding::Gzip => Box::new(MultiGzDecoder::new(input)),
+        Coding::Deflate if is_zlib(input) => Box::new(ZlibDecoder::new(input)),
+        Coding::Deflate => Box::new(DeflateDecoder::new(input)),
+    };
     // One byte over the limit shows that there is more.
-    let longest = limit as u64 + 1;
-    let result = match coding {
-        Coding::Gzip => MultiGzDecoder::new(input)
-            .take(longest)
-            .read_to_end(&mut bytes),
-        Coding::Deflate if is_zlib(input) => ZlibDecoder::new(input)
-            .take(longest)
-            .read_to_end(&mut bytes),
-        Coding::Deflate => DeflateDecoder::new(input)
-            .take(longest)
-            .read_to_end(&mut bytes),
+    let mut length = UNCOUNTED_BYTES.min(limit + 1);
+    let result = loop {
+        memory.make(&mut bytes, length).await;
+        let wanted = (length - bytes.len()) as u64;
+        let result = decoder.by_ref().take(wanted).read_to_end(&mut bytes);
+        if result.is_err() || bytes.len() < length || length > limit {
+            break result;
+        }
+        length = (2 * length).min(limit + 1);
     };
     match result {
         Ok(_) => {}

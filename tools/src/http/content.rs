@@ -3,9 +3,11 @@
 //! A body is never changed to make it a string: where its bytes are not valid in their charset, the
 //! output has all of them as base64, and not replacement characters for some.
 
+use std::borrow::Cow;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use crane_core::number;
+use crane_core::{json, number};
 use encoding_rs::{Encoding, UTF_8};
 use serde_json::{Map, Value};
 
@@ -45,7 +47,7 @@ impl MediaType {
 
     /// A body of this type as a string, without a byte order mark; `None` when it is not text.
     pub fn decode(&self, bytes: &[u8]) -> Option<String> {
-        text(self, bytes)
+        text(self, bytes).map(Cow::into_owned)
     }
 
     /// A body of this type as the tool returns it: `json`, `body`, or `body` with `encoding` and `type`.
@@ -81,6 +83,33 @@ impl MediaType {
 /// Adds the body to the output: as `json`, as the string `body`, or as base64 in `body` together
 /// with `encoding` and `type`.
 pub(super) fn add_to(output: &mut Map<String, Value>, kind: &MediaType, bytes: &[u8]) {
+    // Numbers that would lose digits, such as long ids, become strings.
+    match json_text(kind, bytes).and_then(|text| number::read_exact(&text).ok()) {
+        Some(value) => drop(output.insert("json".to_owned(), value)),
+        None => add_body(output, kind, bytes),
+    }
+}
+
+/// A body in JSON between two texts, without building its value; `None` for any other body.
+pub(super) fn json_between(
+    start: &str,
+    kind: &MediaType,
+    bytes: &[u8],
+    end: &str,
+) -> Option<String> {
+    let text = json_text(kind, bytes)?;
+    let mut output = String::with_capacity(start.len() + text.len() + end.len());
+    output.push_str(start);
+    json::write_exact(&text, &mut output).ok()?;
+    Some(output + end)
+}
+
+fn json_text<'a>(kind: &MediaType, bytes: &'a [u8]) -> Option<Cow<'a, str>> {
+    kind.is_json().then(|| text(kind, bytes))?
+}
+
+/// Adds a body that is not JSON to the output.
+pub(super) fn add_body(output: &mut Map<String, Value>, kind: &MediaType, bytes: &[u8]) {
     let Some(text) = text(kind, bytes) else {
         output.insert("body".to_owned(), STANDARD.encode(bytes).into());
         output.insert("encoding".to_owned(), "base64".into());
@@ -91,14 +120,7 @@ pub(super) fn add_to(output: &mut Map<String, Value>, kind: &MediaType, bytes: &
         output.insert("type".to_owned(), essence.into());
         return;
     };
-    if kind.is_json()
-        // Numbers that would lose digits, such as long ids, become strings.
-        && let Ok(value) = number::read_exact(&text)
-    {
-        output.insert("json".to_owned(), value);
-    } else {
-        output.insert("body".to_owned(), text.into());
-    }
+    output.insert("body".to_owned(), text.into());
 }
 
 /// The beginning of a body for a message: without what is not text, empty for a binary type.
@@ -112,7 +134,7 @@ pub(super) fn beginning(kind: &MediaType, bytes: &[u8]) -> String {
 }
 
 /// The body as a string, without a byte order mark; `None` when it is not text.
-fn text(kind: &MediaType, bytes: &[u8]) -> Option<String> {
+fn text<'a>(kind: &MediaType, bytes: &'a [u8]) -> Option<Cow<'a, str>> {
     if kind.is_binary() && !bytes.is_empty() {
         return None;
     }
@@ -120,13 +142,13 @@ fn text(kind: &MediaType, bytes: &[u8]) -> Option<String> {
     let (text, _, is_damaged) = kind.encoding().decode(bytes);
     if !is_damaged {
         let is_text = kind.is_text() || !text.chars().any(is_binary);
-        return is_text.then(|| text.into_owned());
+        return is_text.then_some(text);
     }
     if kind.charset.is_some() {
         return None;
     }
     let (text, _, is_damaged) = declared(bytes)?.decode(bytes);
-    (!is_damaged).then(|| text.into_owned())
+    (!is_damaged).then_some(text)
 }
 
 /// Whether text without a declared type never contains the character.

@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use crane_actors::tool::CallContext;
-use crane_core::Timestamp;
+use crane_actors::memory::is_large;
+use crane_actors::tool::{CallContext, Downloaded, Outcome, Usage};
 use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::{Json, Timestamp};
 use reqwest::header::{
     CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, DATE, HeaderMap, HeaderValue, RETRY_AFTER,
 };
 use reqwest::{Response, StatusCode};
 use serde_json::{Map, Value};
 
-use super::body::{self, Body};
+use super::body::{self, Body, Room};
 use super::content::{self, MediaType};
 use super::request::Request;
 
@@ -29,16 +30,17 @@ pub(super) struct Bounds {
     pub(super) retry_after: Duration,
 }
 
-/// Reads the response to its end. Returns the output, and how many bytes were received for the body.
+/// Reads the response to its end.
 pub(super) async fn read(
     request: &Request,
     mut response: Response,
     bounds: Bounds,
     context: &CallContext,
-) -> Result<(Value, u64), ToolError> {
+    room: &Room,
+) -> Result<Downloaded, ToolError> {
     let status = response.status();
     if !request.succeeds_with(status) {
-        let body = body::receive(request, &mut response, ERROR_BODY_BYTES).await;
+        let body = body::receive(request, &mut response, ERROR_BODY_BYTES, room).await;
         let excerpt = excerpt(
             &media_type(response.headers()),
             &body.unwrap_or_default(),
@@ -49,7 +51,7 @@ pub(super) async fn read(
         return Err(unexpected(request, status, &excerpt, wait));
     }
     let limit = bounds.body_bytes;
-    let body = body::receive(request, &mut response, limit).await?;
+    let body = body::receive(request, &mut response, limit, room).await?;
     if !body.is_complete {
         let name = request.name();
         return Err(ToolError::new(
@@ -57,15 +59,28 @@ pub(super) async fn read(
             format!("the response to {name} is larger than {limit} bytes"),
         ));
     }
+    let usage = Usage {
+        request_bytes: request.body.as_ref().map_or(0, String::len) as u64,
+        response_bytes: body.received,
+    };
+    let kind = media_type(response.headers());
+    let headers = headers(response.headers(), body.is_decoded);
     // What people look for comes first.
     let mut output = Map::new();
     output.insert("status".to_owned(), status.as_u16().into());
-    content::add_to(&mut output, &media_type(response.headers()), &body.bytes);
-    output.insert(
-        "headers".to_owned(),
-        headers(response.headers(), body.is_decoded),
-    );
-    Ok((Value::Object(output), body.received))
+    if is_large(body.bytes.len()) {
+        let start = format!(r#"{{"status":{},"json":"#, status.as_u16());
+        let end = format!(r#","headers":{headers}}}"#);
+        if let Some(text) = content::json_between(&start, &kind, &body.bytes, &end) {
+            return Ok(Downloaded::Text(Json::from_string(text), usage));
+        }
+        content::add_body(&mut output, &kind, &body.bytes);
+    } else {
+        content::add_to(&mut output, &kind, &body.bytes);
+    }
+    output.insert("headers".to_owned(), headers);
+    let output = Value::Object(output);
+    Ok(Downloaded::Parsed(Outcome::Done { output, usage }))
 }
 
 /// Whether the service has carried out a request that changes something. 302 and 303 point to the result of a form.

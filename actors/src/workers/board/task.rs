@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
 use crane_core::event::TaskLease;
+use crane_core::run::StartStep;
 use crane_core::tool::{ErrorKind, OUTCOME_UNKNOWN, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
 use crane_core::{Address, Event, Json, Timestamp, ToolName, limits};
@@ -55,8 +56,10 @@ pub(crate) struct TaskContent {
     pub(crate) step: Address,
     pub(crate) key: String,
     pub(crate) trace: Option<TraceContext>,
-    /// With secrets and links; a large one without those is a reference.
+    /// With secrets and links; a large one is a reference, without those.
     pub(crate) input: Json,
+    /// How to put secrets and links into a large input, and its length with them.
+    pub(crate) to_fill: Option<Box<(StartStep, usize)>>,
     /// The links in it, to hide them in the output.
     pub(crate) links: Vec<GivenSecret>,
     /// Whether it fits the schemas that were asked for, by hash.
@@ -150,11 +153,12 @@ impl Task {
     /// The task as its holder gets it.
     pub(super) fn given(&self, now: Timestamp) -> Option<GivenTask> {
         let content = self.content.as_ref()?;
-        let input_bytes = content.input.size();
+        let size = content.input.size();
+        let input_bytes = content.to_fill.as_ref().map_or(size, |to_fill| to_fill.1);
         Some(GivenTask {
             task: self.token.clone()?,
             tool: self.tool.clone(),
-            input: (input_bytes <= limits::TASK_INPUT_BYTES).then(|| content.input.clone()),
+            input: (size <= limits::TASK_INPUT_BYTES).then(|| content.input.clone()),
             input_bytes,
             run: self.id.run,
             step: content.step.clone(),

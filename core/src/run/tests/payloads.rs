@@ -12,9 +12,9 @@ use crate::run::{Signal, SignalKind, SignalTo};
 pub(super) struct Store {
     payloads: BTreeMap<PayloadHash, Json>,
     /// How often the run has asked for payloads.
-    loads: usize,
+    pub(super) loads: usize,
     /// Whether the run keeps in memory what it has room for.
-    is_caching: bool,
+    pub(super) is_caching: bool,
 }
 
 impl Store {

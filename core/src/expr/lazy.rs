@@ -1,0 +1,71 @@
+//! Lists and objects of long documents as values of the engine. They stay text, and only what an expression touches is
+//! parsed. An expression cannot tell them from parsed values.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use minijinja::value::{Enumerator, Object, ObjectRepr, Value};
+
+use super::outline::Excerpt;
+use super::walk;
+use crate::json;
+
+/// The value of JSON text, parsed as a whole.
+pub(super) fn parse(text: &str) -> Value {
+    #[cfg(test)]
+    walk::count_scanned(text.len());
+    serde_json::from_str(text).unwrap_or_else(|_| Value::from(text))
+}
+
+impl Excerpt {
+    /// Its value for the engine.
+    pub(super) fn into_value(self) -> Value {
+        if self.is_list() && self.outline.is_none() {
+            Value::from(self.inside().map(Self::into_value).collect::<Vec<_>>())
+        } else if self.is_list() || self.is_object() {
+            Value::from_object(self)
+        } else {
+            parse(self.text())
+        }
+    }
+}
+
+impl Object for Excerpt {
+    fn repr(self: &Arc<Self>) -> ObjectRepr {
+        match self.is_list() {
+            true => ObjectRepr::Seq,
+            false => ObjectRepr::Map,
+        }
+    }
+
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        let found = match self.is_list() {
+            true => self.item(key.as_usize()?),
+            false => self.member(key.as_str()?),
+        };
+        found.map(Self::into_value)
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        if self.is_list() {
+            return Enumerator::Seq(self.count().unwrap_or(0));
+        }
+        // The engine's own map decides the place and the value of a repeated name.
+        let mut inside = self.inside().map(Self::into_value);
+        let members = Value::from_pairs(std::iter::from_fn(|| inside.next().zip(inside.next())));
+        members
+            .as_object()
+            .map_or(Enumerator::Empty, |members| members.enumerate())
+    }
+
+    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
+        self.count().or_else(|| {
+            let names = walk::members(self.text()).map(|(name, _)| json::content(name));
+            Some(names.collect::<BTreeSet<_>>().len())
+        })
+    }
+
+    fn is_true(self: &Arc<Self>) -> bool {
+        self.inside().next().is_some()
+    }
+}
