@@ -254,7 +254,7 @@ async fn only_the_steps_that_kill_their_node_are_poisoned() {
 
 #[tokio::test(start_paused = true)]
 async fn without_the_record_of_trials_the_crashes_never_end() {
-    let mut nodes = Nodes::with(true, with_killers(3, vec![1], 0.01)).await;
+    let mut nodes = Nodes::with(true, with_killers(3, &[1], 0.01)).await;
     nodes.drops_rows = true;
     assert_eq!(nodes.crashes(12).await, 12);
 }
