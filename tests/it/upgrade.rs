@@ -17,7 +17,13 @@ use crate::program::serving::Serving;
 use crate::program::{Home, repository};
 
 /// The archives of single nodes in `tests/stores`, oldest first.
-const STORES: [&str; 4] = ["loops-and-waits", "workers", "console", "schedules"];
+const STORES: [&str; 5] = [
+    "loops-and-waits",
+    "workers",
+    "console",
+    "schedules",
+    "receipts",
+];
 
 fn unpack(store: &str) -> Home {
     let home = Home::new();

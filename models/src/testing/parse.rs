@@ -64,7 +64,8 @@ impl Parsed {
         self.settings(
             system,
             &body["response_format"]["json_schema"]["schema"],
-            &body["max_tokens"],
+            body.get("max_tokens")
+                .unwrap_or(&body["max_completion_tokens"]),
         );
     }
 

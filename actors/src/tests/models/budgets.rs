@@ -123,7 +123,7 @@ async fn a_lost_reservation_counts_once_and_only_on_its_day() {
                     Some(PRICE),
                     &labels,
                     Some(&origin),
-                    SECOND,
+                    crane_core::limits::MODEL_REQUEST_TIME,
                 )
                 .await
                 .unwrap(),
