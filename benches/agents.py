@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What a node adds to a model call, and what agents cost while they wait for slow models. Needs Linux.
 
-    python3 benches/agents.py target/release/crane
+    python3 benches/agents.py target/dist/crane
 
 The provider in this file answers at once. It measures from the moment before it sends an answer until it has the next
 request. That includes reading the answer, saving it with the next reservation, and building and sending the request.

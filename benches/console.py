@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How fast the console opens a large run, and what a flood of events costs the browser. Needs chromedriver.
 
-    python3 benches/console.py target/release/crane
+    python3 benches/console.py target/dist/crane
 
 Processor time is that of the page's whole process, as Chromium reports it. Each figure is printed with its target.
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What large values cost a node: the processor time of loops that read a part of one, and the memory of many at once.
 
-    python3 benches/large_values.py target/release/crane [loops] [memory] [--runs 50] [--megabytes 46] [--limit 1024]
+    python3 benches/large_values.py target/dist/crane [loops] [memory] [--runs 50] [--megabytes 46] [--limit 1024]
 
 Needs Linux, and room for all outputs in the temporary directory. Prints one line of JSON for each figure, and exits
 with 1 if one misses its target. With CRANE_BENCH_QUICK=1 it does a fraction of the work and has no targets.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What a node costs its clients: speed over HTTP, memory, and the time from kill -9 to progress.
 
-    cargo build --release
+    cargo build --profile dist
     python3 benches/service.py [--dir DIR] [--rounds 5] [speed] [memory] [restart]
     python3 benches/service.py --against OLDER_CRANE speed
 
@@ -24,7 +24,7 @@ import time
 from quick import scaled
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-CRANE = os.path.join(ROOT, "target", "release", "crane")
+CRANE = subprocess.check_output([os.path.join(ROOT, "packaging", "program")], text=True).strip()
 SHAPES = [("chain:10", 1, 1_000), ("chain:10", 64, 30_000), ("diamond", 256, 60_000),
           ("fanout:100", 1, 500), ("fanout:100", 16, 4_000)]
 

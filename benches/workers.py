@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """The speed of one Python worker process with the SDK of this repository.
 
-    cargo build --release
-    python3 benches/workers.py target/release/crane [--dir DIR] [--rounds 5] [chain] [load] [cancel] [kill]
+    cargo build --profile dist
+    python3 benches/workers.py target/dist/crane [--dir DIR] [--rounds 5] [chain] [load] [cancel] [kill]
 
 It needs pydantic. Node, worker and load share the cores, and every step is saved before the next one starts: DIR
 must be on a real disk. One line of JSON a figure, with the median of its rounds. Nothing else should run meanwhile.

@@ -1,7 +1,7 @@
 """Runs each benchmark and each selection of tests that a page names, in a shell block or in its text.
 
 It checks that they work, and measures nothing: they run side by side, with CRANE_BENCH_QUICK=1 and bin/cargo.
-OLDER_CRANE is the program of the last release (.ci/older).
+The release build stands in for that of the profile dist. OLDER_CRANE is the program of the last release (.ci/older).
 """
 
 import re
@@ -40,6 +40,7 @@ def run(command):
     # Tests of clusters make their own namespaces, which they name after their process.
     prefix = ["timeout", "400"] if CLUSTER_TESTS.search(command) else ["nice", ROOT / ".ci/isolated", "400"]
     script = EXCEPTIONS.get(command, command).replace("OLDER_CRANE", "$OLDER_CRANE")
+    script = script.replace("target/dist/", "target/release/")
     script = script.replace("python3 benches/", f"{sys.executable} benches/")
     began = time.monotonic()
     ended = subprocess.run(

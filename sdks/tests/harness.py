@@ -88,7 +88,12 @@ class Harness:
         self.language = language
         self.stack = stack
         self.server = server or stack.enter_context(crane.testing.server())
+        stack.callback(self._refuse_panics)
         self.client = stack.enter_context(self.server.client())
+
+    def _refuse_panics(self) -> None:
+        lines = (self.server.directory / "log").read_text().splitlines()
+        assert not [line for line in lines if '"message":"panic"' in line]
 
     def spawn(self, name: str = "first", url: str | None = None, token: str = "", **settings: float) -> WorkerProcess:
         """Starts a worker. The default lease outlasts the test, so that it cannot hide a faster rule's failure."""

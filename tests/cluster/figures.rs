@@ -2,8 +2,8 @@
 //! nothing else, with a program that was built for release:
 //!
 //! ```text
-//!   cargo build --release
-//!   CRANE_BIN=$PWD/target/release/crane cargo test --workspace --test cluster figures -- --ignored \
+//!   cargo build --profile dist
+//!   CRANE_BIN=$PWD/target/dist/crane cargo test --workspace --test cluster figures -- --ignored \
 //!       --nocapture --test-threads 1
 //! ```
 //!
