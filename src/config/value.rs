@@ -95,8 +95,15 @@ impl Value {
     }
 
     pub(super) fn duration(&self, range: &RangeInclusive<Duration>) -> Result<Duration, String> {
+        // The durations of plans end at a year. Longer ones are written in whole days.
+        let days = |text: &str| {
+            let days: u32 = text.trim().strip_suffix('d')?.parse().ok()?;
+            Some(Duration::from_secs(u64::from(days) * 86_400))
+        };
         let duration = match self {
-            Self::Text(text) | Self::Words(text) => parse_duration(text).ok(),
+            Self::Text(text) | Self::Words(text) => {
+                parse_duration(text).ok().or_else(|| days(text))
+            }
             _ => None,
         };
         let (least, most) = (duration_text(*range.start()), duration_text(*range.end()));
