@@ -17,12 +17,13 @@ use crate::program::serving::Serving;
 use crate::program::{Home, repository};
 
 /// The archives of single nodes in `tests/stores`, oldest first.
-const STORES: [&str; 5] = [
+const STORES: [&str; 6] = [
     "loops-and-waits",
     "workers",
     "console",
     "schedules",
     "receipts",
+    "doubts",
 ];
 
 fn unpack(store: &str) -> Home {

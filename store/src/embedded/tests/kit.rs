@@ -73,7 +73,7 @@ impl ModelRun {
                 completed_at: None,
                 wake_at: None,
                 waits: Box::default(),
-                is_certain: true,
+                is_certain: false,
             },
             labels,
             events: Encoded::default(),
