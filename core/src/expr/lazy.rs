@@ -2,6 +2,7 @@
 //! parsed. An expression cannot tell them from parsed values.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use minijinja::value::{Enumerator, Object, ObjectRepr, Value};
@@ -20,7 +21,10 @@ pub(super) fn parse(text: &str) -> Value {
 impl Excerpt {
     /// Its value for the engine.
     pub(super) fn into_value(self) -> Value {
-        if self.is_list() && self.outline.is_none() {
+        if let Ok(number) = self.text().parse::<u64>() {
+            // The shortest items, of which an expression can afford the most.
+            Value::from(number)
+        } else if self.is_list() && self.outline.is_none() {
             Value::from(self.inside().map(Self::into_value).collect::<Vec<_>>())
         } else if self.is_list() || self.is_object() {
             Value::from_object(self)
@@ -48,7 +52,11 @@ impl Object for Excerpt {
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
         if self.is_list() {
-            return Enumerator::Seq(self.count().unwrap_or(0));
+            return Enumerator::RevIter(Box::new(Items {
+                list: self.clone(),
+                left: 0..self.count().unwrap_or(0),
+                at: self.range.start + 1,
+            }));
         }
         // The engine's own map decides the place and the value of a repeated name.
         let mut inside = self.inside().map(Self::into_value);
@@ -67,5 +75,37 @@ impl Object for Excerpt {
 
     fn is_true(self: &Arc<Self>) -> bool {
         self.inside().next().is_some()
+    }
+}
+
+/// The items of a long list. From the front each follows the one before, which is much faster than the index.
+struct Items {
+    list: Arc<Excerpt>,
+    /// The numbers of those that are still to come.
+    left: Range<usize>,
+    /// The offset behind the last one that was taken from the front.
+    at: usize,
+}
+
+impl Iterator for Items {
+    type Item = Value;
+
+    fn next(&mut self) -> Option<Value> {
+        self.left.next()?;
+        let item = self.list.behind(self.at)?;
+        self.at = item.range.end;
+        Some(item.into_value())
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.left.size_hint()
+    }
+}
+
+impl DoubleEndedIterator for Items {
+    fn next_back(&mut self) -> Option<Value> {
+        self.list
+            .item(self.left.next_back()?)
+            .map(Excerpt::into_value)
     }
 }

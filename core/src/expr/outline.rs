@@ -147,7 +147,7 @@ impl Excerpt {
     }
 
     /// The value inside of this one that follows an offset.
-    fn behind(&self, at: usize) -> Option<Self> {
+    pub(super) fn behind(&self, at: usize) -> Option<Self> {
         let text = self.document.as_str();
         let start = walk::start_behind(text, at);
         let outline = self.index().and_then(|Index { long, .. }| {

@@ -161,11 +161,8 @@ async fn a_call_holds_no_memory_while_it_waits_for_a_permit() {
         wanted
     );
     let mut sent = vec![0; 600_000];
-    respond(&listener, "content-length: 0")
-        .await
-        .read_exact(&mut sent)
-        .await
-        .unwrap();
+    let mut stream = respond(&listener, "content-length: 2").await;
+    stream.read_exact(&mut sent).await.unwrap();
     assert!(sent.iter().all(|byte| *byte == b'x'));
 }
 

@@ -56,7 +56,9 @@ impl Data {
         }
         for payload in &append.payloads {
             let entry = self.payloads.entry(payload.hash);
-            let (_, named_by) = entry.or_insert_with(|| (payload.value.clone(), HashSet::new()));
+            // A copy, since the node counts the value against its memory for as long as a clone exists.
+            let copy = || Json::from_trusted(payload.value.as_str());
+            let (_, named_by) = entry.or_insert_with(|| (copy(), HashSet::new()));
             named_by.insert(append.run);
         }
         let events = self.runs.entry(append.run).or_default();
