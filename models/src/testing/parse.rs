@@ -47,7 +47,9 @@ impl Parsed {
                 "tool" => self.result(&message["tool_call_id"], content, false),
                 _ => self.text(role, content),
             }
-            self.sign(&message["reasoning_content"]);
+            if message["reasoning_content"] != "" {
+                self.sign(&message["reasoning_content"]);
+            }
             for call in list(&message["tool_calls"]) {
                 self.call(
                     &call["id"],
@@ -127,14 +129,26 @@ impl Parsed {
     }
 
     fn gemini(&mut self, body: &Value) {
+        // Calls and results without ids belong together by their order.
+        let (mut calls, mut results) = (0_u32, 0_u32);
+        let id = |part: &Value, count: &mut u32| {
+            *count += 1;
+            part.get("id")
+                .cloned()
+                .unwrap_or_else(|| json!(count.to_string()))
+        };
         for content in list(&body["contents"]) {
             for part in list(&content["parts"]) {
                 if let Some(call) = part.get("functionCall") {
-                    self.call(&call["id"], &call["name"], &call["args"].to_string());
+                    self.call(
+                        &id(call, &mut calls),
+                        &call["name"],
+                        &call["args"].to_string(),
+                    );
                 } else if let Some(result) = part.get("functionResponse") {
                     let error = result["response"].get("error");
                     self.result(
-                        &result["id"],
+                        &id(result, &mut results),
                         error.unwrap_or(&result["response"]["output"]),
                         error.is_some(),
                     );
