@@ -155,15 +155,19 @@ async fn a_call_holds_no_memory_while_it_waits_for_a_permit() {
     event(&bench, &second, "step_waiting").await;
     stream.write_all(&body).await.unwrap();
     drop(stream);
+    let second = tokio::time::timeout(
+        Duration::from_secs(60),
+        respond(&listener, "content-length: 2"),
+    );
+    let (mut stream, mut sent) = (second.await.unwrap(), vec![0; 600_000]);
+    stream.read_exact(&mut sent).await.unwrap();
+    stream.write_all(b"{}").await.unwrap();
+    assert!(sent.iter().all(|byte| *byte == b'x'));
     event(&bench, &first, "run_completed").await;
     assert_eq!(
         bench.get(&format!("/runs/{first}")).await.json()["result"],
         wanted
     );
-    let mut sent = vec![0; 600_000];
-    let mut stream = respond(&listener, "content-length: 2").await;
-    stream.read_exact(&mut sent).await.unwrap();
-    assert!(sent.iter().all(|byte| *byte == b'x'));
 }
 
 #[tokio::test]
