@@ -3,7 +3,7 @@
 import dataclasses
 import os
 from collections import OrderedDict, defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, ValuesView
 from datetime import date
 from pathlib import Path
 from types import SimpleNamespace
@@ -137,6 +137,8 @@ WRITTEN: list[tuple[Any, object, object]] = [
     (list[Public], (ADA,), [NAME]),
     (Sequence[Public], [ADA], [NAME]),
     (Iterable[Public], [ADA], [NAME]),
+    (Collection[Public], [ADA], [NAME]),
+    (dict[str, ValuesView[Public] | None], {"a": {1: ADA}.values()}, {"a": [NAME]}),
     (Iterator[Public], iter([ADA]), [NAME]),
     (dict[str, tuple[int, Public]], {"a": [1, ADA]}, {"a": [1, NAME]}),
     (deque[Public], deque([ADA]), [NAME]),

@@ -5,7 +5,8 @@ import dataclasses
 import inspect
 from collections import abc
 from contextlib import suppress
-from typing import Annotated, Any, cast, get_args, get_origin
+from types import UnionType
+from typing import Annotated, Any, Union, cast, get_args, get_origin
 
 from pydantic import BaseModel, ConfigDict, PydanticUndefinedAnnotation, PydanticUserError, SecretStr, TypeAdapter
 from pydantic_core import from_json
@@ -14,6 +15,8 @@ from ._shapes import Choice, Hidden, Items, Layout, Member, Path, Record, Shape,
 from ._values import encode, is_secret, parts
 
 _STREAMS = (abc.Iterator, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
+# Pydantic does not know these, and would write their items by their own classes.
+_LISTINGS = (abc.Collection, abc.Reversible, abc.KeysView, abc.ValuesView)
 _SCALARS = (type(None), bool, int, float, str, bytes)
 _ROOT: Path = ("output",)
 _DEPTH = 100
@@ -27,7 +30,7 @@ class Output:
     """The return type of a tool. One that pydantic cannot use counts as `Any`."""
 
     def __init__(self, hint: Any) -> None:
-        self.adapter = _adapter(_delivered(hint))
+        self.adapter = _adapter(_with_lists(_delivered(hint)))
         self.layout = Layout(self.adapter.core_schema, is_output=True)
 
     def schema(self) -> dict[str, Any] | None:
@@ -59,6 +62,19 @@ def _delivered(hint: Any) -> Any:
     if origin is Annotated and get_origin(arguments[0]) in _STREAMS:
         return _delivered(arguments[0])
     return list[arguments[0]] if origin in _STREAMS and arguments else hint
+
+
+def _with_lists(hint: Any) -> Any:
+    """The type with `list` in place of the containers that pydantic does not know."""
+    origin: Any = get_origin(hint)
+    arguments = get_args(hint)
+    inside = tuple(map(_with_lists, arguments))
+    if origin in _LISTINGS and inside:
+        return list[inside[0]]
+    if all(new is old for new, old in zip(inside, arguments, strict=True)):
+        return hint
+    generic: Any = Union if origin is UnionType else origin
+    return generic[inside]
 
 
 def _adapter(hint: Any) -> TypeAdapter[Any]:
