@@ -209,6 +209,8 @@ def test_knows_when_other_protocols_got_no_answer(client: crane.sync.Client):
     with service(lambda _: None) as port:
         assert error_of(client, lambda: ftplib.FTP().connect("127.0.0.1", port))["kind"] == "outcome_unknown"
     assert error_of(client, lambda: subprocess.run(["sleep", "100"], timeout=0.01))["kind"] == "outcome_unknown"
+    killed = ["sh", "-c", "kill -9 $$"]
+    assert error_of(client, lambda: subprocess.run(killed, check=True))["kind"] == "outcome_unknown"
     assert error_of(client, lambda: subprocess.run(["false"], check=True))["kind"] == "transient"
     assert error_of(client, lambda: throw(EOFError()))["kind"] == "transient"
 

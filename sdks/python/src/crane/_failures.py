@@ -4,6 +4,7 @@ import asyncio
 import concurrent.futures
 import re
 import ssl
+import subprocess
 from collections.abc import Iterator
 from typing import cast
 
@@ -111,7 +112,7 @@ def _related(error: BaseException) -> Iterator[BaseException]:
 
 
 def _is_unanswered(error: BaseException) -> bool:
-    """Whether the error, one inside it or one of their causes is a timeout or a lost connection."""
+    """Whether the error, one inside it or one of their causes is a timeout, a lost connection or a killed child."""
     for one in _related(error):
         classes = type(one).__mro__
         names = [cls.__name__ for cls in classes]
@@ -121,6 +122,7 @@ def _is_unanswered(error: BaseException) -> bool:
             or any(f"{cls.__module__}.{cls.__qualname__}" in _QUALIFIED_NAMES for cls in classes)
             or (_DRIVER_NAMES.intersection(names) and _DRIVER_TEXTS.search(_text(one)))
             or (isinstance(one, EOFError) and _raised_in(one) == "ftplib")
+            or (isinstance(one, subprocess.CalledProcessError) and one.returncode < 0)
         ):
             return True
     return False
