@@ -76,7 +76,7 @@ def test_reads_the_variable_and_reports_a_wrong_password(
         lambda: asyncio.run(crane.Client(url).list()),
         lambda: asyncio.run(worker.serve()),
     ):
-        with pytest.raises(crane.ApiError, match=r"40[17]") as refusal:
+        with pytest.raises(crane.ApiError, match=r"check proxy= or CRANE_PROXY \(40[17]") as refusal:
             use()
         assert "s3cret" not in str(refusal.value)
     with crane.sync.Client(url, proxy="") as direct:
@@ -100,3 +100,5 @@ def test_names_the_proxy_without_its_password():
         with pytest.raises(ValueError, match="CRANE_PROXY") as invalid:
             crane.Client(proxy=wrong)
         assert "s3cret" not in str(invalid.value)
+    with pytest.raises(ValueError, match=r'"socks5://\*\*\*@proxy:1080"'):
+        crane.Client(proxy="socks5://me:s3cret@proxy:1080")

@@ -65,6 +65,13 @@ class Endpoint:
         lines = f"{self._headers}{_header_lines(headers)}Content-Length: {len(body)}\r\n"
         return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode() + body
 
+    def refusal(self, status: int, body: bytes, retry_after: str = "") -> ApiError:
+        """Returns the error for a response that is not a success. Without TLS, it may be the proxy's own."""
+        error = ApiError(status, body, retry_after)
+        if self.proxy and not self.tls and status in (401, 407) and error.error_type == "http_error":
+            return self.proxy.unauthorized(status)
+        return error
+
 
 def endpoints(server: str | None, token: str | None, proxy: str | None = None) -> list[Endpoint]:
     """Returns the nodes in `server`, which commas separate. CRANE_SERVER is the default."""
@@ -100,7 +107,7 @@ class Connection:
         if not (response.keeps_alive and self.endpoint.keeps_alive):
             self.close()
         if response.status >= 300:
-            raise ApiError(response.status, response.take())
+            raise self.endpoint.refusal(response.status, response.take())
         return response.take()
 
     def send(self, request: bytes, timeout: float) -> None:

@@ -2,6 +2,7 @@
 
 import base64
 import os
+import re
 from urllib.parse import unquote_to_bytes, urlsplit
 
 from ._errors import ApiError
@@ -21,8 +22,9 @@ class Proxy:
         except ValueError:
             parts, is_valid = None, False
         if not (parts and is_valid):
+            shown = re.sub(r"(?s)^(\w+://)?.*@", r"\1***@", url)
             raise ValueError(
-                f'invalid proxy "{url.rpartition("@")[2]}"; set proxy= or CRANE_PROXY to a URL such as '
+                f'invalid proxy "{shown}"; set proxy= or CRANE_PROXY to a URL such as '
                 "http://user:password@proxy:3128, with special characters of the password percent-encoded"
             )
         self.address = parts.netloc.rpartition("@")[2]
@@ -39,10 +41,14 @@ class Proxy:
     def check_tunnel(self, response: Response) -> None:
         """Raises `ApiError` if the proxy refuses the credentials, and `ConnectionError` if it has no tunnel."""
         if response.status in (401, 407):
-            problem = f"the proxy {self.address} wants another user or password; check proxy= or CRANE_PROXY"
-            raise ApiError(response.status, problem.encode())
+            raise self.unauthorized(response.status)
         if response.status >= 300:
             raise ConnectionError(f"the proxy has answered CONNECT with status {response.status}")
+
+    def unauthorized(self, status: int) -> ApiError:
+        """Returns the error for credentials that the proxy has refused."""
+        problem = f"the proxy {self.address} wants another user or password; check proxy= or CRANE_PROXY"
+        return ApiError(status, problem.encode())
 
 
 def configured(url: str | None) -> Proxy | None:

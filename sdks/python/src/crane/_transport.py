@@ -78,7 +78,7 @@ class Transport:
             try:
                 headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
                 request = node.encode("GET", path, b"", headers)
-                response = await _begin(channel, request, deadline, _STREAM_SECONDS)
+                response = await _begin(node, channel, request, deadline, _STREAM_SECONDS)
                 # Only this status marks the end: a run that was retried has events behind a terminal one.
                 if response.status == 204:
                     return
@@ -112,7 +112,7 @@ class Transport:
         channel = self._take(node)
         try:
             request = node.encode(method, path, body, headers)
-            response = await _begin(channel, request, deadline, _REQUEST_SECONDS)
+            response = await _begin(node, channel, request, deadline, _REQUEST_SECONDS)
             data = await _read_all(channel, response, deadline)
         except BaseException:
             channel.close()
@@ -156,14 +156,14 @@ def _left(deadline: float, most: float) -> float:
     return min(left, most)
 
 
-async def _begin(channel: Channel, request: bytes, deadline: float, silence: float) -> Response:
+async def _begin(node: Endpoint, channel: Channel, request: bytes, deadline: float, silence: float) -> Response:
     await channel.send(request, _left(deadline, silence))
     response = Response()
     while not response.status:
         await channel.receive(response, _left(deadline, silence))
     if response.status >= 300:
         body = await _read_all(channel, response, deadline)
-        raise ApiError(response.status, body, response.headers.get("retry-after", ""))
+        raise node.refusal(response.status, body, response.headers.get("retry-after", ""))
     return response
 
 
