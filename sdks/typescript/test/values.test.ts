@@ -132,7 +132,7 @@ describe('a large whole number', () => {
         assert.deepEqual(received, [expected])
       }
       for (const tool of pad ? ['number'] : ['number', 'coerced', 'transformed', 'caught', 'printed', 'union']) {
-        assert.match((await send(tool, ID, pad)).error ?? '', new RegExp(`invalid input: id is ${ID}, .*bigint`))
+        assert.match((await send(tool, ID, pad)).error ?? '', new RegExp(`invalid input: id is ${ID}, .*bigint\\(\\)$`))
         assert.deepEqual(received, [])
       }
     })

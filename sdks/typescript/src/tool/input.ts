@@ -8,7 +8,7 @@ import { at, type Path, replaced } from './paths.js'
 
 type Issue = z.core.$ZodIssue
 
-const TOO_LARGE = 'a JavaScript number cannot hold it; use z.coerce.bigint() or z.coerce.string()'
+const TOO_LARGE = 'a JavaScript number cannot hold it; use z.coerce.bigint()'
 
 /** Returns the input as the function gets it. Throws `Permanent` if it is invalid, or if a number would be rounded. */
 export async function checkInput<S extends z.ZodType>(schema: S, value: unknown): Promise<z.output<S>> {
