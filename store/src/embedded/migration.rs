@@ -28,6 +28,7 @@ use super::Options;
 use super::layout::{
     self, At, FORMAT_1, MIGRATING_FORMAT, PARTS, create_private, remove_all, sync_dir,
 };
+use super::scan::free_name;
 use crate::Error;
 use crate::faults::Faults;
 use source::Source;
@@ -37,6 +38,8 @@ use target::Target;
 const WORK: &str = "migration";
 /// The new store in it.
 const STORE: &str = "store";
+/// If it has this directory, the old parts are moved there and kept, since they may have what the new store lacks.
+const OLD: &str = "old";
 
 /// Brings the locked directory of `options` to the current format, unless it has that.
 pub(super) fn run(options: &Options) -> Result<(), Error> {
@@ -46,12 +49,20 @@ pub(super) fn run(options: &Options) -> Result<(), Error> {
         tracing::warn!(%dir, "migrating the data from format 1; older versions cannot read it afterwards");
         let work = root.join(WORK);
         if let Err(error) = convert(options, &work) {
-            tracing::error!(%dir, "the migration has failed, and the data is unchanged; it needs about as much free space as the data takes");
+            let hint = match error {
+                Error::Corrupt { .. } => "",
+                _ => "; it needs about as much free space as the data takes",
+            };
+            tracing::error!(%dir, "the migration has failed, and the data is unchanged{hint}");
             // It may have filled the disk.
             if !options.faults.crashed() {
                 let _ = remove_all(&work);
             }
             return Err(error);
+        }
+        if options.accept_corruption {
+            create_private(&work.join(OLD))?;
+            sync_dir(&work)?;
         }
         sync_dir(root)?;
         pass(&options.faults, "migration.commit", root)?;
@@ -90,15 +101,28 @@ pub(super) fn finish(root: &Path, faults: &Faults) -> Result<(), Error> {
         return Ok(());
     }
     let work = root.join(WORK);
+    let kept = work.join(OLD);
+    let is_kept = kept.try_exists().at("cannot read", &kept)?;
     for part in PARTS {
         let (new, old) = (work.join(STORE).join(part), root.join(part));
         if new.try_exists().at("cannot read", &new)? {
             pass(faults, "migration.remove", &old)?;
-            remove_all(&old)?;
+            if is_kept && old.try_exists().at("cannot read", &old)? {
+                fs::rename(&old, kept.join(part)).at("cannot rename", &old)?;
+                sync_dir(&kept)?;
+            } else {
+                remove_all(&old)?;
+            }
             pass(faults, "migration.rename", &new)?;
             fs::rename(&new, &old).at("cannot rename", &new)?;
             sync_dir(root)?;
         }
+    }
+    if is_kept {
+        let aside = free_name(&root.join("format-1"), "damaged");
+        fs::rename(&kept, &aside).at("cannot rename", &kept)?;
+        sync_dir(root)?;
+        tracing::warn!(aside = %aside.display(), "the old files are kept because of store.accept_corruption; delete them when you no longer need them");
     }
     pass(faults, "migration.clean", &work)?;
     remove_all(&work)?;

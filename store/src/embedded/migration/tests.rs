@@ -263,6 +263,29 @@ fn damage_stops_it_until_the_loss_is_accepted() {
     assert_eq!(verify(dir.path()).unwrap().runs, 10);
 }
 
+#[test]
+fn an_accepted_loss_keeps_the_old_files_also_across_a_crash() {
+    let first_segment = |dir: &Path| fs::read(segments::path(&dir.join("journal"), 1)).unwrap();
+    for point in ["migration.remove", "migration.rename", "migration.clean"] {
+        let (dir, after) = (kept(), memory_dir());
+        append(dir.path(), run_id(1), &image(7, &[event(8, 2_u32)]));
+        let (before, mut options) = (first_segment(dir.path()), tight_options(dir.path()));
+        options.accept_corruption = true;
+        options.faults = Faults::new(move |name| match name == point {
+            true => Order::Crash,
+            false => Order::Continue,
+        });
+        assert!(EmbeddedStore::open(options).is_err(), "{point}");
+        copy(dir.path(), after.path());
+        assert_eq!(verify(after.path()).unwrap().runs, 10, "{point}");
+        let aside = after.path().join("format-1.damaged-1");
+        assert!(first_segment(&aside) == before, "{point}");
+    }
+    let sound = kept();
+    drop(EmbeddedStore::open(tight_options(sound.path())).unwrap());
+    assert!(!sound.path().join("format-1.damaged-1").exists());
+}
+
 #[tokio::test]
 async fn a_copy_is_restored_in_its_own_format() {
     let (dir, restored) = (kept(), memory_dir());
