@@ -161,6 +161,8 @@ WRITTEN: list[tuple[Any, object, object]] = [
     (Login, {"password": "s3cret"}, {"password": "**********"}),
     (Secret[str], "s3cret", "**********"),
     (Any, [SecretStr("s3cret")], ["**********"]),
+    (Public, {"error": "not found"}, {"error": "not found"}),
+    (list[Public], {"error": "not found"}, {"error": "not found"}),
     (int, "not checked", "not checked"),
     (Any, {"n": numpy.int64(3), "a": numpy.eye(2), "b": numpy.bool_(True)}, {"n": 3, "a": [[1, 0], [0, 1]], "b": True}),
     (Any, {HALF: [HALF, Path(HALF), "\ud83d\ude00"]}, {"caf\ufffd": ["caf\ufffd", "caf\ufffd", "😀"]}),

@@ -111,6 +111,8 @@ class _Fitting:
             return shape.make((key, self.fit(shape.shape, item, (*path, str(key)), is_exact)) for key, item in items)
         if isinstance(shape, Items) and _is_listing(value):
             return self._items(shape, value, path, is_exact)
+        if _is_note(value, path):
+            return value
         declared = "dictionary" if isinstance(shape, Values) else "list"
         raise Unwritable(f"{dotted(path)} is a {_name(value)}, but its declared type is a {declared}")
 
@@ -195,11 +197,22 @@ class _Fitting:
         # Where nothing would be dropped, a dictionary that lacks fields is written as it is.
         if missing and is_mapping and (not rest or record.extra == "allow"):
             return {member.written: fields[member.name] for member in _written(record, fields)} | rest
+        if not fields and missing and _is_note(value, path):
+            return value
         if missing or (not fields and (rest or not is_mapping) and record.extra != "allow"):
             lacking = (missing or record.members)[:1]
             place = dotted((*path, *(member.written for member in lacking)))
             raise Unwritable(f"{place} is missing in the {_name(value)}; return the declared type, or change it")
         return _instance(record, fields, rest if record.extra == "allow" else {})
+
+
+def _is_note(value: object, path: Path) -> bool:
+    """Whether it is a flat dictionary in place of the whole output, such as {"error": "not found"}."""
+    return (
+        path == _ROOT
+        and type(value) is dict
+        and all(isinstance(item, _SCALARS) for item in cast(dict[object, object], value).values())
+    )
 
 
 def _written(record: Record, fields: dict[str, Any]) -> list[Member]:
