@@ -52,6 +52,7 @@ pub mod conversations;
 mod error;
 mod hub;
 mod journal;
+mod large_input;
 mod lease;
 mod mailbox;
 mod options;

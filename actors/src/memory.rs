@@ -14,7 +14,6 @@
 //! Architecture Invariant: work that has a hold waits for nothing that may itself wait for memory, except through that
 //! hold or for a bounded time. A call gives its memory back while it waits for a permit, and a run after its turn.
 
-mod input;
 #[cfg(test)]
 mod tests;
 
@@ -29,8 +28,6 @@ use crane_core::Json;
 use crane_core::limits::{MEMORY_EXTENSION, MEMORY_HEAD_START, MEMORY_STALL, UNCOUNTED_BYTES};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
-
-pub(crate) use input::{LargeInput, fill};
 
 /// How many times its size a value needs while it is received or read: its bytes, its text, and a copy.
 pub const COPIES: usize = 3;

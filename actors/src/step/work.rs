@@ -9,7 +9,7 @@ use crane_core::run::{Outcome, StartStep};
 use crane_core::trace::{SpanKey, TraceContext};
 use crane_core::{Json, RunId, Timestamp, limits};
 
-use crate::memory::{self, LargeInput};
+use crate::large_input::{self, LargeInput};
 use crate::models::{self, Calling};
 use crate::services::Services;
 use crate::term::ShardTerm;
@@ -163,7 +163,7 @@ impl Work {
         let filled = match start.secrets.is_empty() && start.links.is_empty() {
             _ if self.large.is_some() => Ok((serde_json::Value::Null.into(), Vec::new())),
             true => Ok((start.input.to_value().into(), Vec::new())),
-            false => Box::pin(memory::fill(services, self.run, start, &start.input)).await,
+            false => Box::pin(large_input::fill(services, self.run, start, &start.input)).await,
         };
         let (input, links) = match filled {
             Ok(filled) => filled,

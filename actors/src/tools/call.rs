@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::entry::{CallPermit, PutOff, Refused, ToolEntry, WaitLimit};
 use super::gate::Verdict;
 use super::gates::Endpoint;
-use crate::memory::LargeInput;
+use crate::large_input::LargeInput;
 use crate::metrics::{CallEnd, Refusal};
 use crate::secrets::GivenSecret;
 use crate::services::Services;

@@ -15,7 +15,7 @@ use super::declaration::DeclaredTool;
 use super::sweeper::Sweeper;
 use super::token::TaskId;
 use crate::background::background;
-use crate::memory::{self, LargeInput};
+use crate::large_input::{self, LargeInput};
 use crate::metrics::Refusal;
 use crate::services::Services;
 use crate::term::ShardTerm;
@@ -287,7 +287,7 @@ async fn fill(
     start: &StartStep,
     content: &mut TaskContent,
 ) -> Result<Value, ToolError> {
-    let (filled, links) = memory::fill(services, id.run, start, &start.input).await?;
+    let (filled, links) = large_input::fill(services, id.run, start, &start.input).await?;
     content.input = Json::from_value(&filled.value);
     content.links = links;
     Ok(filled.value)

@@ -6,8 +6,8 @@ use crane_core::run::StartStep;
 use crane_core::tool::ToolError;
 use crane_core::{Json, Run, RunId, json, limits};
 
-use super::{COPIES, Hold, is_large};
 use crate::error::ReadError;
+use crate::memory::{COPIES, Hold, is_large};
 use crate::secrets::{Filled, GivenSecret};
 use crate::services::Services;
 
