@@ -40,7 +40,6 @@ use crate::run::RunMsg;
 use crate::services::{ActorGuard, Services};
 use crate::shards::{ShardMsg, Shards};
 use crate::term::{ShardTerm, UnderWay};
-pub(crate) use activation::LoadedRun;
 use closing::Closing;
 pub(crate) use inherited::Inherited;
 use queue::Queue;

@@ -11,7 +11,6 @@ use crate::error::LoadError;
 use crate::mailbox::Mailbox;
 use crate::places::Place;
 use crate::queued::Queued;
-use crate::shard::LoadedRun;
 use crate::submit::Submit;
 use crate::supervision::ShardCounts;
 
@@ -78,6 +77,14 @@ impl Shards {
         let mut actors = self.actors.write().unwrap_or_else(PoisonError::into_inner);
         actors[index] = shard;
     }
+}
+
+/// A run as the store has it.
+#[derive(Debug)]
+pub(crate) struct LoadedRun {
+    pub(crate) run: Run,
+    /// Whether the crash that has ended its attempts is blamed on it.
+    pub(crate) was_on_trial: bool,
 }
 
 /// A message to a shard. What concerns a run may come from an epoch that is over by now, so it

@@ -17,21 +17,13 @@ use crate::metrics::ActorKind;
 use crate::queued::{Queued, Reply};
 use crate::run::{RunActor, RunArgs, RunMsg};
 use crate::services::Services;
-use crate::shards::ShardMsg;
+use crate::shards::{LoadedRun, ShardMsg};
 use crate::workers::sweeper::Sweeper;
 
 /// A run that is about to get an actor.
 pub(super) struct Activation {
     args: Box<RunArgs>,
     hold: Hold,
-}
-
-/// A run as the store has it.
-#[derive(Debug)]
-pub(crate) struct LoadedRun {
-    pub(crate) run: Run,
-    /// Whether the crash that has ended its attempts is blamed on it.
-    pub(crate) was_on_trial: bool,
 }
 
 impl LoadedRun {

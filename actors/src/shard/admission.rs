@@ -7,7 +7,7 @@ use crane_core::run::{Input, Rest};
 use crane_core::{Epoch, Run, RunId};
 use crane_store::{Append, Error, Unfinished};
 
-use super::activation::{Activation, LoadedRun};
+use super::activation::Activation;
 use super::inherited::is_under_way;
 use super::queue::Rank;
 use super::{Hold, ShardState, Slot};
@@ -15,7 +15,7 @@ use crate::background::background;
 use crate::lease::is_loss;
 use crate::places::Place;
 use crate::queued::{Queued, Reply};
-use crate::shards::ShardMsg;
+use crate::shards::{LoadedRun, ShardMsg};
 use crate::submit::{Submit, SubmitError};
 use crate::term::ShardTerm;
 

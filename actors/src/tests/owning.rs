@@ -94,7 +94,7 @@ async fn a_shard_may_be_opened_again_at_once_undisturbed_by_the_past() {
         ShardMsg::Loaded(
             run,
             old.epoch,
-            Box::new(Ok(late.map(|run| crate::shard::LoadedRun {
+            Box::new(Ok(late.map(|run| crate::shards::LoadedRun {
                 run,
                 was_on_trial: false,
             }))),
