@@ -15,6 +15,7 @@ use super::messages::{
     Acknowledgment, Claimed, QuestionId, SessionView, StopReason, TaskEnd, TaskProgress, TaskToken,
     Visit, Visited,
 };
+use super::results::Journals;
 use super::sweeper::Sweeper;
 use super::token::{TaskId, TaskSeal};
 use crate::background::background;
@@ -199,10 +200,11 @@ impl Desk {
         let (sweeper, seal, count) = (self.0.clone(), self.seal().await?, ends.len());
         let (sender, answer) = oneshot::channel();
         background(async move {
-            let (sweeper, seal) = (&sweeper, &seal);
+            let journals = Journals::default();
+            let (sweeper, seal, journals) = (&sweeper, &seal, &journals);
             let each = ends.into_iter().map(|(token, end)| async move {
                 match seal.open(&token) {
-                    Some(id) => sweeper.accept(id, &token, end).await,
+                    Some(id) => sweeper.accept(id, &token, end, journals).await,
                     None => Acknowledgment::Unknown,
                 }
             });

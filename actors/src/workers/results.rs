@@ -1,12 +1,14 @@
 //! What workers send about their tasks: results and progress. The store is read only for tasks that are not on the
 //! board.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use crane_core::run::Outcome;
 use crane_core::tool::{ErrorKind, OUTCOME_UNKNOWN, ToolError};
-use crane_core::{Json, ToolName, limits};
+use crane_core::{Json, RunId, ToolName, limits};
 use serde_json::Value;
+use tokio::sync::OnceCell;
 
 use super::board::task::AttemptEnd;
 use super::messages::{Acknowledgment, TaskEnd, TaskProgress};
@@ -16,9 +18,38 @@ use crate::error::ChangeError;
 use crate::memory::is_large;
 use crate::metrics::tasks::TaskOutcome;
 
+/// How the attempts of a run have ended by its journal; `None` if the store has no such run.
+struct StoredEnds(Option<HashMap<TaskId, TaskOutcome>>);
+
+impl StoredEnds {
+    fn of(&self, id: TaskId) -> Option<TaskOutcome> {
+        match &self.0 {
+            Some(ends) => ends.get(&id).copied(),
+            None => Some(TaskOutcome::Stale),
+        }
+    }
+}
+
+/// The journals that one request of a worker has read, so that many late results of a run cost one read.
+#[derive(Default)]
+pub(super) struct Journals(Mutex<HashMap<RunId, Arc<OnceCell<StoredEnds>>>>);
+
+impl Journals {
+    fn of(&self, run: RunId) -> Arc<OnceCell<StoredEnds>> {
+        let mut runs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        runs.entry(run).or_default().clone()
+    }
+}
+
 impl Sweeper {
     /// Ends a task as its worker reports. The future must not be dropped.
-    pub(super) async fn accept(&self, id: TaskId, token: &str, end: TaskEnd) -> Acknowledgment {
+    pub(super) async fn accept(
+        &self,
+        id: TaskId,
+        token: &str,
+        end: TaskEnd,
+        journals: &Journals,
+    ) -> Acknowledgment {
         let is_release = matches!(end, TaskEnd::Release);
         let is_error = matches!(end, TaskEnd::Error { .. });
         let (is_known, is_repeated) = {
@@ -30,7 +61,11 @@ impl Sweeper {
         }
         let mut stored = match is_known {
             true => Ok(None),
-            false => self.stored_end(id).await,
+            false => {
+                let journal = journals.of(id.run);
+                let ends = journal.get_or_try_init(|| self.stored_ends(id.run)).await;
+                ends.map(|ends| ends.of(id))
+            }
         };
         if let Ok(None) = stored {
             stored = match self.end(id, self.outcome(id, end)).await {
@@ -63,16 +98,23 @@ impl Sweeper {
         &self,
         id: TaskId,
     ) -> Result<Option<TaskOutcome>, crane_store::Error> {
-        let Some(image) = self.services.store.load(id.run).await? else {
-            return Ok(Some(TaskOutcome::Stale));
+        Ok(self.stored_ends(id.run).await?.of(id))
+    }
+
+    async fn stored_ends(&self, run: RunId) -> Result<StoredEnds, crane_store::Error> {
+        let Some(image) = self.services.store.load(run).await? else {
+            return Ok(StoredEnds(None));
         };
-        let records = crane_store::codec::decode(&image.events)?;
-        let mut own = records
-            .iter()
-            .filter(|record| record.step == Some((id.step, id.attempt)));
-        Ok(own
-            .find_map(|record| AttemptEnd::of(&record.event))
-            .map(|end| end.outcome))
+        let mut ends = HashMap::new();
+        for record in crane_store::codec::decode(&image.events)?.iter() {
+            if let Some((step, attempt)) = record.step
+                && let Some(end) = AttemptEnd::of(&record.event)
+            {
+                let id = TaskId { run, step, attempt };
+                ends.entry(id).or_insert(end.outcome);
+            }
+        }
+        Ok(StoredEnds(Some(ends)))
     }
 
     fn outcome(&self, id: TaskId, end: TaskEnd) -> Outcome {
