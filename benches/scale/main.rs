@@ -36,7 +36,7 @@ mod rows;
 #[path = "../common/runs.rs"]
 mod runs;
 #[allow(dead_code, reason = "the store's tests need more of it")]
-#[path = "../../store/src/postgres/tests/server.rs"]
+#[path = "../../crates/store/src/postgres/tests/server.rs"]
 mod server;
 mod signals;
 mod store;

@@ -47,7 +47,7 @@ mod network;
 mod node;
 #[path = "../it/program/panics.rs"]
 mod panics;
-#[path = "../../store/src/postgres/tests/programs.rs"]
+#[path = "../../crates/store/src/postgres/tests/programs.rs"]
 mod programs;
 mod relaying;
 mod restarts;

@@ -14,7 +14,7 @@ mod label_budgets;
 mod names;
 mod operate;
 #[allow(dead_code, reason = "another test binary uses the rest of it")]
-#[path = "../../store/src/postgres/tests/server.rs"]
+#[path = "../../crates/store/src/postgres/tests/server.rs"]
 mod postgres;
 mod replicated;
 mod shared;

@@ -82,10 +82,10 @@ fn every_filter_is_documented_with_a_true_example() {
     assert_eq!(documented, listed("expr/names.rs", "FILTERS"));
 }
 
-/// The strings of a constant in a file of `core/src`.
+/// The strings of a constant in a file of `crates/core/src`.
 fn listed(file: &str, constant: &str) -> BTreeSet<String> {
     let source =
-        std::fs::read_to_string(repository(&format!("core/src/{file}"))).expect("the source file");
+        std::fs::read_to_string(repository(&format!("crates/core/src/{file}"))).expect("the source file");
     let start = format!("const {constant}: &[&str] = &[");
     let (_, list) = source.split_once(start.as_str()).expect("the list");
     let list = list.split("];").next().expect("its end");

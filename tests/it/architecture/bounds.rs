@@ -1,4 +1,4 @@
-//! Every queue has its number in `core/src/limits.rs`, read from the text of the product's source.
+//! Every queue has its number in `crates/core/src/limits.rs`, read from the text of the product's source.
 
 use std::fs;
 use std::path::Path;
@@ -6,12 +6,12 @@ use std::path::Path;
 /// Where the product's source is, from the root of the workspace.
 const SOURCES: [&str; 7] = [
     "src",
-    "core/src",
-    "store/src",
+    "crates/core/src",
+    "crates/store/src",
     "actors/src",
-    "tools/src",
+    "crates/tools/src",
     "cluster/src",
-    "traces/src",
+    "crates/traces/src",
 ];
 
 /// What makes a queue, or lets so many in at a time. Its argument is the bound.
@@ -21,7 +21,7 @@ const MAKERS: [&str; 2] = ["channel", "Semaphore::new"];
 const OF_ONE: [&str; 2] = ["oneshot::", "watch::"];
 
 /// Files with a queue that its callers bound: of a run, one batch at a time is on its way.
-const BOUND_BY_CALLERS: [&str; 1] = ["store/src/memory.rs"];
+const BOUND_BY_CALLERS: [&str; 1] = ["crates/store/src/memory.rs"];
 
 /// The text without comments, and without the tests behind the code.
 pub(super) fn product(text: &str) -> String {

@@ -31,7 +31,7 @@ fn kept() -> TempDir {
     let dir = memory_dir();
     let archive = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../tests/stores/format-1.tar.gz"
+        "/../../tests/stores/format-1.tar.gz"
     );
     let mut tar = Command::new("tar");
     tar.args(["--strip-components=1", "-xzf", archive, "-C"]);

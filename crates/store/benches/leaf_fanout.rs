@@ -6,7 +6,7 @@
 
 #![allow(clippy::print_stdout, reason = "printing is what it is for")]
 
-#[path = "../../benches/common/quick.rs"]
+#[path = "../../../benches/common/quick.rs"]
 mod quick;
 
 use std::time::Instant;

@@ -18,7 +18,7 @@ fn kept(lease: &str) -> Option<Database<'static>> {
     let database = Database::shared()?;
     let dump = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../tests/stores/format-1-postgresql.sql.gz"
+        "/../../tests/stores/format-1-postgresql.sql.gz"
     );
     let sql = Command::new("gzip").args(["-dc", dump]).output().unwrap();
     database.server.restore(&database.name, &sql.stdout);
