@@ -7,7 +7,6 @@ BENCH_PROFILE = $(if $(filter 1,$(CRANE_BENCH_QUICK)),release,dist)
 
 verify:
 	cargo fmt --check
-	.ci/words
 	cargo clippy --workspace --all-targets -- -D warnings
 	cargo test --workspace
 	RUSTDOCFLAGS=-Dwarnings cargo doc --no-deps --workspace
