@@ -84,8 +84,8 @@ fn every_filter_is_documented_with_a_true_example() {
 
 /// The strings of a constant in a file of `crates/core/src`.
 fn listed(file: &str, constant: &str) -> BTreeSet<String> {
-    let source =
-        std::fs::read_to_string(repository(&format!("crates/core/src/{file}"))).expect("the source file");
+    let source = std::fs::read_to_string(repository(&format!("crates/core/src/{file}")))
+        .expect("the source file");
     let start = format!("const {constant}: &[&str] = &[");
     let (_, list) = source.split_once(start.as_str()).expect("the list");
     let list = list.split("];").next().expect("its end");

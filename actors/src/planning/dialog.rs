@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::budget::EXHAUSTED;
+use crane_core::Cause;
 use crane_core::event::{Accepted, Purpose, Reservation, Settlement};
 use crane_core::model::{
     Completion, Message, ModelCall, ModelRequest, Reply, StopReason, TokenUsage,
@@ -121,7 +121,7 @@ impl Dialog<'_> {
             for left in (0..models.len()).rev() {
                 let error = match self.call(&models[0], request, left > 0).await {
                     Ok(completion) => return Ok(completion),
-                    Err(error) if error.message.starts_with(EXHAUSTED) => {
+                    Err(error) if error.cause() == Cause::BudgetExhausted => {
                         return Err(NoPlan::Unanswered(error.to_string()));
                     }
                     Err(error) => error,

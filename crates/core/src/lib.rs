@@ -16,6 +16,7 @@
 pub mod breaker;
 pub mod budget;
 pub mod bulk;
+pub mod cause;
 pub mod concurrency;
 pub mod delta;
 pub mod event;
@@ -43,6 +44,7 @@ pub mod time;
 pub mod tool;
 pub mod trace;
 
+pub use cause::Cause;
 pub use event::{Event, Record};
 pub use ids::{
     Address, Attempt, Epoch, Generation, NodeName, Round, RunId, Seq, ShardId, StepId, StepIndex,

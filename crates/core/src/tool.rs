@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::breaker::BreakerPolicy;
+use crate::cause::Cause;
 use crate::ids::ToolName;
 use crate::limits;
 use crate::model::Models;
@@ -277,7 +278,14 @@ impl ToolError {
 
     /// Whether this is an [`Self::invalid_output`], also one that a worker has reported.
     pub fn is_invalid_output(&self) -> bool {
-        self.kind == ErrorKind::OutcomeUnknown && self.message.starts_with(INVALID_OUTPUT)
+        self.kind == ErrorKind::OutcomeUnknown
+            && matches!(
+                self.cause(),
+                Cause::OutcomeUnknown {
+                    is_invalid_output: true,
+                    ..
+                }
+            )
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::Phase::{Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running};
 use super::Run;
 use super::messages::{Control, Decision, Effect, Input, Rejected, RetryOptions, Submission};
-use crate::budget::EXHAUSTED;
+use crate::cause::Cause;
 use crate::event::{Event, FailureReason};
 use crate::limits::Limits;
 use crate::plan::Plan;
@@ -136,7 +136,7 @@ impl Run {
                 }
             }
             Err(error) => {
-                let reason = match error.starts_with(EXHAUSTED) {
+                let reason = match Cause::of(&error) == Cause::BudgetExhausted {
                     true => FailureReason::Budget,
                     false => FailureReason::Planning,
                 };

@@ -7,6 +7,7 @@ use super::messages::{Decision, Effect};
 use super::payloads::over_payload;
 use super::report::cancelled;
 use super::{Phase, Run};
+use crate::cause::Cause;
 use crate::event::{Event, FailureReason};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
@@ -14,6 +15,27 @@ use crate::limits::Limits;
 use crate::tool::ErrorKind;
 
 impl Run {
+    /// The innermost step whose failure has failed the run; `None` unless the run has failed because of a step.
+    pub fn failed_step(&self) -> Option<StepIndex> {
+        let is_of_step = matches!(self.failure?, FailureReason::Step | FailureReason::Budget);
+        let outermost = self.first_failure().filter(|_| is_of_step);
+        std::iter::successors(outermost, |step| self.groups.get(step)?.cause).last()
+    }
+
+    /// The step whose rejection has failed the run.
+    pub fn rejected_step(&self) -> Option<StepIndex> {
+        self.failed_step().filter(|step| self.is_rejected(*step))
+    }
+
+    /// What has caused the failure of the run; `None` unless it has failed.
+    pub fn failure_cause(&self) -> Option<Cause<'_>> {
+        let of_step = self
+            .failed_step()
+            .and_then(|step| self.step(step)?.error.as_ref());
+        let message = of_step.map(|error| &error.message).or(self.error.as_ref());
+        message.map(|message| Cause::of(message))
+    }
+
     /// The end of a run in which nothing is left to do.
     pub(super) fn ending(&self, limits: &Limits, decision: &mut Decision) {
         let root = self.part(PartIndex(0));

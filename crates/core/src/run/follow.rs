@@ -13,6 +13,7 @@ use serde_json::{Map, Value};
 use super::messages::Decision;
 use super::report::{bounded, cancelled};
 use super::{Phase, Run, StepState, StepStatus};
+use crate::cause::NOT_DONE;
 use crate::event::{Event, Numbers};
 use crate::expr::items;
 use crate::ids::{Attempt, BodyIndex, StepIndex};
@@ -21,9 +22,6 @@ use crate::limits::Limits;
 use crate::plan::{Action, BodyKind, Repeat, Step};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
-
-/// What the error of a loop begins with that has had all its turns.
-pub(super) const NOT_DONE: &str = "not done after";
 
 impl Run {
     /// Decides what follows of this step.

@@ -10,10 +10,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::follow::NOT_DONE;
 use super::messages::{Rejected, RetryOptions};
 use super::part::{Group, Progress};
 use super::{Phase, Run, StepState, StepStatus};
+use crate::cause::Cause;
 use crate::event::{Event, Fact, Restart};
 use crate::ids::{Address, PartIndex, Round, StepIndex};
 use crate::limits::Limits;
@@ -88,7 +88,7 @@ impl Run {
         let error = failed.and_then(|state| state.error.as_ref());
         error.is_some_and(|error| {
             // A retry gives a loop all its turns again.
-            !error.message.contains(NOT_DONE)
+            error.cause() != Cause::OutOfTurns
                 && matches!(
                     error.kind,
                     ErrorKind::InvalidInput | ErrorKind::Expression | ErrorKind::Permanent

@@ -12,6 +12,7 @@ use super::link::LinkPlace;
 use super::messages::{Decision, Rejected, Signal, SignalTo};
 use super::signals::Given;
 use super::{Run, StepState, StepStatus};
+use crate::cause::REJECTED;
 use crate::event::{Event, Record, WaitKind};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
@@ -392,5 +393,5 @@ pub(super) fn rejection(by: Option<&str>, comment: Option<&str>) -> ToolError {
         .map(|comment| format!(": {comment}"))
         .unwrap_or_default();
     let by = by.map(|by| format!(" by {by}")).unwrap_or_default();
-    ToolError::new(ErrorKind::Rejected, format!("rejected{by}{comment}"))
+    ToolError::new(ErrorKind::Rejected, format!("{REJECTED}{by}{comment}"))
 }

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use crate::cause::Cause;
 use crate::event::{TaskLease, WaitKind};
 use crate::ids::{Attempt, Round};
 use crate::json::Json;
 use crate::names::named;
 use crate::plan::Delivery;
 use crate::time::Timestamp;
-use crate::tool::{BREAKER, ErrorKind, ToolError, UNAVAILABLE};
+use crate::tool::{ErrorKind, ToolError};
 
 /// Where a step stands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -284,11 +285,11 @@ impl StepState {
     /// What a call waits for that has begun and not ended: its tool, or the next attempt.
     pub(super) fn waits_for(&self) -> WaitKind {
         let refusal = self.error.as_ref().filter(|_| self.refused_since.is_some());
-        let refusal = refusal.and_then(|error| error.message.strip_prefix(UNAVAILABLE));
-        let refused_by = refusal.map(|reason| match reason.starts_with(BREAKER) {
-            true => WaitKind::Breaker,
+        let refused_by = refusal.and_then(|error| match error.cause() {
+            Cause::BreakerOpen => Some(WaitKind::Breaker),
             // For nothing else a step sleeps.
-            false => WaitKind::Rate,
+            Cause::Unavailable => Some(WaitKind::Rate),
+            _ => None,
         });
         self.held_up.or(refused_by).unwrap_or(WaitKind::Retry)
     }

@@ -3,6 +3,7 @@
 //! Architecture Invariant: in a request, every call has exactly one result, however its step has ended.
 
 use super::super::{Run, StepStatus, hide};
+use crate::cause::Cause;
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits;
@@ -204,9 +205,11 @@ impl Run {
             .filter(|_| state.status == StepStatus::Failed)
         {
             Some(error) if error.kind == ErrorKind::OutcomeUnknown => {
-                let message = error.to_string();
-                let cause = message.trim_start_matches(OUTCOME_UNKNOWN);
-                format!("{OUTCOME_UNKNOWN}{cause}")
+                let mut message = &*error.message;
+                while let Cause::OutcomeUnknown { detail, .. } = Cause::of(message) {
+                    message = detail;
+                }
+                format!("{OUTCOME_UNKNOWN}{message}")
             }
             Some(error) => error.to_string(),
             None if state.attempt.0 > 0 => "cancelled; the call may have had its effect".to_owned(),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::cause::names_item_of;
 use crate::event::ChildEnd;
 use crate::expr::{ScopeSource, StepName, StepRef, Word, items};
 use crate::ids::{PartIndex, StepIndex};
@@ -205,9 +206,7 @@ impl Run {
     /// Whether this error of a slice names its item already.
     pub(crate) fn names_item(&self, step: StepIndex, message: &str) -> bool {
         let slice = self.definition(step).filter(|step| step.slices().is_some());
-        slice
-            .and_then(|step| message.strip_prefix(step.id.as_str()))
-            .is_some_and(|rest| rest.starts_with('.'))
+        slice.is_some_and(|step| names_item_of(step.id.as_str(), message))
     }
 
     /// The outputs of all items in one list, if the loop is sliced.

@@ -9,14 +9,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::cause::{Cause, REPEAT_ADVICE};
 use crate::event::{Event, Fact, Restart};
 use crate::ids::StepIndex;
 use crate::plan::{Delivery, Step};
 use crate::run::{Run, StepState, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
 
-/// What the advice in the error of such a call begins with.
-const ADVICE: &str = "; to call it again, retry with ";
 /// Most other calls that the error names.
 const NAMED_CALLS: usize = 5;
 
@@ -96,13 +95,13 @@ impl Run {
 }
 
 fn advice(step: &str) -> String {
-    format!("{ADVICE}\"repeat\": [{step:?}] (--repeat {step})")
+    format!("{REPEAT_ADVICE}\"repeat\": [{step:?}] (--repeat {step})")
 }
 
 /// The error of a child run for its parent, whose retry names `step` instead of the call in the child.
 pub(in crate::run) fn with_advice_for(step: &str, error: &str) -> String {
-    match error.split_once(ADVICE) {
-        Some((cause, _)) => format!("{cause}{}", advice(step)),
-        None => error.to_owned(),
+    match Cause::of(error) {
+        Cause::RepeatNotAllowed { detail } => format!("{detail}{}", advice(step)),
+        _ => error.to_owned(),
     }
 }

@@ -148,7 +148,7 @@ fn refusal(kind: ErrorKind, seconds: Option<u64>) -> Outcome {
     })
 }
 
-fn decision(address: &str, data: Value) -> Input {
+pub(super) fn decision(address: &str, data: Value) -> Input {
     let (to, data) = (
         SignalTo::Step(crate::Address::new(address)),
         Json::from_value(&data),

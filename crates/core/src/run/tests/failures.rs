@@ -281,3 +281,29 @@ fn the_start_of_a_call_with_effects_asks_for_a_sync() {
         assert!(turn.eager, "{delivery}");
     }
 }
+
+#[test]
+fn finds_the_step_and_the_cause_of_a_failure_inside_of_a_group() {
+    let steps = json!([{"id": "ok", "wait": {"approval": "Pay?"}}, {"id": "pay", "tool": "echo"}]);
+    let plan = json!({"steps": [{"id": "order", "steps": steps}]});
+    let mut bench = Bench::started(&plan);
+    assert_eq!(bench.run.failure_cause(), None);
+    bench.complete("order.pay");
+    bench.turn([super::agents::decision(
+        "order.ok",
+        json!({"approved": false}),
+    )]);
+    assert_eq!(bench.run.rejected_step(), Some(bench.index("order.ok")));
+    let detail = " by anna";
+    assert_eq!(
+        bench.run.failure_cause(),
+        Some(crate::Cause::Rejected { detail })
+    );
+
+    let mut bench = Bench::started(&plan);
+    let error = ToolError::new(ErrorKind::Budget, "the daily budget of team=a is exhausted");
+    bench.turn([bench.report("order.pay", Outcome::Failed(error))]);
+    assert_eq!(bench.run.failed_step(), Some(bench.index("order.pay")));
+    assert_eq!(bench.run.rejected_step(), None);
+    assert_eq!(bench.run.failure_cause(), Some(crate::Cause::DailyBudget));
+}
