@@ -21,7 +21,7 @@ use crate::metrics::Rejection;
 use crate::plans::summary;
 pub(crate) use checker::{Checker, check, finding};
 pub use claims::Trigger;
-pub use request::{Derived, NamedPlan, Request, UsedPlans};
+pub use request::{Derived, ForkGuard, NamedPlan, Request, UsedPlans};
 
 /// The answer to an accepted request.
 #[derive(Debug)]
@@ -47,6 +47,18 @@ pub enum SubmitError {
     /// The source of a fork does not exist.
     #[error("run not found: {0}")]
     NoSource(RunId),
+    /// The fork may repeat calls whose outcome is unknown, and its [`ForkGuard`] does not name all of them.
+    #[error(
+        "the fork may repeat calls whose outcome is unknown: {}. Check whether they had their effect; if not, add \
+         each to \"repeat\"",
+        unnamed.join(", ")
+    )]
+    UnknownOutcomes {
+        /// All such calls, by their addresses in the source.
+        all: Vec<String>,
+        /// Those that the guard does not name.
+        unnamed: Vec<String>,
+    },
     /// Its concurrency key or its schedule has no room for the run.
     #[error(transparent)]
     Occupied(#[from] Box<Occupied>),
@@ -78,7 +90,9 @@ impl SubmitError {
     /// How the refusal is counted; `None` when another node takes the request in.
     pub(crate) fn rejection(&self) -> Option<Rejection> {
         Some(match self {
-            Self::Invalid(_) | Self::NoSource(_) => Rejection::Invalid,
+            Self::Invalid(_) | Self::NoSource(_) | Self::UnknownOutcomes { .. } => {
+                Rejection::Invalid
+            }
             Self::KeyReused(_) | Self::Exists(_) => Rejection::KeyReused,
             Self::TooMany { .. } => Rejection::TooManyRuns,
             Self::Occupied(_) => Rejection::Occupied,

@@ -237,6 +237,7 @@ pub(super) fn refused(error: SubmitError, plan: Option<&Document>) -> Failure {
         | SubmitError::NoSource(_)
         | SubmitError::Exists(_)
         | SubmitError::Occupied(_)
+        | SubmitError::UnknownOutcomes { .. }
         | SubmitError::TooMany { .. }
         | SubmitError::Stopping
         | SubmitError::NotOwner(_)

@@ -66,9 +66,10 @@ fn request(order: &ChildOrder, new: &NewChild) -> Request {
 
 fn refusal(error: &SubmitError) -> Result<ChildReport, ChangeError> {
     match error {
-        SubmitError::Invalid(_) | SubmitError::KeyReused(_) | SubmitError::Occupied(_) => {
-            Ok(ChildReport::Refused(error.to_string().into()))
-        }
+        SubmitError::Invalid(_)
+        | SubmitError::KeyReused(_)
+        | SubmitError::Occupied(_)
+        | SubmitError::UnknownOutcomes { .. } => Ok(ChildReport::Refused(error.to_string().into())),
         SubmitError::NotOwner(shard) => Err(ChangeError::NotOwner(*shard)),
         SubmitError::NoSource(_)
         | SubmitError::Exists(_)

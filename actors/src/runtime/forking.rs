@@ -13,7 +13,7 @@ use super::Runtime;
 use super::submitting::read_to_submit;
 use crate::bulk;
 use crate::services::Services;
-use crate::submit::{self, Checker, Derived, Request, SubmitError, finding};
+use crate::submit::{self, Checker, Derived, ForkGuard, Request, SubmitError, finding};
 
 impl Runtime {
     /// Checks a request that may be [`Derived`].
@@ -38,22 +38,38 @@ impl Runtime {
                 Ok(submission)
             }
             Some(Derived::Fork { source, plan, from }) => {
-                let _permit = self.forks.acquire().await;
+                let permit = self.forks.acquire().await;
                 let mut source = Source::read(&self.services, *source).await?;
-                let request = source.request(request, plan.as_ref()).await?;
-                let mut submission = submit::check(&self.services, &request, hash)?;
-                // Steps that use `run.scheduled_at` get the same input again.
-                submission.accepted.scheduled_at =
-                    source.run.scheduled_at().and_then(|tick| tick.parse().ok());
-                // The fork of a prompt stays one: a plan that a planner has made must not get secrets.
-                submission.plan = submission.plan.or_else(|| source.run.plan.clone());
-                source.check_claims(&submission)?;
-                let from = source.steps_named(from, &submission)?;
-                let inheritance = source.inheritance(&from, None, &mut 0).await?;
-                submission.inheritance = Some(Box::new(inheritance));
-                Ok(submission)
+                let fork = source.fork(request, plan.as_ref(), from, hash).await?;
+                let has_unknown_calls = source.run.unknown_calls().next().is_some();
+                drop((source, permit));
+                if let Some(guard) = &request.fork_guard {
+                    // A preview costs as much as the start of a fork, so most forks go without one.
+                    let unknown = match has_unknown_calls {
+                        true => self.preview_of(fork.clone()).await?.unknown_outcomes,
+                        false => Vec::new(),
+                    };
+                    require_named(guard, unknown)?;
+                }
+                Ok(fork)
             }
         }
+    }
+
+    /// Checks the guard of a fork as [`Runtime::submit`] would, on any node. No run is created.
+    ///
+    /// # Errors
+    /// The guard refuses the fork, the request is invalid, or its source cannot be read.
+    pub async fn check_fork_guard(&self, request: &Request) -> Result<(), SubmitError> {
+        let checked = async {
+            let id = self.id_of(request);
+            // A repeated request finds its fork, whatever has become of the source.
+            if self.summary(id).await.map_err(read_to_submit)?.is_none() {
+                Box::pin(self.derive(request, None)).await?;
+            }
+            Ok(())
+        };
+        checked.await.map_err(|error| self.refuse(error))
     }
 
     /// What the child run of a fork takes over. Its sources are in memory one at a time.
@@ -87,7 +103,15 @@ impl Runtime {
     /// # Errors
     /// When the request is invalid, or its source cannot be read.
     pub async fn preview(&self, request: &Request) -> Result<Preview, SubmitError> {
-        let mut submission = Box::pin(self.derive(request, None)).await?;
+        let unguarded = Request {
+            fork_guard: None,
+            ..request.clone()
+        };
+        let submission = Box::pin(self.derive(&unguarded, None)).await?;
+        self.preview_of(submission).await
+    }
+
+    async fn preview_of(&self, mut submission: Submission) -> Result<Preview, SubmitError> {
         submission.accepted.claims.clear();
         let (id, services, permit) = (
             self.random_id(),
@@ -110,6 +134,28 @@ impl Runtime {
     }
 }
 
+/// Refuses a fork unless its guard names exactly the calls with an `unknown` outcome that it may make again.
+fn require_named(guard: &ForkGuard, unknown: Vec<String>) -> Result<(), SubmitError> {
+    let named = BTreeSet::from_iter(&guard.repeat);
+    let unnamed = Vec::from_iter(unknown.iter().filter(|step| !named.contains(step)).cloned());
+    if !unnamed.is_empty() {
+        let all = unknown;
+        return Err(SubmitError::UnknownOutcomes { all, unnamed });
+    }
+    let unknown = BTreeSet::from_iter(&unknown);
+    let names = guard.repeat.iter().enumerate();
+    let findings = Vec::from_iter(names.filter(|(_, step)| !unknown.contains(step)).map(|(index, step)| {
+        let message = format!(
+            "the fork repeats no call with an unknown outcome at \"{step:.200}\"; to run a step again that it would keep, name it in \"from\""
+        );
+        finding(&format!("repeat[{index}]"), message)
+    }));
+    match findings.is_empty() {
+        true => Ok(()),
+        false => Err(SubmitError::Invalid(findings)),
+    }
+}
+
 /// A copy of the run that is forked.
 struct Source<'a> {
     services: &'a Services,
@@ -124,6 +170,26 @@ impl<'a> Source<'a> {
             .map_err(|error| read_to_submit(error.into()))?;
         let run = run.ok_or(SubmitError::NoSource(id))?;
         Ok(Self { services, run })
+    }
+
+    /// The checked submission of a fork that forgets the steps `from`.
+    async fn fork(
+        &mut self,
+        request: &Request,
+        plan: Option<&Value>,
+        from: &[String],
+        hash: Option<u128>,
+    ) -> Result<Submission, SubmitError> {
+        let request = self.request(request, plan).await?;
+        let mut fork = submit::check(self.services, &request, hash)?;
+        // Steps that use `run.scheduled_at` get the same input again.
+        fork.accepted.scheduled_at = self.run.scheduled_at().and_then(|tick| tick.parse().ok());
+        // The fork of a prompt stays one: a plan that a planner has made must not get secrets.
+        fork.plan = fork.plan.or_else(|| self.run.plan.clone());
+        self.check_claims(&fork)?;
+        let from = self.steps_named(from, &fork)?;
+        fork.inheritance = Some(Box::new(self.inheritance(&from, None, &mut 0).await?));
+        Ok(fork)
     }
 
     /// The value itself, or that of a reference.

@@ -46,7 +46,7 @@ impl Runtime {
     }
 
     /// The id of the run of a request; a new one unless it has an id or a key.
-    fn id_of(&self, request: &Request) -> RunId {
+    pub(super) fn id_of(&self, request: &Request) -> RunId {
         match (request.id, &request.key) {
             (Some(id), _) => id,
             (None, Some(key)) => RunId::from_key(&request.tenant, key),

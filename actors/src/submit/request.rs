@@ -29,6 +29,9 @@ pub struct Request {
     pub input: Option<Value>,
     /// What the run is made of instead of a prompt or a plan.
     pub derived: Option<Box<Derived>>,
+    /// Refuses a fork that may repeat calls whose outcome is unknown. It does not change the fork, so a repeated
+    /// request is the same with or without it.
+    pub fork_guard: Option<Box<ForkGuard>>,
     /// Labels to find the run by.
     pub labels: Labels,
     /// Idempotency key: the same tenant and key never create a second run.
@@ -73,6 +76,13 @@ pub enum Derived {
         /// The child runs whose steps it may keep.
         sources: Arc<[ChildSource]>,
     },
+}
+
+/// Which calls with an unknown outcome a fork may make again. Sent to other nodes as it stands here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForkGuard {
+    /// Their addresses in the source. It must name all that the fork may repeat, and no other step.
+    pub repeat: Vec<String>,
 }
 
 /// Stored plans that a plan uses, by their names in its `plans`; or why it may not use them.

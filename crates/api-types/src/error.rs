@@ -28,6 +28,12 @@ impl ApiError {
         let errors = self.details.get("errors").cloned().unwrap_or_default();
         serde_json::from_value(errors).unwrap_or_default()
     }
+
+    /// The calls with an unknown outcome that a refused fork may repeat; empty for other errors.
+    pub fn unknown_outcomes(&self) -> Vec<String> {
+        let steps = self.details.get("unknown_outcomes").cloned();
+        serde_json::from_value(steps.unwrap_or_default()).unwrap_or_default()
+    }
 }
 
 /// The kind of an error. It decides the status code.

@@ -20,6 +20,13 @@ pub struct ForkRequest {
     pub from: Option<OneOrMany>,
     /// Labels on top of those of the source.
     pub labels: Option<BTreeMap<String, String>>,
+    /// Refuse the fork if it may repeat a call whose outcome is unknown in the source and which `repeat` does not name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refuse_unknown_outcomes: bool,
+    /// The calls with an unknown outcome that the fork may make again, by their addresses in the source. Naming any
+    /// implies `refuse_unknown_outcomes`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repeat: Vec<String>,
 }
 
 /// A string, or a list of strings.

@@ -23,6 +23,10 @@ pub struct RunQuery {
     pub labels: Vec<(String, String)>,
     /// Only the child runs of this run; without it, child runs are left out.
     pub parent: Option<RunId>,
+    /// Only runs whose id begins with these characters, child runs included. Older servers ignore it.
+    pub id_prefix: Option<String>,
+    /// Only the forks of this run, child runs included. Older servers ignore it.
+    pub forked_from: Option<RunId>,
     /// Only runs whose plan names this tool, or whose agent has called it.
     pub tool: Option<String>,
     /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
@@ -149,7 +153,11 @@ impl Client {
             for (name, value) in &query.labels {
                 pairs.append_pair("label", &format!("{name}={value}"));
             }
-            for (name, value) in [("tool", &query.tool), ("text", &query.text)] {
+            for (name, value) in [
+                ("tool", &query.tool),
+                ("text", &query.text),
+                ("id_prefix", &query.id_prefix),
+            ] {
                 if let Some(value) = value {
                     pairs.append_pair(name, value);
                 }
@@ -165,6 +173,9 @@ impl Client {
             }
             if let Some(run) = query.parent {
                 pairs.append_pair("parent", &run.to_string());
+            }
+            if let Some(run) = query.forked_from {
+                pairs.append_pair("forked_from", &run.to_string());
             }
             if let Some(run) = query.before {
                 pairs.append_pair("before", &run.to_string());

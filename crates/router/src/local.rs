@@ -399,6 +399,7 @@ fn of_submit(error: SubmitError, open: bool) -> Answered {
         SubmitError::Invalid(_)
         | SubmitError::NoSource(_)
         | SubmitError::Occupied(_)
+        | SubmitError::UnknownOutcomes { .. }
         | SubmitError::KeyReused(_)
         | SubmitError::Exists(_)
         | SubmitError::TooMany { .. }

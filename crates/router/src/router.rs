@@ -131,6 +131,10 @@ impl Router {
         wait: Option<Wait>,
     ) -> Result<Accepted, RouteError> {
         self.check_store()?;
+        if submission.fork_guard.is_some() && !self.is_alone {
+            // The owner checks it too, unless it is of a version that ignores the guard.
+            Box::pin(self.runtime.check_fork_guard(&submission)).await?;
+        }
         let until = wait.as_ref().map(|wait| Instant::now() + wait.at_most);
         let first = wait.clone().map(|wait| Wait {
             at_most: wait.at_most.min(FIRST_WAIT),

@@ -8,12 +8,13 @@
 //!   labels: the same kind of chunks, per label     (key, value) -> runs that carry it
 //!   waits:  the same for runs that ask somebody    kinds of open waits -> runs
 //!   doubts: the same for runs that may have a call with an unknown outcome
+//!   sorted: a tree of ids, made by the first list by an id prefix
 //! ```
 //!
 //! A list skips whole chunks by their counts, so that totals are exact and a page deep inside a
 //! million runs costs a few thousand additions. A change of status changes two counters and moves
 //! nothing. Only a filter with several labels, or with labels and waits, looks at single runs: at those
-//! of its rarest criterion.
+//! of its rarest criterion. One with an id prefix looks at the runs that have the prefix.
 //!
 //! What never lives here: locks (the store has one around it), files, events.
 
@@ -25,6 +26,7 @@ mod waits;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::OnceLock;
 
 use crane_core::event::Labels;
 use crane_core::run::OpenWaits;
@@ -59,6 +61,8 @@ pub struct Catalog {
     labels: LabelIndex,
     waits: WaitIndex,
     in_doubt: Order,
+    /// Most nodes are never asked for an id prefix, and their runs do not pay for this index.
+    sorted_ids: OnceLock<BTreeMap<RunId, SlotId>>,
 }
 
 impl Default for Catalog {
@@ -71,6 +75,7 @@ impl Default for Catalog {
             labels: LabelIndex::default(),
             waits: WaitIndex::default(),
             in_doubt: Order::default(),
+            sorted_ids: OnceLock::new(),
         }
     }
 }
@@ -169,6 +174,9 @@ impl Catalog {
             return false;
         };
         let slot = found.remove().0;
+        if let Some(sorted) = self.sorted_ids.get_mut() {
+            sorted.remove(&run);
+        }
         self.unlink(slot);
         self.unindex(slot);
         self.labels.drop_set(self.slots.row(slot).labels);
@@ -208,7 +216,8 @@ impl Catalog {
     pub fn memory(&self) -> usize {
         let ids: usize = self.ids.iter().map(HashTable::allocation_size).sum();
         let orders = self.all.memory() + self.labels.memory() + self.waits.memory();
-        ids + self.slots.memory() + orders + self.in_doubt.memory()
+        let sorted = self.sorted_ids.get().map_or(0, BTreeMap::len) * size_of::<(RunId, SlotId)>();
+        ids + sorted + self.slots.memory() + orders + self.in_doubt.memory()
     }
 
     fn find(&self, run: RunId) -> Option<SlotId> {
@@ -271,8 +280,18 @@ impl Catalog {
         let (slots, hasher) = (&self.slots, &self.hasher);
         self.ids[part(hash)]
             .insert_unique(hash, slot, |slot| hasher.hash_one(slots.row(*slot).run));
+        if let Some(sorted) = self.sorted_ids.get_mut() {
+            sorted.insert(run, slot);
+        }
         self.link(slot);
         self.index(slot, summary);
+    }
+
+    fn sorted_ids(&self) -> &BTreeMap<RunId, SlotId> {
+        self.sorted_ids.get_or_init(|| {
+            let slots = self.all.descending(&self.slots, Selection::all(Mask::ANY));
+            slots.map(|slot| (self.slots.row(slot).run, slot)).collect()
+        })
     }
 
     /// Adds a slot, whose row is up to date, to the indexes that depend on its summary.

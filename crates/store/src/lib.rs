@@ -33,6 +33,7 @@ pub mod faults;
 mod faults;
 mod format1;
 pub mod history;
+mod id_prefix;
 pub mod leases;
 mod lifecycle;
 mod lineage;
@@ -264,6 +265,10 @@ pub struct Filter {
     pub lineage: Lineage,
     /// Only runs that may have a call with an unknown outcome: see [`Summary::is_certain`].
     pub in_doubt: bool,
+    /// Only the forks of this run. It misses forks that a version without this filter has created.
+    pub forked_from: Option<RunId>,
+    /// Only runs whose id, written with hyphens, begins with this text, in any case.
+    pub id_prefix: Option<String>,
 }
 
 /// A place in a list of runs: when a run was accepted, and its id.

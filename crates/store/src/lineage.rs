@@ -1,4 +1,4 @@
-//! Stores find child runs by two labels of their own. No label of a user has a `=` in its key.
+//! Stores find child runs and forks by labels of their own. No label of a user has a `=` in its key.
 
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use crate::Filter;
 /// Every child has this label, with an empty value. The lists of PostgreSQL name it as well.
 pub(crate) const CHILD: &str = "=child";
 const PARENT: &str = "=parent";
+const SOURCE: &str = "=source";
 
 /// The labels of a child of this run.
 pub(crate) fn child_labels(parent: RunId) -> [(String, String); 2] {
@@ -18,6 +19,11 @@ pub(crate) fn child_labels(parent: RunId) -> [(String, String); 2] {
         (PARENT.to_owned(), parent.to_string()),
         (CHILD.to_owned(), String::new()),
     ]
+}
+
+/// The label of a fork of this run.
+pub(crate) fn fork_label(source: RunId) -> (String, String) {
+    (SOURCE.to_owned(), source.to_string())
 }
 
 /// The labels that a run is stored with, if it has any.
@@ -28,6 +34,7 @@ pub(crate) fn labels_of(run: &Run) -> Option<Arc<Labels>> {
             .into_iter()
             .flat_map(|order| child_labels(order.parent)),
     );
+    labels.extend(run.forked_from().map(fork_label));
     (!labels.is_empty()).then(|| Arc::new(labels))
 }
 
@@ -38,6 +45,7 @@ impl Filter {
         if let Lineage::ChildrenOf(parent) = self.lineage {
             labels.push((PARENT.to_owned(), parent.to_string()));
         }
+        labels.extend(self.forked_from.map(fork_label));
         labels
     }
 

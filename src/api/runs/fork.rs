@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_actors::submit::{self, Derived};
+use crane_actors::submit::{self, Derived, ForkGuard};
 use crane_api_types::{ForkPreview, ForkRequest, OneOrMany, Run};
 use crane_core::RunId;
 use crane_router::RouteError;
@@ -46,7 +46,7 @@ enum RunOrForkPreview {
         (status = CREATED, body = Run, description = "The fork was created and is saved",
             headers(("location" = String, description = "URL path of the fork"))),
         (status = OK, body = RunOrForkPreview, description = "The preview, or the fork that an earlier request with this key created"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another request"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another request; or the fork may repeat the calls in `details.unknown_outcomes`, and `repeat` lacks those in `details.steps`"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many runs are waiting (`limits.pending_runs`)"),
     ),
 )]
@@ -96,7 +96,10 @@ pub(crate) fn fork_request(source: RunId, edits: ForkRequest) -> submit::Request
         Some(OneOrMany::One(step)) => vec![step],
         Some(OneOrMany::Many(steps)) => steps,
     };
+    let is_guarded = edits.refuse_unknown_outcomes || !edits.repeat.is_empty();
+    let repeat = edits.repeat;
     submit::Request {
+        fork_guard: is_guarded.then(|| Box::new(ForkGuard { repeat })),
         input: edits.input,
         labels: edits.labels.unwrap_or_default(),
         derived: Some(Box::new(Derived::Fork {

@@ -44,6 +44,10 @@ use crate::api::{answer, models, query};
             description = "Only runs with this label, written NAME=VALUE; if repeated, with all of them"),
         ("parent" = Option<String>, Query, format = "uuid",
             description = "Only the child runs of this run. Without it, child runs are left out"),
+        ("id_prefix" = Option<String>, Query, pattern = "^[0-9a-fA-F-]+$",
+            description = "Only runs whose id begins with these characters, child runs included"),
+        ("forked_from" = Option<String>, Query, format = "uuid",
+            description = "Only the forks of this run, child runs included. Forks that a version without this filter has created are not found"),
         ("text" = Option<String>, Query,
             description = "Only runs with this string in their prompt, goal, plan name, error, labels or the origin of an unfinished `http` call, in any case; or whose id begins with these 6 or more characters"),
         ("tool" = Option<String>, Query,
@@ -69,6 +73,7 @@ pub(super) async fn get_runs(
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let mut asked = read(query.as_deref().unwrap_or_default())?;
+    read_lookups(query.as_deref(), &mut asked.filter)?;
     let router = api.node.router();
     if let Some(run) = asked.before {
         asked.page.before = Some(router.position(run).await?);
@@ -236,7 +241,23 @@ fn read(query: &str) -> Result<Asked, ApiError> {
     })
 }
 
-/// All filters of a query.
+/// Adds the filters that look particular runs up. Only a list has them, and they find child runs too.
+fn read_lookups(query: Option<&str>, filter: &mut Filter) -> Result<(), ApiError> {
+    let [prefix, source] = query::values(query, ["id_prefix", "forked_from"])?;
+    let is_part = |c: char| c.is_ascii_hexdigit() || c == '-';
+    if (prefix.as_ref()).is_some_and(|prefix| prefix.is_empty() || !prefix.chars().all(is_part)) {
+        let message = "must be the beginning of the id of a run";
+        return Err(ApiError::parameter("id_prefix", message));
+    }
+    if (prefix.is_some() || source.is_some()) && filter.lineage == Lineage::TopLevel {
+        filter.lineage = Lineage::Any;
+    }
+    filter.id_prefix = prefix;
+    filter.forked_from = run_id("forked_from", source)?;
+    Ok(())
+}
+
+/// The filters of a query, but for the lookups.
 pub(super) fn filters_of(query: &str) -> Result<(Filter, Search), ApiError> {
     read(query).map(|asked| (asked.filter, asked.search))
 }

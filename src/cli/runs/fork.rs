@@ -110,6 +110,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         plan: plan.as_ref().map(|document| document.value.clone()),
         from: Some(OneOrMany::Many(arguments.from.clone())),
         labels: Some(request::labels(&arguments.labels)?),
+        ..ForkRequest::default()
     };
     let found = arguments.place.clone().find()?;
     let forking = Forking {

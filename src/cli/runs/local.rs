@@ -33,7 +33,7 @@ pub(super) async fn list(arguments: &List, data: &Data) -> Result<Listing, Failu
         until: arguments.until,
         waits: Vec::new(),
         lineage: Lineage::TopLevel,
-        in_doubt: false,
+        ..Filter::default()
     };
     let mut page = Page::new(arguments.offset, usize::from(arguments.limit));
     let (total, next, unfinished, runs) = session::with_existing(data, async |node: &Node| {

@@ -36,6 +36,7 @@ pub(super) async fn list(arguments: &List, client: &Client) -> Result<Listing, F
         before: arguments.before,
         since: arguments.since,
         until: arguments.until,
+        ..RunQuery::default()
     };
     attend(async {
         if let Some(parent) = &arguments.parent {

@@ -94,6 +94,11 @@ impl From<SubmitError> for RouteError {
                 Self::new(ErrorKind::TooMany, error.to_string()).with(json!({ "limit": limit }))
             }
             SubmitError::Occupied(occupied) => Self::occupied(&occupied),
+            SubmitError::UnknownOutcomes {
+                ref all,
+                ref unnamed,
+            } => Self::new(ErrorKind::Conflict, error.to_string())
+                .with(json!({ "steps": unnamed, "unknown_outcomes": all })),
             SubmitError::Stopping => Self::stopping(),
             SubmitError::NotOwner(shard) => Self::elsewhere(shard),
             SubmitError::Store(error) => error.into(),

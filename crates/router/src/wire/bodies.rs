@@ -31,6 +31,8 @@ pub(super) struct SubmitBody<'a> {
     pub(super) used_plans: Option<Cow<'a, submit::UsedPlans>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) by: By,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) fork_guard: Option<Box<submit::ForkGuard>>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -39,6 +39,9 @@ fn a_submission_arrives_as_it_was_sent() {
     let submission = submit::Request {
         order: None,
         derived: None,
+        fork_guard: Some(Box::new(submit::ForkGuard {
+            repeat: vec!["pay".to_owned()],
+        })),
         trigger: Some(submit::Trigger::default()),
         prompt: Some("a\u{0}\"ü".to_owned()),
         plan: Some(json!({ "steps": [{ "x": 0.1 }, 1e300, u64::MAX, i64::MIN] })),

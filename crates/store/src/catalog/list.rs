@@ -4,13 +4,14 @@
 //! others are compared run by run. With only one no single run is looked at, but for those of the page.
 
 use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use super::Catalog;
 use super::labels::LabelId;
 use super::order::{Mask, Order, Selection};
-use super::slots::SlotId;
+use super::slots::{Row, SlotId};
 use crate::waits::WaitKinds;
-use crate::{Filter, Listing, Page};
+use crate::{Filter, Listing, Page, id_prefix};
 
 /// What is compared run by run.
 #[derive(Clone, Copy, Default)]
@@ -35,6 +36,10 @@ impl Catalog {
         let counts = waiting.iter().map(|order| order.count(mask));
         let all_waiting: usize = counts.sum();
         let (total, slots) = match rarest {
+            _ if filter.id_prefix.is_some() => {
+                let labels = &labels[..];
+                self.select_by_id(filter, Rest { labels, waits }, page)
+            }
             _ if filter.in_doubt => {
                 let labels = &labels[..];
                 self.select(&self.in_doubt, selection, Rest { labels, waits }, page)
@@ -71,8 +76,7 @@ impl Catalog {
         let mut hits = Vec::new();
         for slot in order.descending(&self.slots, selection) {
             let row = self.slots.row(slot);
-            let has_waits = rest.waits.is_empty() || rest.waits.meets(row.waits);
-            if !has_waits || !self.labels.has_all(row.labels, rest.labels) {
+            if !self.meets(row, rest) {
                 continue;
             }
             total += 1;
@@ -88,7 +92,42 @@ impl Catalog {
         (total, hits)
     }
 
-    /// The same of several orders that have no run in common.
+    fn meets(&self, row: &Row, rest: Rest<'_>) -> bool {
+        let has_waits = rest.waits.is_empty() || rest.waits.meets(row.waits);
+        has_waits && self.labels.has_all(row.labels, rest.labels)
+    }
+
+    /// How many of the runs with the filter's id prefix match, and a page of them.
+    fn select_by_id(&self, filter: &Filter, rest: Rest<'_>, page: Page) -> (usize, Vec<SlotId>) {
+        let Some(ids) = filter.id_prefix.as_deref().and_then(id_prefix::range) else {
+            return (0, Vec::new());
+        };
+        let selection = Selection::of(filter);
+        let wanted = page.offset.saturating_add(page.limit);
+        let (mut total, mut newest) = (0, BinaryHeap::new());
+        // Ids that sort by time come newest first, so that few of them change the heap.
+        for (_, &slot) in self.sorted_ids().range(ids).rev() {
+            let row = self.slots.row(slot);
+            let is_excluded = filter.in_doubt && row.is_certain;
+            if is_excluded || !selection.has(&self.slots, slot) || !self.meets(row, rest) {
+                continue;
+            }
+            total += 1;
+            if page.before.is_some_and(|before| row.key() >= before) {
+                continue;
+            }
+            let hit = Reverse((row.key(), slot));
+            if newest.len() < wanted {
+                newest.push(hit);
+            } else if let Some(mut oldest) = newest.peek_mut().filter(|oldest| hit < **oldest) {
+                *oldest = hit;
+            }
+        }
+        let hits = newest.into_sorted_vec().into_iter().skip(page.offset);
+        (total, hits.map(|Reverse((_, slot))| slot).collect())
+    }
+
+    /// As [`Self::select`], of several orders that have no run in common.
     fn select_each(
         &self,
         orders: &[&Order],

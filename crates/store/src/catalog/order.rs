@@ -103,7 +103,7 @@ impl Selection {
         self
     }
 
-    fn has(self, rows: &Slots, slot: SlotId) -> bool {
+    pub(super) fn has(self, rows: &Slots, slot: SlotId) -> bool {
         let row = rows.row(slot);
         self.mask.has(class(row, row.status)) && self.is_within(row.key())
     }

@@ -21,7 +21,7 @@ use super::{rows, shards, sql};
 use crate::waits::WaitKinds;
 use crate::{
     Encoded, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, Summary, Table,
-    Unfinished,
+    Unfinished, id_prefix,
 };
 
 /// The rows of a statement; tried again while the database is away.
@@ -218,10 +218,11 @@ pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result
 /// Whether more than statuses and labels decides which runs are listed.
 fn is_special(filter: &Filter, page: Page) -> bool {
     let within = filter.since.is_some() || filter.until.is_some() || page.before.is_some();
-    within || !filter.waits.is_empty() || filter.in_doubt
+    within || !filter.waits.is_empty() || filter.in_doubt || filter.id_prefix.is_some()
 }
 
-/// As [`list`], where not all times are asked for, or what follows a place, or only runs that wait or are in doubt.
+/// As [`list`], where not all times are asked for, or what follows a place, or only runs that wait, are in doubt
+/// or have an id prefix.
 async fn list_within(
     shared: &Shared,
     filter: &Filter,
@@ -244,6 +245,16 @@ async fn list_within(
     let kinds: Vec<i16> = kinds.map(|kinds| kinds.number().into()).collect();
     let mut params: Vec<&(dyn ToSql + Sync)> =
         vec![&offset, &limit, &statuses, &since, &until, &at, &run];
+    if let Some(prefix) = &filter.id_prefix {
+        let Some(ids) = id_prefix::range(prefix) else {
+            return Ok(Vec::new());
+        };
+        let (first, last) = (Uuid(*ids.start()), Uuid(*ids.end()));
+        let hides_children = filter.hides_children();
+        params.extend([&labels as &(dyn ToSql + Sync), &kinds, &first, &last]);
+        params.extend([&filter.in_doubt as &(dyn ToSql + Sync), &hides_children]);
+        return query(shared, "list", sql::LIST_IDS, &params).await;
+    }
     let form = usize::from(filter.hides_children());
     if !filter.waits.is_empty() || filter.in_doubt {
         params.extend([&labels as &(dyn ToSql + Sync), &kinds]);

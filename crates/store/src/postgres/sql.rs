@@ -221,6 +221,20 @@ pub(crate) const LIST_IN_DOUBT: [&str; 2] = list!(
     " AND (created_at, run_id) < ($6, $7)"
 );
 
+/// The same for the ids in [$10, $11], of runs in doubt if $12, and without child runs if $13. The range is read first,
+/// by the primary key: for a page, the planner would otherwise walk through all runs in the order of their times.
+pub(crate) const LIST_IDS: &str = concat!(
+    "WITH runs AS MATERIALIZED (SELECT run_id, status, round, created_at, completed_at, wake_at, waits, wait_kinds, \
+         labels, seq, certain_seq FROM runs WHERE run_id BETWEEN $10 AND $11) ",
+    list!(
+        r#"(NOT $12 OR certain_seq IS DISTINCT FROM seq) AND NOT ($13 AND labels @> '{"=child": ""}')
+           AND (cardinality($9::smallint[]) = 0 OR wait_kinds = ANY ($9))
+           AND status = ANY ($3) AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb"#,
+        " AND (created_at, run_id) < ($6, $7)",
+        ""
+    )
+);
+
 /// Ends the doubt about runs ($1) whose rows have not changed behind an event ($2). It waits for no append.
 pub(crate) const MARK_CERTAIN: &str = "UPDATE runs SET certain_seq = seq WHERE run_id IN ( \
      SELECT r.run_id FROM runs r JOIN unnest($1::uuid[], $2::bigint[]) x (run_id, seq) USING (run_id) \
