@@ -150,13 +150,13 @@ kubernetes() {
 
 case $1 in
     README.md) outside ;;
-    docs/README.md) cp -rs "$root/docs" . ;;
     docs/postgresql.md) postgres ;;
     examples/support/README.md)
         postgres
         psql --command 'CREATE ROLE crane LOGIN' --command 'CREATE DATABASE crane OWNER crane'
         ;;
-    docs/console.md)
+    docs/contributing.md)
+        cp -rs "$root/docs" .
         cp -r "$root/console" .
         ln -s "${node_modules:?}" .
         ;;
@@ -195,6 +195,15 @@ case $1 in
         save failing.yaml 'steps: [{id: a, tool: calculator, input: {expression: 1 / 0}}]'
         for _ in {1..41}; do crane run failing.yaml --label team=red 2>/dev/null || true; done
         ;;
-    docs/operating.md) serve crane serve ;;
+    docs/backup.md | docs/operating.md | docs/runbooks.md | docs/watching.md) serve crane serve ;;
+    docs/membership.md)
+        "$root/.ci/pages/blocks.py" docs/replication.md 'exec crane serve' >node.sh
+        eval "$("$root/.ci/pages/blocks.py" docs/replication.md 'crane cluster status')"
+        # A read at node2 waits until that node has the run.
+        crane runs list --server http://127.0.0.1:8082
+        kill -9 "${node1:?}" "${node2:?}" "${node3:?}"
+        wait
+        rm -r node1 node3
+        ;;
     docs/upgrade.md) crane run examples/order.yaml ;;
 esac

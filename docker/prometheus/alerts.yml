@@ -16,7 +16,7 @@ groups:
           summary: "{{ $labels.instance }} does not respond"
           description: "Prometheus gets no metrics from this node."
           command: "crane health --live --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranedown"
+          runbook_url: "docs/alerts.md#cranedown"
 
       - alert: CraneRestartsAgainAndAgain
         expr: >-
@@ -28,7 +28,7 @@ groups:
           description: >-
             The process ends again and again. The last lines of its log have the reason.
           command: "journalctl --unit crane --lines 50"
-          runbook_url: "docs/operating.md#cranerestartsagainandagain"
+          runbook_url: "docs/alerts.md#cranerestartsagainandagain"
 
       - alert: CraneStoreTrouble
         expr: sum by (instance, op) (increase(crane_store_errors_total[2m])) > 0
@@ -37,7 +37,7 @@ groups:
           summary: "the store of {{ $labels.instance }} has errors ({{ $labels.op }})"
           description: "The node cannot read or write runs as it should."
           command: "crane health --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranestoretrouble"
+          runbook_url: "docs/alerts.md#cranestoretrouble"
 
       - alert: CraneRefusesRuns
         expr: >-
@@ -49,7 +49,7 @@ groups:
           summary: "{{ $labels.instance }} refuses new runs ({{ $labels.reason }})"
           description: "Clients get 503 or 429 for new runs. Accepted runs continue."
           command: "crane health --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranerefusesruns"
+          runbook_url: "docs/alerts.md#cranerefusesruns"
 
       - alert: CraneDiskIsSlow
         expr: >-
@@ -61,7 +61,7 @@ groups:
           summary: "1 in 100 writes of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
           description: "Every step waits for the disk."
           command: "crane bench --concurrency 1 --runs 100 --data /var/lib/crane/bench"
-          runbook_url: "docs/operating.md#cranediskisslow"
+          runbook_url: "docs/alerts.md#cranediskisslow"
 
       - alert: CraneRunsWaitForSlots
         expr: >-
@@ -75,7 +75,7 @@ groups:
             starts
           description: "All slots (limits.active_runs) are taken."
           command: "crane runs list --status running --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranerunswaitforslots"
+          runbook_url: "docs/alerts.md#cranerunswaitforslots"
 
       - alert: CraneRunsFail
         expr: >-
@@ -87,7 +87,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the runs of {{ $labels.instance }} fail"
           description: "More than one run in five fails."
           command: "crane runs list --status failed --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranerunsfail"
+          runbook_url: "docs/alerts.md#cranerunsfail"
 
       # The breaker is half-open (1) during each trial call, which must not restart the wait.
       - alert: CraneToolIsCutOff
@@ -100,7 +100,7 @@ groups:
           command: >-
             crane {{ if match "^model:" $labels.tool }}models{{ else }}tools show
             {{ $labels.tool }}{{ end }} --server http://{{ $labels.instance }}
-          runbook_url: "docs/operating.md#cranetooliscutoff"
+          runbook_url: "docs/alerts.md#cranetooliscutoff"
 
       # What waits would take more than a minute, as fast as calls end at the moment. Or calls wait
       # behind an old one, while those to other hosts end quickly.
@@ -116,7 +116,7 @@ groups:
           summary: "{{ $value }} calls wait for {{ $labels.tool }} on {{ $labels.instance }}"
           description: "All places for calls are taken, and calls end too slowly."
           command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranetoolissaturated"
+          runbook_url: "docs/alerts.md#cranetoolissaturated"
 
       - alert: CraneCallIsOld
         expr: crane_tool_oldest_call_seconds{tool!="sleep"} > 3600
@@ -127,7 +127,7 @@ groups:
             {{ $value | humanizeDuration }}
           description: "The call may hang."
           command: "crane runs list --status running --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranecallisold"
+          runbook_url: "docs/alerts.md#cranecallisold"
 
       # Restarts because the store refused a write (reason="store") belong to CraneStoreTrouble.
       - alert: CraneActorsFail
@@ -140,7 +140,7 @@ groups:
           summary: "actors of kind {{ $labels.kind }} fail on {{ $labels.instance }}"
           description: "This is a bug in Crane, or in a tool."
           command: "curl http://{{ $labels.instance }}/api/v1/supervision"
-          runbook_url: "docs/operating.md#craneactorsfail"
+          runbook_url: "docs/alerts.md#craneactorsfail"
 
       - alert: CraneMailboxesFillUp
         expr: crane_mailbox_depth > 10000
@@ -150,7 +150,7 @@ groups:
           summary: "{{ $value }} messages wait for {{ $labels.kind }} on {{ $labels.instance }}"
           description: "The node gets more work than it can do."
           command: "crane health --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranemailboxesfillup"
+          runbook_url: "docs/alerts.md#cranemailboxesfillup"
 
       # 503 is sent on purpose: while a node stops, or has no space for new runs.
       - alert: CraneAnswersWithErrors
@@ -163,7 +163,7 @@ groups:
           summary: "{{ $labels.instance }} answers {{ $labels.route }} with errors"
           description: "Requests fail with an internal error."
           command: "journalctl --unit crane --since '10 minutes ago' --grep request_id"
-          runbook_url: "docs/operating.md#craneanswerswitherrors"
+          runbook_url: "docs/alerts.md#craneanswerswitherrors"
 
       - alert: CraneRunsOutOfFiles
         expr: process_open_fds{job="crane"} / process_max_fds{job="crane"} > 0.8
@@ -173,7 +173,7 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open files"
           description: "At the limit the node cannot accept connections."
           command: "systemctl show crane --property LimitNOFILE"
-          runbook_url: "docs/operating.md#cranerunsoutoffiles"
+          runbook_url: "docs/alerts.md#cranerunsoutoffiles"
 
   - name: crane-agents
     rules:
@@ -188,7 +188,7 @@ groups:
           summary: "requests to the model {{ $labels.model }} fail"
           description: "More than one request in five fails."
           command: "crane runs list --status failed"
-          runbook_url: "docs/operating.md#cranemodelfails"
+          runbook_url: "docs/alerts.md#cranemodelfails"
 
       - alert: CraneModelIsOutOfMoney
         expr: >-
@@ -198,7 +198,7 @@ groups:
           summary: "the account of the model {{ $labels.model }} is empty"
           description: "The provider refuses requests until somebody pays."
           command: "crane runs list --status failed"
-          runbook_url: "docs/operating.md#cranemodelisoutofmoney"
+          runbook_url: "docs/alerts.md#cranemodelisoutofmoney"
 
       - alert: CraneModelIsRateLimited
         expr: >-
@@ -210,7 +210,7 @@ groups:
           summary: "the provider limits requests to the model {{ $labels.model }}"
           description: "Steps wait for the provider, and runs are slow."
           command: "crane top"
-          runbook_url: "docs/operating.md#cranemodelisratelimited"
+          runbook_url: "docs/alerts.md#cranemodelisratelimited"
 
       # US dollars an hour; choose your own limit.
       - alert: CraneSpendsQuickly
@@ -222,7 +222,7 @@ groups:
           summary: "the models of {{ $labels.job }} cost more than expected"
           description: "An agent may be in a loop, or a client starts too many runs."
           command: "crane runs list --status running"
-          runbook_url: "docs/operating.md#cranespendsquickly"
+          runbook_url: "docs/alerts.md#cranespendsquickly"
 
       - alert: CraneBudgetsAreExhausted
         expr: >-
@@ -233,7 +233,7 @@ groups:
           summary: "runs keep reaching their budgets ({{ $labels.kind }})"
           description: "They fail, finish early, or wait for a person."
           command: "crane runs list --status failed,waiting"
-          runbook_url: "docs/operating.md#cranebudgetsareexhausted"
+          runbook_url: "docs/alerts.md#cranebudgetsareexhausted"
 
       - alert: CraneTicksAreSkipped
         expr: sum by (job, reason) (increase(crane_schedule_skipped_total[30m])) > 0
@@ -243,7 +243,7 @@ groups:
           summary: "schedules skip ticks ({{ $labels.reason }})"
           description: "Runs overlap, no node was up, or a stored plan is refused."
           command: "crane schedules"
-          runbook_url: "docs/operating.md#craneticksareskipped"
+          runbook_url: "docs/alerts.md#craneticksareskipped"
 
       - alert: CraneWorkersAreBehind
         expr: >-
@@ -255,7 +255,7 @@ groups:
           summary: "tasks of {{ $labels.tool }} wait for more than 5 minutes"
           description: "The tool has workers, but they do not keep up."
           command: "crane workers"
-          runbook_url: "docs/operating.md#craneworkersarebehind"
+          runbook_url: "docs/alerts.md#craneworkersarebehind"
 
       - alert: CraneUndosHaveFailed
         expr: increase(crane_undos_failed_total[30m]) > 0
@@ -265,7 +265,7 @@ groups:
           summary: "undos have failed on {{ $labels.instance }}"
           description: "Steps of failed or cancelled runs were not taken back."
           command: "journalctl --unit crane --grep :undo"
-          runbook_url: "docs/operating.md#craneundoshavefailed"
+          runbook_url: "docs/alerts.md#craneundoshavefailed"
 
       - alert: CraneNobodyAnswers
         expr: >-
@@ -276,7 +276,7 @@ groups:
           summary: "a run has waited for a person for over a day ({{ $labels.kind }})"
           description: "The question may not have reached anybody."
           command: "crane waits"
-          runbook_url: "docs/operating.md#cranenobodyanswers"
+          runbook_url: "docs/alerts.md#cranenobodyanswers"
 
       - alert: CraneSpansAreDropped
         expr: >-
@@ -287,7 +287,7 @@ groups:
           summary: "traces of {{ $labels.instance }} are incomplete"
           description: "The collector is down, too slow, or refuses spans. Runs continue."
           command: "journalctl --unit crane --grep telemetry.otlp"
-          runbook_url: "docs/operating.md#cranespansaredropped"
+          runbook_url: "docs/alerts.md#cranespansaredropped"
 
       - alert: CraneTasksHaveNoWorker
         expr: >-
@@ -299,7 +299,7 @@ groups:
           summary: "no worker takes the tasks of {{ $labels.tool }} on {{ $labels.instance }}"
           description: "Steps wait until a worker serves the tool."
           command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranetaskshavenoworker"
+          runbook_url: "docs/alerts.md#cranetaskshavenoworker"
 
       - alert: CraneTasksAreLost
         expr: increase(crane_tasks_total{outcome="lost"}[5m]) > 0
@@ -309,7 +309,7 @@ groups:
           summary: "workers keep losing tasks of {{ $labels.tool }} on {{ $labels.instance }}"
           description: "Workers die, or are silent for longer than their lease."
           command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranetasksarelost"
+          runbook_url: "docs/alerts.md#cranetasksarelost"
 
   - name: crane-cluster
     rules:
@@ -327,7 +327,7 @@ groups:
           summary: "a node of {{ $labels.job }} sees only {{ $value }} nodes, and there are more"
           description: "The network between nodes is interrupted, or a node has another secret."
           command: "crane cluster status"
-          runbook_url: "docs/operating.md#cranenodesdonotseeeachother"
+          runbook_url: "docs/alerts.md#cranenodesdonotseeeachother"
 
       # A node outside of a cluster has no shards to own.
       - alert: CraneShardsAreUnowned
@@ -340,7 +340,7 @@ groups:
           summary: "only {{ $value }} of 512 shards have an owner"
           description: "The runs of the other shards stand still."
           command: "crane cluster status"
-          runbook_url: "docs/operating.md#craneshardsareunowned"
+          runbook_url: "docs/alerts.md#craneshardsareunowned"
 
       - alert: CraneShardsAreUneven
         expr: max by (job) (crane_shards_owned) > 1.5 * avg by (job) (crane_shards_owned)
@@ -350,7 +350,7 @@ groups:
           summary: "a node of {{ $labels.job }} owns {{ $value }} shards, far more than the others"
           description: "Another node is not ready for shards, or does not get any."
           command: "crane cluster status"
-          runbook_url: "docs/operating.md#craneshardsareuneven"
+          runbook_url: "docs/alerts.md#craneshardsareuneven"
 
       - alert: CraneWritesAreFenced
         expr: sum by (instance) (increase(crane_fenced_writes_total[5m])) > 0
@@ -360,7 +360,7 @@ groups:
           summary: "{{ $labels.instance }} loses shards while it works on them"
           description: "The node cannot renew its lease in time."
           command: "crane health --server http://{{ $labels.instance }}"
-          runbook_url: "docs/operating.md#cranewritesarefenced"
+          runbook_url: "docs/alerts.md#cranewritesarefenced"
 
       - alert: CraneGossipIsRefused
         expr: >-
@@ -372,7 +372,7 @@ groups:
           summary: "{{ $labels.instance }} refuses datagrams ({{ $labels.reason }})"
           description: "Another cluster, a node with a wrong secret, or an attacker sends them."
           command: "journalctl --unit crane --grep gossip"
-          runbook_url: "docs/operating.md#cranegossipisrefused"
+          runbook_url: "docs/alerts.md#cranegossipisrefused"
 
   # Only nodes that replicate their store have values in these metrics.
   - name: crane-replication
@@ -389,7 +389,7 @@ groups:
           summary: "the nodes of {{ $labels.job }} have no leader"
           description: "No majority of the voters is connected. No run makes progress."
           command: "crane cluster status"
-          runbook_url: "docs/operating.md#cranestorehasnoleader"
+          runbook_url: "docs/alerts.md#cranestorehasnoleader"
 
       # Only the leader knows which members it reaches.
       - alert: CraneMemberIsUnreachable
@@ -402,7 +402,7 @@ groups:
           summary: "the leader of {{ $labels.job }} cannot reach {{ $value }} of its members"
           description: "One more failure may stop the cluster."
           command: "crane cluster status"
-          runbook_url: "docs/operating.md#cranememberisunreachable"
+          runbook_url: "docs/alerts.md#cranememberisunreachable"
 
       - alert: CraneMemberLags
         expr: >-
@@ -413,7 +413,7 @@ groups:
           summary: "{{ $labels.member }} is {{ $value }} entries behind the leader"
           description: "The member is down, slow, or still copies the store."
           command: "crane cluster status"
-          runbook_url: "docs/operating.md#cranememberlags"
+          runbook_url: "docs/alerts.md#cranememberlags"
 
       - alert: CraneHasOnlyTwoVoters
         expr: >-
@@ -424,4 +424,4 @@ groups:
           summary: "{{ $labels.job }} has only two voters"
           description: "The cluster stops when either of them fails."
           command: "crane cluster status"
-          runbook_url: "docs/operating.md#cranehasonlytwovoters"
+          runbook_url: "docs/alerts.md#cranehasonlytwovoters"

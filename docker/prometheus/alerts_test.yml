@@ -67,7 +67,7 @@ tests:
               summary: "4 calls wait for http on a"
               description: "All places for calls are taken, and calls end too slowly."
               command: "crane tools show http --server http://a"
-              runbook_url: "docs/operating.md#cranetoolissaturated"
+              runbook_url: "docs/alerts.md#cranetoolissaturated"
       - { alertname: CraneCallIsOld, eval_time: 1m, exp_alerts: [] }
       - alertname: CraneCallIsOld
         eval_time: 2m
@@ -77,7 +77,7 @@ tests:
               summary: "a call of http on a has run for 1h 0m 20s"
               description: "The call may hang."
               command: "crane runs list --status running --server http://a"
-              runbook_url: "docs/operating.md#cranecallisold"
+              runbook_url: "docs/alerts.md#cranecallisold"
 
   - name: no shard has an owner
     interval: 15s
@@ -95,7 +95,7 @@ tests:
               summary: "only 0 of 512 shards have an owner"
               description: "The runs of the other shards stand still."
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#craneshardsareunowned"
+              runbook_url: "docs/alerts.md#craneshardsareunowned"
 
   - name: a partition, fenced writes, strangers
     interval: 15s
@@ -122,7 +122,7 @@ tests:
               description: >-
                 The network between nodes is interrupted, or a node has another secret.
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#cranenodesdonotseeeachother"
+              runbook_url: "docs/alerts.md#cranenodesdonotseeeachother"
       - alertname: CraneShardsAreUneven
         eval_time: 20m
         exp_alerts:
@@ -131,7 +131,7 @@ tests:
               summary: "a node of crane owns 500 shards, far more than the others"
               description: "Another node is not ready for shards, or does not get any."
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#craneshardsareuneven"
+              runbook_url: "docs/alerts.md#craneshardsareuneven"
       - alertname: CraneWritesAreFenced
         eval_time: 20m
         exp_alerts:
@@ -140,7 +140,7 @@ tests:
               summary: "a loses shards while it works on them"
               description: "The node cannot renew its lease in time."
               command: "crane health --server http://a"
-              runbook_url: "docs/operating.md#cranewritesarefenced"
+              runbook_url: "docs/alerts.md#cranewritesarefenced"
       - alertname: CraneGossipIsRefused
         eval_time: 20m
         exp_alerts:
@@ -150,7 +150,7 @@ tests:
               description: >-
                 Another cluster, a node with a wrong secret, or an attacker sends them.
               command: "journalctl --unit crane --grep gossip"
-              runbook_url: "docs/operating.md#cranegossipisrefused"
+              runbook_url: "docs/alerts.md#cranegossipisrefused"
 
   - name: two halves that see equally few, and a node that Prometheus does not reach
     interval: 15s
@@ -183,7 +183,7 @@ tests:
               description: >-
                 The network between nodes is interrupted, or a node has another secret.
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#cranenodesdonotseeeachother"
+              runbook_url: "docs/alerts.md#cranenodesdonotseeeachother"
       - alertname: CraneNodesDoNotSeeEachOther
         eval_time: 8m
         exp_alerts:
@@ -193,14 +193,14 @@ tests:
               description: >-
                 The network between nodes is interrupted, or a node has another secret.
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#cranenodesdonotseeeachother"
+              runbook_url: "docs/alerts.md#cranenodesdonotseeeachother"
           - exp_labels: { job: other, severity: critical }
             exp_annotations:
               summary: "a node of other sees only 2 nodes, and there are more"
               description: >-
                 The network between nodes is interrupted, or a node has another secret.
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#cranenodesdonotseeeachother"
+              runbook_url: "docs/alerts.md#cranenodesdonotseeeachother"
 
   - name: actors that fail, and a store that refuses
     interval: 15s
@@ -220,13 +220,13 @@ tests:
               summary: "actors of kind run fail on b"
               description: "This is a bug in Crane, or in a tool."
               command: "curl http://b/api/v1/supervision"
-              runbook_url: "docs/operating.md#craneactorsfail"
+              runbook_url: "docs/alerts.md#craneactorsfail"
           - exp_labels: { instance: c, kind: tool, severity: warning }
             exp_annotations:
               summary: "actors of kind tool fail on c"
               description: "This is a bug in Crane, or in a tool."
               command: "curl http://c/api/v1/supervision"
-              runbook_url: "docs/operating.md#craneactorsfail"
+              runbook_url: "docs/alerts.md#craneactorsfail"
       - alertname: CraneActorsFail
         eval_time: 17m
         exp_alerts:
@@ -235,7 +235,7 @@ tests:
               summary: "actors of kind run fail on b"
               description: "This is a bug in Crane, or in a tool."
               command: "curl http://b/api/v1/supervision"
-              runbook_url: "docs/operating.md#craneactorsfail"
+              runbook_url: "docs/alerts.md#craneactorsfail"
 
   - name: a node that is gone, runs that fail, a full disk
     interval: 15s
@@ -259,7 +259,7 @@ tests:
               summary: "a does not respond"
               description: "Prometheus gets no metrics from this node."
               command: "crane health --live --server http://a"
-              runbook_url: "docs/operating.md#cranedown"
+              runbook_url: "docs/alerts.md#cranedown"
       - alertname: CraneRunsFail
         eval_time: 40m
         exp_alerts:
@@ -268,7 +268,7 @@ tests:
               summary: "50% of the runs of a fail"
               description: "More than one run in five fails."
               command: "crane runs list --status failed --server http://a"
-              runbook_url: "docs/operating.md#cranerunsfail"
+              runbook_url: "docs/alerts.md#cranerunsfail"
       - alertname: CraneRefusesRuns
         eval_time: 10m
         exp_alerts:
@@ -277,7 +277,7 @@ tests:
               summary: "a refuses new runs (disk_reserve)"
               description: "Clients get 503 or 429 for new runs. Accepted runs continue."
               command: "crane health --server http://a"
-              runbook_url: "docs/operating.md#cranerefusesruns"
+              runbook_url: "docs/alerts.md#cranerefusesruns"
       - alertname: CraneStoreTrouble
         eval_time: 6m
         exp_alerts:
@@ -286,7 +286,7 @@ tests:
               summary: "the store of a has errors (journal_space)"
               description: "The node cannot read or write runs as it should."
               command: "crane health --server http://a"
-              runbook_url: "docs/operating.md#cranestoretrouble"
+              runbook_url: "docs/alerts.md#cranestoretrouble"
       - { alertname: CraneStoreTrouble, eval_time: 8m, exp_alerts: [] }
 
   - name: errors that last, errors that are over soon, and 503, which is sent on purpose
@@ -308,7 +308,7 @@ tests:
               summary: "b answers /docs with errors"
               description: "Requests fail with an internal error."
               command: "journalctl --unit crane --since '10 minutes ago' --grep request_id"
-              runbook_url: "docs/operating.md#craneanswerswitherrors"
+              runbook_url: "docs/alerts.md#craneanswerswitherrors"
       - alertname: CraneAnswersWithErrors
         eval_time: 9m
         exp_alerts:
@@ -317,7 +317,7 @@ tests:
               summary: "b answers /docs with errors"
               description: "Requests fail with an internal error."
               command: "journalctl --unit crane --since '10 minutes ago' --grep request_id"
-              runbook_url: "docs/operating.md#craneanswerswitherrors"
+              runbook_url: "docs/alerts.md#craneanswerswitherrors"
       - { alertname: CraneAnswersWithErrors, eval_time: 13m, exp_alerts: [] }
 
   - name: restarts that continue, and restarts that have ended
@@ -337,7 +337,7 @@ tests:
               description: >-
                 The process ends again and again. The last lines of its log have the reason.
               command: "journalctl --unit crane --lines 50"
-              runbook_url: "docs/operating.md#cranerestartsagainandagain"
+              runbook_url: "docs/alerts.md#cranerestartsagainandagain"
       - alertname: CraneRestartsAgainAndAgain
         eval_time: 16m
         exp_alerts:
@@ -347,7 +347,7 @@ tests:
               description: >-
                 The process ends again and again. The last lines of its log have the reason.
               command: "journalctl --unit crane --lines 50"
-              runbook_url: "docs/operating.md#cranerestartsagainandagain"
+              runbook_url: "docs/alerts.md#cranerestartsagainandagain"
 
   - name: tasks without a worker and tasks that keep being lost, but not busy workers or one crash
     interval: 1m
@@ -373,7 +373,7 @@ tests:
               summary: "no worker takes the tasks of bad on a"
               description: "Steps wait until a worker serves the tool."
               command: "crane tools show bad --server http://a"
-              runbook_url: "docs/operating.md#cranetaskshavenoworker"
+              runbook_url: "docs/alerts.md#cranetaskshavenoworker"
       - alertname: CraneTasksAreLost
         eval_time: 13m
         exp_alerts:
@@ -382,7 +382,7 @@ tests:
               summary: "workers keep losing tasks of bad on a"
               description: "Workers die, or are silent for longer than their lease."
               command: "crane tools show bad --server http://a"
-              runbook_url: "docs/operating.md#cranetasksarelost"
+              runbook_url: "docs/alerts.md#cranetasksarelost"
 
   - name: CraneModelFails, and a case that must not fire
     interval: 1m
@@ -404,7 +404,7 @@ tests:
               summary: "requests to the model bad fail"
               description: "More than one request in five fails."
               command: "crane runs list --status failed"
-              runbook_url: "docs/operating.md#cranemodelfails"
+              runbook_url: "docs/alerts.md#cranemodelfails"
 
   - name: CraneModelIsOutOfMoney, and a case that must not fire
     interval: 1m
@@ -422,7 +422,7 @@ tests:
               summary: "the account of the model bad is empty"
               description: "The provider refuses requests until somebody pays."
               command: "crane runs list --status failed"
-              runbook_url: "docs/operating.md#cranemodelisoutofmoney"
+              runbook_url: "docs/alerts.md#cranemodelisoutofmoney"
 
   - name: CraneModelIsRateLimited, and a case that must not fire
     interval: 1m
@@ -440,7 +440,7 @@ tests:
               summary: "the provider limits requests to the model bad"
               description: "Steps wait for the provider, and runs are slow."
               command: "crane top"
-              runbook_url: "docs/operating.md#cranemodelisratelimited"
+              runbook_url: "docs/alerts.md#cranemodelisratelimited"
 
   - name: CraneSpendsQuickly, and a case that must not fire
     interval: 1m
@@ -460,7 +460,7 @@ tests:
               summary: "the models of crane cost more than expected"
               description: "An agent may be in a loop, or a client starts too many runs."
               command: "crane runs list --status running"
-              runbook_url: "docs/operating.md#cranespendsquickly"
+              runbook_url: "docs/alerts.md#cranespendsquickly"
 
   - name: CraneBudgetsAreExhausted, and a case that must not fire
     interval: 1m
@@ -478,7 +478,7 @@ tests:
               summary: "runs keep reaching their budgets (usd)"
               description: "They fail, finish early, or wait for a person."
               command: "crane runs list --status failed,waiting"
-              runbook_url: "docs/operating.md#cranebudgetsareexhausted"
+              runbook_url: "docs/alerts.md#cranebudgetsareexhausted"
 
   - name: CraneWorkersAreBehind, and a case that must not fire
     interval: 1m
@@ -500,7 +500,7 @@ tests:
               summary: "tasks of bad wait for more than 5 minutes"
               description: "The tool has workers, but they do not keep up."
               command: "crane workers"
-              runbook_url: "docs/operating.md#craneworkersarebehind"
+              runbook_url: "docs/alerts.md#craneworkersarebehind"
 
   - name: CraneUndosHaveFailed, and a case that must not fire
     interval: 1m
@@ -518,7 +518,7 @@ tests:
               summary: "undos have failed on a"
               description: "Steps of failed or cancelled runs were not taken back."
               command: "journalctl --unit crane --grep :undo"
-              runbook_url: "docs/operating.md#craneundoshavefailed"
+              runbook_url: "docs/alerts.md#craneundoshavefailed"
 
   - name: CraneNobodyAnswers, and a case that must not fire
     interval: 1m
@@ -538,7 +538,7 @@ tests:
               summary: "a run has waited for a person for over a day (approval)"
               description: "The question may not have reached anybody."
               command: "crane waits"
-              runbook_url: "docs/operating.md#cranenobodyanswers"
+              runbook_url: "docs/alerts.md#cranenobodyanswers"
 
   - name: CraneSpansAreDropped, and a case that must not fire
     interval: 1m
@@ -556,7 +556,7 @@ tests:
               summary: "traces of a are incomplete"
               description: "The collector is down, too slow, or refuses spans. Runs continue."
               command: "journalctl --unit crane --grep telemetry.otlp"
-              runbook_url: "docs/operating.md#cranespansaredropped"
+              runbook_url: "docs/alerts.md#cranespansaredropped"
 
   - name: CraneTicksAreSkipped, and a case that must not fire
     interval: 1m
@@ -574,7 +574,7 @@ tests:
               summary: "schedules skip ticks (overlap)"
               description: "Runs overlap, no node was up, or a stored plan is refused."
               command: "crane schedules"
-              runbook_url: "docs/operating.md#craneticksareskipped"
+              runbook_url: "docs/alerts.md#craneticksareskipped"
 
   - name: an election, a node that is cut off, and then the loss of the majority
     interval: 15s
@@ -597,7 +597,7 @@ tests:
               summary: "the nodes of crane have no leader"
               description: "No majority of the voters is connected. No run makes progress."
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#cranestorehasnoleader"
+              runbook_url: "docs/alerts.md#cranestorehasnoleader"
 
   - name: a member restarts, and later stays away; a follower has an old view
     interval: 15s
@@ -625,7 +625,7 @@ tests:
               summary: "the leader of crane cannot reach 1 of its members"
               description: "One more failure may stop the cluster."
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#cranememberisunreachable"
+              runbook_url: "docs/alerts.md#cranememberisunreachable"
 
   - name: one member catches up, and another does not
     interval: 15s
@@ -645,7 +645,7 @@ tests:
               summary: "c is 20000 entries behind the leader"
               description: "The member is down, slow, or still copies the store."
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#cranememberlags"
+              runbook_url: "docs/alerts.md#cranememberlags"
 
   - name: two voters until a third one joins
     interval: 15s
@@ -667,7 +667,7 @@ tests:
               summary: "crane has only two voters"
               description: "The cluster stops when either of them fails."
               command: "crane cluster status"
-              runbook_url: "docs/operating.md#cranehasonlytwovoters"
+              runbook_url: "docs/alerts.md#cranehasonlytwovoters"
 
   - name: trial calls do not hide an open breaker; one closes, the other stays half-open
     interval: 30s
@@ -685,13 +685,13 @@ tests:
               summary: "the breaker of http is open on a"
               description: "Steps wait until the tool works again, and fail if that takes too long."
               command: "crane tools show http --server http://a"
-              runbook_url: "docs/operating.md#cranetooliscutoff"
+              runbook_url: "docs/alerts.md#cranetooliscutoff"
           - exp_labels: { instance: a, tool: "model:m", severity: warning }
             exp_annotations:
               summary: "the breaker of model:m is open on a"
               description: "Steps wait until the tool works again, and fail if that takes too long."
               command: "crane models --server http://a"
-              runbook_url: "docs/operating.md#cranetooliscutoff"
+              runbook_url: "docs/alerts.md#cranetooliscutoff"
       - { alertname: CraneToolIsCutOff, eval_time: 9m, exp_alerts: [] }
 
   - name: calls to other hosts do not hide one that hangs
@@ -712,5 +712,5 @@ tests:
               summary: "4 calls wait for http on a"
               description: "All places for calls are taken, and calls end too slowly."
               command: "crane tools show http --server http://a"
-              runbook_url: "docs/operating.md#cranetoolissaturated"
+              runbook_url: "docs/alerts.md#cranetoolissaturated"
       - { alertname: CraneToolIsSaturated, eval_time: 14m, exp_alerts: [] }

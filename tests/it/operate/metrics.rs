@@ -271,7 +271,7 @@ pub(crate) fn shown(text: &str) -> BTreeSet<&str> {
 /// The metrics in the document for operators: of every node, and those that only a node of a cluster
 /// has.
 pub(crate) fn documented() -> (BTreeSet<String>, BTreeSet<String>) {
-    let document = std::fs::read_to_string(repository("docs/operating.md")).unwrap();
+    let document = std::fs::read_to_string(repository("docs/metrics.md")).unwrap();
     let named = |text: &str| -> BTreeSet<String> {
         let rows = text.lines().filter_map(|line| line.strip_prefix("| `"));
         rows.filter_map(|row| row.split('`').next())
@@ -279,10 +279,17 @@ pub(crate) fn documented() -> (BTreeSet<String>, BTreeSet<String>) {
             .map(str::to_owned)
             .collect()
     };
-    let (before, rest) = document.split_once("**Cluster**").unwrap();
-    let (cluster, rest) = rest.split_once("\n**Replicated store**").unwrap();
-    let (_, after) = rest.split_once("\n**").unwrap();
-    (named(&format!("{before}{after}")), named(cluster))
+    let (mut of_all, mut of_cluster) = (BTreeSet::new(), BTreeSet::new());
+    for section in document.split("\n## ") {
+        match section.lines().next().unwrap() {
+            "Cluster" => of_cluster.extend(named(section)),
+            // Only nodes that are configured for these have them.
+            "Models" | "Traces" | "Replicated store" => {}
+            _ => of_all.extend(named(section)),
+        }
+    }
+    assert!(!of_cluster.is_empty(), "the section Cluster is missing");
+    (of_all, of_cluster)
 }
 
 /// The document is a table of exactly what is there.
@@ -321,11 +328,11 @@ fn alerts_and_dashboard_use_metrics_that_exist() {
 #[test]
 fn every_alert_has_a_description_a_command_and_a_runbook() {
     let read = |path: &str| std::fs::read_to_string(repository(path)).unwrap();
-    let (rules, document) = (read(WATCHERS[0]), read("docs/operating.md"));
+    let (rules, document) = (read(WATCHERS[0]), read("docs/alerts.md"));
     let mut names = BTreeSet::new();
     for rule in rules.split("- alert: ").skip(1) {
         let name = rule.lines().next().unwrap();
-        let anchor = format!("docs/operating.md#{}", name.to_lowercase());
+        let anchor = format!("docs/alerts.md#{}", name.to_lowercase());
         for part in ["summary: ", "description: ", "command: ", &anchor] {
             assert!(rule.contains(part), "{name}: {part}");
         }
@@ -368,9 +375,7 @@ fn metrics_in(text: &str) -> BTreeSet<String> {
 /// that only a cluster has.
 fn known_metrics() -> BTreeSet<String> {
     let read = |path: &str| std::fs::read_to_string(repository(path)).unwrap();
-    let document = ["docs/operating.md", "docs/models.md", "docs/traces.md"]
-        .map(read)
-        .concat();
+    let document = read("docs/metrics.md");
     let rows = document.lines().filter_map(|line| line.strip_prefix("| `"));
     let mut names = metrics_in(&read("cluster/src/metrics.rs"));
     names.extend(rows.filter_map(|row| Some(row.split_once('`')?.0.to_owned())));
