@@ -149,7 +149,7 @@ kubernetes() {
 }
 
 case $1 in
-    README.md) outside ;;
+    docs/first-agent.md | docs/models.md | docs/streaming.md | docs/budgets.md) with_model ;;
     docs/postgresql.md) postgres ;;
     examples/support/README.md)
         postgres
@@ -176,7 +176,7 @@ case $1 in
         with_model
         echo 'planner.model = ["local"]' >>crane.toml
         ;;
-    docs/plans.md)
+    docs/approvals.md | docs/retries.md)
         work crane work --tool pay -- sh -c 'test -e paid || sleep 60'
         work crane work --tool mail -- sh -c 'jq -r .link >link'
         submit waiting '{id: a, tool: mail, input: {link: "${signals.b.url}"}}, {id: b, wait: {approval: Pay}}'
