@@ -56,11 +56,23 @@ def chapter(name, path):
     return dict(name=name, path=path, source_path=path, content="", number=None, sub_items=[], parent_names=[])
 
 
+def listed(items):
+    """Yields the file and the chapter of each page in SUMMARY.md, at any depth."""
+    for entry in (item["Chapter"] for item in items if "Chapter" in item):
+        if entry["path"]:
+            yield (DOCS / entry["path"]).resolve(), entry
+        yield from listed(entry["sub_items"])
+
+
 def main():
     _, book = json.load(sys.stdin)
-    chapters = {DOCS / item["Chapter"]["path"]: item["Chapter"] for item in book["items"] if "Chapter" in item}
+    chapters = dict(listed(book["items"]))
+    # mdbook would write a page from outside of docs/ to a place outside of the book.
+    for file, entry in chapters.items():
+        entry["path"] = entry["source_path"] = str(place(file))
     pages, appendix = list(chapters), chapter("Files of the repository", None) | {"number": [len(chapters)]}
-    errors = [f"add {file.name} to SUMMARY.md" for file in set(DOCS.glob("*.md")) - {DOCS / "SUMMARY.md", *pages}]
+    unlisted = set(DOCS.rglob("*.md")) - {DOCS / "SUMMARY.md", *pages}
+    errors = [f"add {file.relative_to(DOCS)} to SUMMARY.md" for file in unlisted]
     for file in pages:
         if file not in chapters:
             number = [*appendix["number"], len(chapters)]
@@ -70,7 +82,7 @@ def main():
     if errors:
         sys.exit("\n".join(errors))
     appendix["sub_items"].sort(key=lambda item: item["Chapter"]["name"])
-    book["items"].append({"Chapter": appendix})
+    book["items"] += ["Separator", {"Chapter": appendix}]
     json.dump(book, sys.stdout)
 
 

@@ -64,20 +64,19 @@ def compared(values, first, is_rate):
     return [note] + ["ranges overlap"] * overlaps
 
 
-def table(rows, options, busy, in_detail):
-    """Formats medians and ratios. `in_detail` adds the ranges, and the ratios of handicapped setups."""
+def table(rows, options, busy):
+    """Formats medians, ratios and ranges."""
     heads = ["10 steps in a row", "10 steps at once", f"10 in a row, {options.clients} runs at a time"]
     lines = [CAVEAT, "", f"| system | setup measured | {' | '.join(heads)} |", "|---|---|---:|---:|---:|"]
     for row in rows:
         cells = [row["name"], row["setup"]]
-        has_ratios = row is not rows[0] and (in_detail or "**" not in row["setup"])
         for key, unit in (("chain", "ms"), ("fan", "ms"), ("rate", "runs/s")):
-            notes = compared(row[key], rows[0][key], key == "rate") if has_ratios else []
-            notes += [f"{number(min(row[key]))} .. {number(max(row[key]))}"] * in_detail
-            cells.append(f"{number(median(row[key]))} {unit}" + (f" ({'; '.join(notes)})" if notes else ""))
+            notes = compared(row[key], rows[0][key], key == "rate") if row is not rows[0] else []
+            notes.append(f"{number(min(row[key]))} .. {number(max(row[key]))}")
+            cells.append(f"{number(median(row[key]))} {unit} ({'; '.join(notes)})")
         lines.append(f"| {' | '.join(cells)} |")
     lines += ["", f"Medians of {options.rounds} rounds on {os.cpu_count()} cores, {datetime.date.today()}."]
-    lines.append(f"In brackets: the ratio to the first row{', and the range of the rounds' * in_detail}.")
+    lines.append("In brackets: the ratio to the first row, and the range of the rounds.")
     if busy > 0.3:
         lines.append(f"**Unreliable: other programs used up to {busy:.1f} cores.**")
     return "\n".join(lines)
@@ -94,7 +93,7 @@ def write(document, text):
 def main():
     parser = argparse.ArgumentParser(prog="benches/compare/run", description=__doc__)
     parser.add_argument("program", type=Path, help="a release build of crane")
-    parser.add_argument("--write", action="store_true", help="put the table into README.md and docs/performance.md")
+    parser.add_argument("--write", action="store_true", help="put the table into docs/comparison.md")
     parser.add_argument("--against", nargs="*", choices=OTHERS, default=OTHERS, help="other systems (all)")
     parser.add_argument("--rounds", type=int, default=scaled(5), help="for each workload (5)")
     parser.add_argument("--seconds", type=float, default=scaled(2.0), help="of a round; half for latencies (2)")
@@ -107,10 +106,10 @@ def main():
         busy, began = max(busy, busy_cores()), time.monotonic()
         rows.append(measure(system, options))
         print(f"{system}: measured in {time.monotonic() - began:.0f}s", file=sys.stderr)
-    print(table(rows, options, busy, in_detail=True))
+    text = table(rows, options, busy)
+    print(text)
     if options.write:
-        write("README.md", table(rows, options, busy, in_detail=False))
-        write("docs/performance.md", table(rows, options, busy, in_detail=True))
+        write("docs/comparison.md", text)
 
 
 main()

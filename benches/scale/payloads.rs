@@ -82,7 +82,7 @@ fn pages(count: u32) -> Json {
     })
 }
 
-/// The agent of docs/plans.md: each call to the model gets all messages so far.
+/// An agent written as an `until` loop: each call to the model gets all messages so far.
 fn conversation(turns: u32) -> Json {
     json!({
         "steps": [{ "id": "chat", "until": format!("turn == {turns}"), "max_turns": turns, "steps": [

@@ -1,5 +1,5 @@
-//! The examples in docs/plans.md: every plan is valid, and prints what its comment states. Its lists have
-//! every field, filter and test, every kind of error and every type of event.
+//! The manual's pages about plans: every plan is valid, and prints what its comment states. The reference
+//! has every field, filter and test, every kind of error and every type of event.
 
 use std::collections::BTreeSet;
 
@@ -9,13 +9,29 @@ use serde_json::{Map, Value, json};
 
 use crate::program::{Home, repository};
 
-fn document() -> String {
-    std::fs::read_to_string(repository("docs/plans.md")).expect("docs/plans.md can be read")
+/// The pages whose plans need neither a worker nor an MCP server, and are not those of `agents::examples`.
+const PAGES_WITH_PLANS: &[&str] = &[
+    "approvals",
+    "child-runs",
+    "concurrency",
+    "expressions",
+    "plan-reference",
+    "plans",
+    "retries",
+    "schedules",
+    "start",
+    "tools",
+    "undo",
+];
+
+fn page(name: &str) -> String {
+    std::fs::read_to_string(repository(&format!("docs/{name}.md"))).expect("the page can be read")
 }
 
 #[test]
 fn every_plan_of_the_document_is_valid_and_prints_its_result() {
-    let (home, document) = (Home::new(), document());
+    let home = Home::new();
+    let document: String = PAGES_WITH_PLANS.iter().copied().map(page).collect();
     let blocks = document.split("```yaml\n").skip(1);
     let plans: Vec<&str> = blocks
         .filter_map(|block| block.split("```").next())
@@ -61,7 +77,7 @@ fn filters(document: &str) -> Vec<(Vec<String>, String, Value)> {
 
 #[test]
 fn every_filter_is_documented_with_a_true_example() {
-    let (home, filters) = (Home::new(), filters(&document()));
+    let (home, filters) = (Home::new(), filters(&page("expressions")));
     let expressions: Map<String, Value> = filters
         .iter()
         .map(|(_, expression, _)| (expression.clone(), json!(format!("${{{expression}}}"))))
@@ -95,7 +111,9 @@ fn listed(file: &str, constant: &str) -> BTreeSet<String> {
 
 #[test]
 fn every_field_test_and_kind_of_error_is_documented() {
-    let document = document();
+    let document = ["plan-reference", "expressions", "events"]
+        .map(page)
+        .concat();
     let mut names = listed("expr/names.rs", "TESTS");
     for file in ["plan/check.rs", "plan/step.rs", "plan/retry.rs"] {
         names.extend(listed(file, "FIELDS"));
@@ -107,7 +125,7 @@ fn every_field_test_and_kind_of_error_is_documented() {
 
 #[test]
 fn every_type_of_event_is_documented() {
-    let document = document();
+    let document = page("events");
     let (_, events) = document.split_once("\n## Events\n").unwrap();
     let events = events.split("\n## ").next().unwrap();
     let rows = events.lines().filter_map(|line| line.strip_prefix("| `"));

@@ -1,4 +1,4 @@
-//! A worker: declares a tool, asks for its tasks and sends their results, as docs/workers.md describes.
+//! A worker: declares a tool, asks for its tasks and sends their results, as docs/worker-protocol.md describes.
 //!
 //! ```text
 //!   Worker::run ──> session ──┬── one question, always open ──> tasks ──> call: input, handler, large output

@@ -1,4 +1,4 @@
-//! The examples with models, and the plans of docs/agents.md.
+//! The examples with models, and the plans of the manual's pages about agents.
 
 use super::*;
 use crate::program::repository;
@@ -80,10 +80,10 @@ fn support_refunds_after_an_approval() {
 
 #[test]
 fn every_plan_of_the_document_is_valid() {
-    let (home, document) = (
-        Home::new(),
-        std::fs::read_to_string(repository("docs/agents.md")).unwrap(),
-    );
+    let home = Home::new();
+    let document = ["docs/agents.md", "docs/budgets.md", "docs/first-agent.md"]
+        .map(|page| std::fs::read_to_string(repository(page)).unwrap())
+        .concat();
     for block in document.split("```yaml\n").skip(1) {
         home.file("plan.yaml", block.split("```").next().unwrap());
         let checked = home.crane("plan check plan.yaml");
