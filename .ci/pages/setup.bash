@@ -149,7 +149,8 @@ kubernetes() {
 }
 
 case $1 in
-    docs/first-agent.md | docs/models.md | docs/streaming.md | docs/budgets.md) with_model ;;
+    docs/first-agent.md | docs/planner.md) outside ;;
+    docs/models.md | docs/budgets.md) with_model ;;
     docs/postgresql.md) postgres ;;
     examples/support/README.md)
         postgres
@@ -172,12 +173,8 @@ case $1 in
         sed -i 's|https://[^"]*|http://127.0.0.1:8000|g' examples/research.yaml
         export CRANE__TOOLS__HTTP__ALLOW_PRIVATE=true
         ;;
-    docs/planner.md)
-        with_model
-        echo 'planner.model = ["local"]' >>crane.toml
-        ;;
-    docs/approvals.md | docs/retries.md)
-        work crane work --tool pay -- sh -c 'test -e paid || sleep 60'
+    docs/retries.md | docs/forks.md) work crane work --tool pay -- sh -c 'test -e paid || sleep 60' ;;
+    docs/approvals.md)
         work crane work --tool mail -- sh -c 'jq -r .link >link'
         submit waiting '{id: a, tool: mail, input: {link: "${signals.b.url}"}}, {id: b, wait: {approval: Pay}}'
         await test -s link
