@@ -7,15 +7,25 @@
 sdks=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 cache=$HOME/.cache/crane-ci/sdks
 
+# Calls a function with a directory to fill, unless that is complete. Scripts that run side by side take turns.
+#   install_once DIRECTORY FUNCTION [ARGUMENT ...]
+install_once() {
+    mkdir -p "$cache"
+    {
+        flock 9
+        [[ -f $1/complete ]] || { "$2" "$1" "${@:3}" >&2 && touch "$1/complete"; }
+    } 9>"$1.lock"
+}
+
+install_python() {
+    "$2" -m venv --clear --without-pip "$1" &&
+        "$2" -m pip --python "$1" install -q --disable-pip-version-check --no-compile "${@:3}"
+}
+
 python_environment() {
     local directory
     directory=$cache/python-$({ "$1" --version; echo "${@:2}"; } | sha256sum | cut -c -12)
-    if [[ ! -f $directory/complete ]]; then
-        "$1" -m venv --clear --without-pip "$directory" >&2 || return
-        "$1" -m pip --python "$directory" install -q --disable-pip-version-check --no-compile "${@:2}" >&2 || return
-        touch "$directory/complete"
-    fi
-    echo "$directory"
+    install_once "$directory" install_python "$@" && echo "$directory"
 }
 
 conda_environment() {
@@ -29,17 +39,15 @@ conda_environment() {
 }
 
 install_node_tools() {
-    [[ ! -f $1/complete ]] || return 0
-    mkdir -p "$1"
-    cp "$sdks"/typescript/package{,-lock}.json "$1"
-    (cd "$1" && npm ci --loglevel error --no-audit --no-fund --ignore-scripts)
-    touch "$1/complete"
+    mkdir -p "$1" &&
+        cp "$sdks"/typescript/package{,-lock}.json "$1" &&
+        (cd "$1" && npm ci --loglevel error --no-audit --no-fund --ignore-scripts)
 }
 
 use_tools() {
     local node_tools python_tools
     node_tools=$cache/node-$(cat "$sdks"/typescript/package{,-lock}.json | sha256sum | cut -c -12)
-    install_node_tools "$node_tools" &
+    install_once "$node_tools" install_node_tools &
     python_tools=$(python_environment python3 datamodel-code-generator==0.114.0 pydantic==2.14.4 ruff==0.17.8 \
         build==1.6.1 hatchling==1.33.0)
     wait $!
