@@ -143,6 +143,17 @@ def test_keeps_steps_when_forked(client: Client):
     assert (fork.forked_from, fork.result) == (source.run_id, {"n": 2})
 
 
+def test_refuses_fork_when_unknown_outcome_is_not_named(client: Client):
+    pay = {"id": "pay", "tool": "sleep", "input": {"milliseconds": 600_000}, "timeout": "10ms"}
+    source = client.submit([{**pay, "delivery": "at_most_once"}], wait=60)
+    with pytest.raises(crane.ApiError) as refused:
+        client.fork(source, refuse_unknown_outcomes=True)
+    assert (refused.value.status, refused.value.details["unknown_outcomes"]) == (409, ["pay"])
+    fork = client.fork(source, refuse_unknown_outcomes=True, repeat=["pay"])
+    assert [run.run_id for run in client.list(forked_from=source)] == [fork.run_id]
+    assert [run.run_id for run in client.list(id_prefix=source.run_id[:30])] == [source.run_id]
+
+
 def test_cancels_in_bulk_when_count_matches(client: Client):
     run = client.submit(SIGNAL, labels={"many": "yes"})
     matching = {"labels": run.labels}

@@ -59,6 +59,13 @@ export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'key'
   plan?: Plan
   /** Steps that run again, with all behind them. */
   from?: string | string[]
+  /**
+   * Throws `ApiError` (409) if the fork may make a call again whose outcome is unknown and which `repeat` does not
+   * name. Its `details.unknown_outcomes` lists all such calls.
+   */
+  refuseUnknownOutcomes?: boolean
+  /** The calls with an unknown outcome that the fork may make again. Naming any implies `refuseUnknownOutcomes`. */
+  repeat?: string[]
 }
 
 /** What `bulk` does to each run. */
@@ -87,9 +94,13 @@ export interface RunFilter {
   limit?: number
   /** The last run of the previous page. */
   before?: RunRef
-  /** Child runs are listed only with their parent. */
+  /** Child runs are listed only with their parent, by `idPrefix` or by `forkedFrom`. */
   parent?: RunRef
   paused?: boolean
+  /** The first characters of the id. */
+  idPrefix?: string
+  /** Only the forks of this run. */
+  forkedFrom?: RunRef
 }
 
 /** Which question of a step is approved, rejected or answered. */
@@ -175,8 +186,14 @@ export class Client {
   }
 
   /** Returns runs, newest first. */
-  async list({ status, labels, limit = 10, before, parent, paused }: RunFilter = {}): Promise<Run[]> {
-    const filter = { status, parent: parent && runId(parent), paused: paused?.toString() }
+  async list({ status, labels, limit = 10, before, parent, paused, idPrefix, forkedFrom }: RunFilter = {}): Promise<Run[]> {
+    const filter = {
+      status,
+      parent: parent && runId(parent),
+      paused: paused?.toString(),
+      id_prefix: idPrefix,
+      forked_from: forkedFrom && runId(forkedFrom),
+    }
     const runs: Run[] = []
     let cursor = before && runId(before)
     do {
@@ -220,8 +237,9 @@ export class Client {
   }
 
   /** Starts a new run that keeps each step which `run` has completed with the same input. */
-  async fork(run: RunRef, { key, wait, ...data }: ForkOptions = {}): Promise<Run> {
-    checkForkPlan(data.plan)
+  async fork(run: RunRef, { key, wait, refuseUnknownOutcomes, ...edits }: ForkOptions = {}): Promise<Run> {
+    checkForkPlan(edits.plan)
+    const data = refuseUnknownOutcomes ? { ...edits, refuse_unknown_outcomes: true } : edits
     return this.#json('POST', runPath(run, 'fork') + query({ wait: duration(wait) }), { data, key })
   }
 

@@ -68,6 +68,20 @@ describe('forks and bulk actions', () => {
     assert.equal((await client.fork(source, { wait: '60s' })).execution_log[0]?.kept, true)
   })
 
+  it('repeats an unknown outcome only if it is named', async () => {
+    const input = { milliseconds: 600_000 }
+    const steps: Step[] = [{ id: 'pay', tool: 'sleep', input, timeout: '10ms', delivery: 'at_most_once' }]
+    const source = await client.submit({ steps, wait: '60s' })
+    await assert.rejects(client.fork(source, { refuseUnknownOutcomes: true }), {
+      status: 409,
+      details: { steps: ['pay'], unknown_outcomes: ['pay'] },
+    })
+    const fork = await client.fork(source, { refuseUnknownOutcomes: true, repeat: ['pay'] })
+    const ids = (runs: { run_id: string }[]) => runs.map((run) => run.run_id)
+    assert.deepEqual(ids(await client.list({ forkedFrom: source })), [fork.run_id])
+    assert.deepEqual(ids(await client.list({ idPrefix: source.run_id.slice(0, 30) })), [source.run_id])
+  })
+
   it('cancels the runs that were counted', async () => {
     const labels = { many: 'yes' }
     const run = await client.submit({ steps: signalled, labels })

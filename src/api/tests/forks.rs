@@ -176,3 +176,103 @@ async fn keeps_steps_after_its_source_was_removed() {
         1
     );
 }
+
+/// Forks a run that has two unknown outcomes, with and without the guard.
+pub(super) async fn fork_guarded(bench: &Bench) {
+    let source = ended_unknown(bench).await;
+    let fork = async |edits: Value| bench.post(&path(&source, ""), &edits).await;
+    for (edits, unnamed) in [
+        (
+            json!({"refuse_unknown_outcomes": true}),
+            json!(["pay", "ship"]),
+        ),
+        (json!({"repeat": ["pay"]}), json!(["ship"])),
+    ] {
+        let preview = bench.post(&path(&source, "preview"), &edits).await;
+        assert_eq!(preview.json()["unknown_outcomes"], json!(["pay", "ship"]));
+        assert_eq!(
+            fork(edits).await.refused(409, "conflict"),
+            json!({"steps": unnamed, "unknown_outcomes": ["pay", "ship"]})
+        );
+    }
+    let wrong = fork(json!({"repeat": ["pay", "mail", "ship"]})).await;
+    assert_eq!(wrong.invalid(), ["repeat[1]"]);
+    assert_eq!(bench.get("/runs").await.header("x-total-count"), "1");
+
+    let without = json!({"steps": [{"id": "mail", "tool": "echo"}]});
+    for edits in [
+        json!({"refuse_unknown_outcomes": true, "plan": without}),
+        json!({"repeat": ["ship", "pay"]}),
+        json!({}),
+    ] {
+        let forked = fork(edits).await;
+        assert_eq!(forked.status, 201, "{forked:?}");
+    }
+    // The guard is no part of what a key identifies, and does not refuse a fork that exists.
+    for (edits, status) in [
+        (json!({}), 201),
+        (json!({"refuse_unknown_outcomes": true}), 200),
+    ] {
+        let mut request = post(&path(&source, ""), &edits);
+        let key = "k".parse().unwrap();
+        request.headers_mut().insert("idempotency-key", key);
+        assert_eq!(bench.call(request).await.status, status);
+    }
+}
+
+/// A run whose steps `pay` and `ship` have ended with unknown outcomes.
+pub(super) async fn ended_unknown(bench: &Bench) -> Value {
+    let unanswered = |id| {
+        json!({"id": id, "tool": "sleep", "input": {"milliseconds": 600_000}, "timeout": "10ms",
+            "delivery": "at_most_once", "on_error": "continue"})
+    };
+    let steps = json!([unanswered("pay"), unanswered("ship"), {"id": "mail", "tool": "echo"}]);
+    bench.ended(&json!({"plan": {"steps": steps}})).await
+}
+
+#[tokio::test]
+async fn a_guarded_fork_names_exactly_the_unknown_outcomes_that_it_repeats() {
+    fork_guarded(&Bench::new().await).await;
+}
+
+#[tokio::test]
+async fn lists_forks_by_their_source_and_runs_by_an_id_prefix() {
+    let bench = Bench::new().await;
+    let steps = json!([{"id": "each", "for_each": [1], "child_runs": true, "tool": "echo"}]);
+    let source = bench.ended(&json!({"plan": {"steps": steps}})).await;
+    let fork = async |run| bench.post(&path(run, "wait=30s"), &json!({})).await.json();
+    let (first, second) = (fork(&source).await, fork(&source).await);
+    let nested = fork(&first).await;
+    let id = |run: &Value| run["run_id"].as_str().unwrap().to_owned();
+    let listed = async |query: String| {
+        let list = bench.get(&format!("/runs?{query}")).await;
+        let mut ids = Vec::from_iter(list.json().as_array().unwrap().iter().map(id));
+        assert_eq!(list.header("x-total-count"), ids.len().to_string());
+        ids.sort();
+        ids
+    };
+    let mut both = [id(&first), id(&second)];
+    both.sort();
+    assert_eq!(listed(format!("forked_from={}", id(&source))).await, both);
+    assert_eq!(
+        listed(format!("forked_from={}", id(&first))).await,
+        [id(&nested)]
+    );
+    assert_eq!(
+        listed(format!("forked_from={}", id(&nested))).await,
+        [""; 0]
+    );
+
+    let child = listed(format!("parent={}", id(&source))).await.remove(0);
+    for run in [id(&source), child] {
+        let prefix = run[..30].to_uppercase();
+        let failed = listed(format!("id_prefix={prefix}&status=failed")).await;
+        assert_eq!(failed, [""; 0]);
+        assert_eq!(listed(format!("id_prefix={prefix}")).await, [run]);
+    }
+    assert_eq!(listed("id_prefix=01-".to_owned()).await, [""; 0]);
+    for query in ["id_prefix=", "id_prefix=xyz", "forked_from=last"] {
+        let refused = bench.get(&format!("/runs?{query}")).await;
+        refused.refused(400, "bad_request");
+    }
+}

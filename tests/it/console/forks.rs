@@ -37,7 +37,7 @@ fn forks_a_run_and_acts_on_all_that_match() {
 }
 
 #[test]
-fn warns_when_a_fork_may_repeat_an_unknown_outcome() {
+fn asks_before_a_fork_repeats_an_unknown_outcome() {
     let Some(console) = Console::start("") else {
         return;
     };
@@ -48,6 +48,11 @@ fn warns_when_a_fork_may_repeat_an_unknown_outcome() {
     console.click("button", "Fork…");
     console.see("dialog", "whose outcome is unknown: pay");
     console.assert_no_errors();
+    console.click("dialog [type=submit]", "");
+    console.see("dialog [role=alert]", "No fork was started");
+    console.click("dialog label", "Make these calls again");
+    console.confirm();
+    console.see("a", "Source of this fork");
 }
 
 #[test]

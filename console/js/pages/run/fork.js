@@ -22,15 +22,27 @@ async function open(url, from) {
   const edited = ({ input, read }) => (input.value === input.defaultValue ? undefined : read());
   const edits = () => ({ from, input: changes(edited(fields.input), data.input), plan: edited(fields.plan) });
   const verdict = h(".stack.tight", { role: "status" });
+  // The calls with an unknown outcome that the person has allowed the fork to make again.
+  let repeat = [];
+  const allow = (steps) => (repeat = steps);
+  const show = (outcome) => {
+    // A confirmation holds only for the calls that it was given for.
+    if (json(outcome.unknown_outcomes ?? []) !== json(repeat)) repeat = [];
+    return describe(outcome, repeat.length > 0, allow);
+  };
   let timer;
   const preview = async () => {
     const asked = timer;
-    const shown = await Promise.resolve()
+    const render = await Promise.resolve()
       .then(() => post(`${url}/fork?preview`, edits()))
-      .then(describe, problems);
-    if (asked === timer) patch(verdict, shown);
+      .then(
+        (outcome) => () => show(outcome),
+        (error) => () => problems(error),
+      );
+    if (asked === timer) patch(verdict, render());
   };
-  const oninput = () => {
+  const oninput = ({ target }) => {
+    if (verdict.contains(target)) return;
     clearTimeout(timer);
     timer = setTimeout(preview, 400);
   };
@@ -43,7 +55,14 @@ async function open(url, from) {
     verdict,
   );
   dialog(from ? `Fork from ${from}` : "Fork this run", content, "Start fork", async () => {
-    location.hash = runLink((await post(`${url}/fork`, edits())).run_id);
+    try {
+      location.hash = runLink((await post(`${url}/fork`, { ...edits(), refuse_unknown_outcomes: true, repeat })).run_id);
+    } catch (error) {
+      // The source or the edits may have changed since the last preview.
+      await preview();
+      if (!error.details?.unknown_outcomes) throw error;
+      throw new Error("No fork was started. Check the calls whose outcome is unknown, and confirm that above.");
+    }
   });
   await preview();
 }
@@ -54,7 +73,8 @@ function changes(input, before) {
   return Object.fromEntries(Object.entries(input).filter(([name, value]) => json(value) !== json(before[name])));
 }
 
-function describe({ kept, called, uncertain, error, unknown_outcomes: unknown }) {
+function describe({ kept, called, uncertain, error, unknown_outcomes: unknown }, isAllowed, allow) {
+  const onchange = ({ target }) => allow(target.checked ? unknown : []);
   return [
     h("p", {}, `Keeps ${count(kept.length, "step")} and runs ${number(called.length)}.`),
     called.length > 0 && note(cut(called.join(", "), 400)),
@@ -66,6 +86,8 @@ function describe({ kept, called, uncertain, error, unknown_outcomes: unknown })
         `The fork may repeat calls whose outcome is unknown: ${cut(unknown.join(", "), 400)}. `,
         "Check first that they had no effect.",
       ),
+    unknown?.length > 0 &&
+      h("label.row", {}, h("input", { type: "checkbox", checked: isAllowed, onchange }), "Make these calls again"),
     error && h("p.error", {}, `It would fail: ${cut(error, 400)}`),
   ];
 }

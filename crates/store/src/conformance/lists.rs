@@ -7,7 +7,7 @@ use crane_core::{RunId, RunStatus, Timestamp};
 
 use super::sample::{Random, SampleRun};
 use super::{Open, Session};
-use crate::lineage::child_labels;
+use crate::lineage::{child_labels, fork_label};
 use crate::{Filter, Listing, Page, Position};
 
 /// Random runs in random states, listed by random filters and pages.
@@ -45,7 +45,7 @@ pub async fn children_are_listed_by_their_parent(open: &Open) {
     session.tell(&mut parent).await;
     session.tell(&mut child).await;
     let (parent, child) = (parent.run, child.run);
-    for since in [None, Some(Timestamp(0))] {
+    for (since, id_prefix) in [(None, None), (Some(Timestamp(0)), None), (None, Some("0"))] {
         for (lineage, expected) in [
             (Lineage::Any, vec![child, parent]),
             (Lineage::TopLevel, vec![parent]),
@@ -55,6 +55,7 @@ pub async fn children_are_listed_by_their_parent(open: &Open) {
             let filter = Filter {
                 lineage,
                 since,
+                id_prefix: id_prefix.map(str::to_owned),
                 ..Filter::default()
             };
             let listing = session
@@ -214,6 +215,9 @@ async fn grow(session: &Session, random: &mut Random, samples: &mut Vec<SampleRu
                 labels.insert(key.to_owned(), random.below(values).to_string());
             }
         }
+        if !samples.is_empty() && random.below(4) == 0 {
+            labels.extend([fork_label(samples[random.below(samples.len().min(2))].run)]);
+        }
         let mut sample = SampleRun::new(round * 1_000 + number, created_at, labels);
         session.tell(&mut sample).await;
         samples.push(sample);
@@ -259,6 +263,16 @@ async fn compare(session: &Session, random: &mut Random, samples: &[SampleRun]) 
         if random.below(4) == 0 {
             filter.in_doubt = true;
             page.offset %= 10;
+        }
+        if random.below(5) == 0 {
+            // The ids of the samples differ from their 21st character on.
+            let id = samples[random.below(samples.len())].run.to_string();
+            filter.id_prefix = Some(id[..[4, 21, 21, 22, 36][random.below(5)]].to_owned());
+            page.offset %= 3;
+        }
+        if random.below(8) == 0 {
+            filter.forked_from = Some(samples[random.below(3)].run);
+            page.offset %= 3;
         }
         let mut any = || place(&samples[random.below(samples.len())]);
         let (since, until, before) = (any(), any(), any());
@@ -308,6 +322,17 @@ fn naive(samples: &[SampleRun], filter: &Filter, page: Page) -> Listing {
         .filter(|sample| filter.labels.iter().all(|label| has(sample, label)))
         .filter(|sample| filter.waits.is_empty() || asks(sample, &filter.waits))
         .filter(|sample| !filter.in_doubt || !sample.is_certain)
+        .filter(|sample| {
+            filter
+                .forked_from
+                .is_none_or(|source| has(sample, &fork_label(source)))
+        })
+        .filter(|sample| {
+            sample
+                .run
+                .to_string()
+                .starts_with(filter.id_prefix.as_deref().unwrap_or(""))
+        })
         .filter(|sample| filter.since.is_none_or(|since| place(sample).0 >= since))
         .filter(|sample| filter.until.is_none_or(|until| place(sample).0 < until))
         .collect();

@@ -162,13 +162,19 @@ class Client:
         before: RunRef | None = None,
         parent: RunRef | None = None,
         paused: bool | None = None,
+        id_prefix: str | None = None,
+        forked_from: RunRef | None = None,
     ) -> builtins.list[Run]:
         """Returns up to `limit` (at most 100) runs, newest first. Pass the last one as `before` to get more.
 
-        Child runs are listed only with their `parent`.
+        Child runs are listed only with their `parent`, by `id_prefix`, or by `forked_from`, the source of forks.
         """
         filter = present(
-            status=status, parent=parent and _id(parent), paused=None if paused is None else json.dumps(paused)
+            status=status,
+            parent=parent and _id(parent),
+            paused=None if paused is None else json.dumps(paused),
+            id_prefix=id_prefix,
+            forked_from=forked_from and _id(forked_from),
         )
         runs: builtins.list[Run] = []
         cursor = _id(before) if before else None
@@ -226,13 +232,19 @@ class Client:
         labels: Mapping[str, str] | None = None,
         key: str | None = None,
         wait: Duration | None = None,
+        refuse_unknown_outcomes: bool = False,
+        repeat: Sequence[str] | None = None,
     ) -> Run:
         """Starts a new run that keeps each step which `run` has completed with the same input.
 
         The steps in `from_` run again, with all behind them. `key` and `wait` are those of `submit`.
+
+        With `refuse_unknown_outcomes` or `repeat`, raises `ApiError` (409) if the fork may make a call again whose
+        outcome is unknown and which `repeat` does not name. Its `details["unknown_outcomes"]` lists all such calls.
         """
         query = _query(None, wait=duration(wait) if wait else None)
-        body = _edits(plan, from_, input=input, labels=labels)
+        guard = present(refuse_unknown_outcomes=refuse_unknown_outcomes or None, repeat=repeat or None)
+        body = _edits(plan, from_, input=input, labels=labels, **guard)
         return Run.model_validate(await self._json("POST", _path(run, "fork") + query, body, key))
 
     async def preview_fork(
