@@ -122,10 +122,12 @@ impl Desk {
         let own = tasks.into_iter().filter(|(id, token)| {
             !services.is_elsewhere(id.run.shard()) && seal.open(token).is_some()
         });
+        let journals = &Journals::default();
         let reads: Vec<_> = own
             .take(limits::TASK_LOOKUPS)
             .map(|(id, token)| async move {
-                let read = tokio::time::timeout(limits::TASK_LOOKUP_WAIT, self.0.stored_end(id));
+                let end = self.0.stored_end_in(id, journals);
+                let read = tokio::time::timeout(limits::TASK_LOOKUP_WAIT, end);
                 Some((token, read.await.ok()?.ok()??.stop()?))
             })
             .collect();

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crane_core::run::Outcome;
-use crane_core::tool::{ErrorKind, OUTCOME_UNKNOWN, ToolError};
-use crane_core::{Json, RunId, ToolName, limits};
+use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::{Cause, Json, RunId, ToolName, limits};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
@@ -30,7 +30,7 @@ impl StoredEnds {
     }
 }
 
-/// The journals that one request of a worker has read, so that many late results of a run cost one read.
+/// The journals that one request of a worker has read, so that many tasks of a run cost one read.
 #[derive(Default)]
 pub(super) struct Journals(Mutex<HashMap<RunId, Arc<OnceCell<StoredEnds>>>>);
 
@@ -61,11 +61,7 @@ impl Sweeper {
         }
         let mut stored = match is_known {
             true => Ok(None),
-            false => {
-                let journal = journals.of(id.run);
-                let ends = journal.get_or_try_init(|| self.stored_ends(id.run)).await;
-                ends.map(|ends| ends.of(id))
-            }
+            false => self.stored_end_in(id, journals).await,
         };
         if let Ok(None) = stored {
             stored = match self.end(id, self.outcome(id, end)).await {
@@ -99,6 +95,17 @@ impl Sweeper {
         id: TaskId,
     ) -> Result<Option<TaskOutcome>, crane_store::Error> {
         Ok(self.stored_ends(id.run).await?.of(id))
+    }
+
+    /// The same by the journal as this request has read it first.
+    pub(super) async fn stored_end_in(
+        &self,
+        id: TaskId,
+        journals: &Journals,
+    ) -> Result<Option<TaskOutcome>, crane_store::Error> {
+        let journal = journals.of(id.run);
+        let ends = journal.get_or_try_init(|| self.stored_ends(id.run)).await?;
+        Ok(ends.of(id))
     }
 
     async fn stored_ends(&self, run: RunId) -> Result<StoredEnds, crane_store::Error> {
@@ -201,7 +208,7 @@ impl Sweeper {
 
 /// The error that a worker has reported. An `at_most_once` step turns `Disconnected` into `OutcomeUnknown`.
 fn reported_error(is_permanent: bool, message: Arc<str>) -> ToolError {
-    let kind = match (is_permanent, message.starts_with(OUTCOME_UNKNOWN)) {
+    let kind = match (is_permanent, Cause::of(&message).is_outcome_unknown()) {
         (true, true) => ErrorKind::OutcomeUnknown,
         (true, false) => ErrorKind::Permanent,
         (false, true) => ErrorKind::Disconnected,

@@ -6,9 +6,9 @@ use std::time::Duration;
 use crane_core::breaker::CallOutcome;
 use crane_core::event::TaskLease;
 use crane_core::run::StartStep;
-use crane_core::tool::{ErrorKind, OUTCOME_UNKNOWN, ToolError};
+use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
-use crane_core::{Address, Event, Json, Timestamp, ToolName, limits};
+use crane_core::{Address, Cause, Event, Json, Timestamp, ToolName, limits};
 
 use crate::metrics::tasks::TaskOutcome;
 use crate::secrets::GivenSecret;
@@ -188,19 +188,19 @@ impl<'a> AttemptEnd<'a> {
             Event::StepAttemptLost { .. } => (TaskOutcome::Lost, None),
             Event::StepCancelled { .. } => (TaskOutcome::Cancelled, None),
             Event::StepAttemptFailed { error, .. } | Event::StepFailed { error, .. } => {
-                let is_unknown = error.kind == ErrorKind::OutcomeUnknown;
-                let outcome = match error.kind {
-                    ErrorKind::Interrupted => TaskOutcome::Released,
-                    ErrorKind::Poisoned => TaskOutcome::Lost,
-                    _ if is_unknown && error.message.starts_with(OUTCOME_UNKNOWN) => {
-                        TaskOutcome::Failed
-                    }
-                    _ if is_unknown && error.message.contains(crane_core::tool::RELEASED) => {
+                let outcome = match (error.kind, error.cause()) {
+                    (ErrorKind::Interrupted, _) | (ErrorKind::OutcomeUnknown, Cause::Released) => {
                         TaskOutcome::Released
                     }
-                    ErrorKind::Timeout | ErrorKind::OutcomeUnknown | ErrorKind::Unavailable => {
-                        TaskOutcome::TimedOut
+                    (ErrorKind::Poisoned, _) => TaskOutcome::Lost,
+                    // The worker has reported it.
+                    (ErrorKind::OutcomeUnknown, Cause::OutcomeUnknown { .. }) => {
+                        TaskOutcome::Failed
                     }
+                    (
+                        ErrorKind::Timeout | ErrorKind::OutcomeUnknown | ErrorKind::Unavailable,
+                        _,
+                    ) => TaskOutcome::TimedOut,
                     _ => TaskOutcome::Failed,
                 };
                 (outcome, Some(error))

@@ -70,6 +70,31 @@ fn page(offset: usize, limit: usize) -> Page {
     Page::new(offset, limit)
 }
 
+#[test]
+fn the_index_of_ids_follows_the_runs_once_it_is_made() {
+    let mut catalog = Catalog::default();
+    let listed = |catalog: &Catalog| {
+        let filter = Filter {
+            id_prefix: Some(run(0).to_string()[..8].to_owned()),
+            ..Filter::default()
+        };
+        let runs = catalog.list(&filter, page(0, 10)).runs;
+        Vec::from_iter(runs.into_iter().map(|(run, _)| run))
+    };
+    catalog.live(run(1), &summary(1, RunStatus::Running), None);
+    assert!(catalog.sorted_ids.get().is_none());
+    assert_eq!(listed(&catalog), [run(1)]);
+    catalog.live(run(2), &summary(2, RunStatus::Running), None);
+    catalog.remove(run(1));
+    // It gets the slot of the removed run.
+    catalog.live(
+        RunId::from_bytes([0; 16]),
+        &summary(3, RunStatus::Running),
+        None,
+    );
+    assert_eq!(listed(&catalog), [run(2)]);
+}
+
 #[derive(Clone, Debug)]
 enum Change {
     Put {

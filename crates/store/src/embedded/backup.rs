@@ -7,12 +7,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::applier::STAGING;
-use super::copy::{self, Receiver, Sender};
+use super::copy::{self, Receiver, Sender, contents};
 use super::layout::{
-    At, FORMAT_1, PARTS, create_parts, has_format, is_replicated, is_store, remove_all,
-    replace_file, set_format, write_format,
+    At, FORMAT_1, create_parts, has_format, is_replicated, is_store, remove_all, replace_file,
+    set_format, write_format,
 };
-use super::{EmbeddedStore, Finding, horizon, verify};
+use super::{EmbeddedStore, Finding, verify};
 use crate::{Backup, Error};
 
 /// The list of a backup's files: on each line the bytes, a space, and the path.
@@ -40,11 +40,6 @@ pub(super) async fn write(store: &EmbeddedStore, to: PathBuf) -> Result<Backup, 
     });
     let died = |_| Err(Error::Unavailable("the backup was interrupted".into()));
     written.await.unwrap_or_else(died)
-}
-
-/// The directories and files that a backup lists, and that are restored from it.
-fn contents() -> impl Iterator<Item = &'static str> {
-    PARTS.into_iter().chain([horizon::FILE])
 }
 
 fn list_files(dir: &Path) -> Result<(), Error> {

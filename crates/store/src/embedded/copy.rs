@@ -158,6 +158,11 @@ pub(crate) fn files_in(path: &Path) -> Result<Vec<PathBuf>, Error> {
     Ok(files)
 }
 
+/// The directories and files that hold the data of a store.
+pub(super) fn contents() -> impl Iterator<Item = &'static str> {
+    PARTS.into_iter().chain([horizon::FILE])
+}
+
 /// Makes a store of the files that were received in `dir`, without its `FORMAT`.
 pub(crate) fn complete(dir: &Path) -> Result<(), Error> {
     create_parts(dir)?;
@@ -173,7 +178,7 @@ pub(super) fn install(root: &Path) -> Result<(), Error> {
     if !dir.is_dir() {
         return Ok(());
     }
-    for part in PARTS.into_iter().chain([STAGING, horizon::FILE]) {
+    for part in contents().chain([STAGING]) {
         let (new, old) = (dir.join(part), root.join(part));
         if new.exists() {
             remove_all(&old)?;

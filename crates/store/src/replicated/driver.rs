@@ -198,6 +198,7 @@ impl Driver {
             Input::Job(job) => self.replica.machine_mut().session.push(job),
             Input::Read(reader) => self.reads.push(reader),
             Input::Ask(request, responder) => self.ask(request, responder),
+            Input::MoveHorizon(responder) => drop(responder.send(self.move_horizon_now())),
             Input::Raft(from, bytes) => {
                 self.peers.entry(from).or_default().heard_at = self.now;
                 self.refused_since = None;

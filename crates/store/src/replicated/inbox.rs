@@ -6,7 +6,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use crane_core::limits;
+use crane_core::{Timestamp, limits};
 use tokio::sync::oneshot;
 
 use super::links::Survey;
@@ -25,6 +25,8 @@ pub(super) enum Input {
     Read(Reader),
     /// A request for the leader. The sender is dropped if no response arrives in time.
     Ask(Request, oneshot::Sender<Response>),
+    /// Retention should move the horizon now, if it may. The response is the horizon that is applied so far.
+    MoveHorizon(oneshot::Sender<Timestamp>),
     /// A message of Raft from this member.
     Raft(u64, Bytes),
     Note(Arc<Hello>, Note),

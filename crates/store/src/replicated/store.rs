@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crane_core::{NodeName, limits};
+use crane_core::{NodeName, Timestamp, limits};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -227,6 +227,20 @@ impl ReplicatedStore {
                 Ok(Ok(response)) => return Ok(response),
             }
         }
+    }
+
+    /// Waits until the driver has moved the horizon to `wanted`. False if it does not, since the clocks disagree.
+    async fn reaches_horizon(&self, wanted: Timestamp) -> Result<bool, Error> {
+        let deadline = Instant::now() + self.shared.options.patience();
+        while Instant::now() < deadline {
+            let (responder, horizon) = oneshot::channel();
+            self.shared.inbox.push(Input::MoveHorizon(responder));
+            if horizon.await.map_err(|_| self.shared.unavailable())? >= wanted {
+                return Ok(true);
+            }
+            sleep(PAUSE).await;
+        }
+        Ok(false)
     }
 
     /// Writes a change to the log, and waits until this node has applied it.

@@ -58,6 +58,14 @@ impl Driver {
         }
     }
 
+    /// The same without a pause before the clocks of the others are read again. Returns the horizon that is applied.
+    pub(super) fn move_horizon_now(&mut self) -> Timestamp {
+        self.clocks_at = self.now;
+        self.move_horizon();
+        let applied = self.replica.machine().horizon();
+        applied.map_or(horizon::NONE, Timestamp)
+    }
+
     /// Whether the clocks of most voters have reached `time`, as far as their recent hellos show.
     fn has_majority_reached(&self, time: Timestamp) -> bool {
         let clock_of = |voter: MemberId| match voter == self.replica.identity().member {

@@ -17,7 +17,6 @@ use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 use super::ReplicatedStore;
 
 use crate::embedded::{EmbeddedStore, horizon};
-use crate::replicated::command::Change;
 use crate::replicated::inbox::Input;
 use crate::replicated::session::Job;
 use crate::waiter::Waiter;
@@ -170,11 +169,11 @@ impl RunStore for ReplicatedStore {
             let (local, mut horizon) = (self.shared.local()?, horizon::NONE);
             loop {
                 local.checkpoint().await?;
-                if local.wanted_horizon().0 <= horizon {
+                let (wanted, _) = local.wanted_horizon();
+                if wanted <= horizon || !self.reaches_horizon(wanted).await? {
                     return Ok(());
                 }
-                horizon = local.wanted_horizon().0;
-                self.change(Change::Retire { before: horizon.0 }).await?;
+                horizon = wanted;
             }
         })
     }

@@ -35,7 +35,14 @@ async fn removes_runs_only_by_the_clocks_of_a_majority() {
     clock.advance(YEAR);
     let before = looks.load(Ordering::SeqCst);
     let has_looked = async || (looks.load(Ordering::SeqCst) >= before + 3).then_some(());
-    eventually("retention has run three times", has_looked).await;
+    let checkpoint = async {
+        c.checkpoint().await.unwrap();
+        std::future::pending().await
+    };
+    tokio::select! {
+        () = eventually("retention has run three times", has_looked) => {}
+        () = checkpoint => {}
+    }
     expect_run(&a, &run).await;
 
     site.clock.advance(YEAR);
