@@ -1,8 +1,8 @@
 //! The typed handle of a node's supervision tree; it hides the actors from callers.
 
-mod changing;
 mod checking;
 mod children;
+mod commands;
 mod concurrency;
 mod forking;
 mod links;

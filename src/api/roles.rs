@@ -5,14 +5,15 @@
 //!                         work ───────^
 //! ```
 //!
-//! A request that is not in the table needs `read` if it changes nothing, otherwise `admin`. So a new
-//! route is closed until it has its line here.
+//! A command for a run needs `operate`. Any other request that is not in the table needs `read` if it changes
+//! nothing, otherwise `admin`. So a new route is closed until it has its line here.
 
 use axum::http::Method;
 use crane_api_types::{BASE, ErrorType, Role};
 use serde_json::json;
 
 use super::error::ApiError;
+use super::runs::commands;
 use crate::token::Caller;
 
 /// What a request needs where there are tokens.
@@ -50,15 +51,9 @@ const TABLE: &[(&str, &str, Need)] = &[
     // A run of one step could do the same.
     ("POST", "/tools/{name}/test", SUBMIT),
     ("POST", "/mcp", SUBMIT),
-    ("DELETE", "/runs/{id}", OPERATE),
-    ("POST", "/runs/{id}/retry", OPERATE),
-    ("POST", "/runs/{id}/undo", OPERATE),
     ("POST", "/runs/{id}/mark-checked", OPERATE),
-    ("POST", "/runs/{id}/pause", OPERATE),
-    ("POST", "/runs/{id}/resume", OPERATE),
     ("POST", "/runs/{id}/steps/{address}/approve", OPERATE),
     ("POST", "/runs/{id}/steps/{address}/reject", OPERATE),
-    ("POST", "/runs/{id}/steps/{address}/try-now", OPERATE),
     ("POST", "/runs/bulk", OPERATE),
     ("POST", "/plans/{name}/pause", OPERATE),
     ("POST", "/plans/{name}/resume", OPERATE),
@@ -87,15 +82,24 @@ const TABLE: &[(&str, &str, Need)] = &[
 /// none did.
 pub(super) fn need(method: &Method, route: &str) -> Need {
     let only_reads = method.is_safe();
-    let method = if only_reads { "GET" } else { method.as_str() };
-    let route = route.strip_prefix(BASE).unwrap_or(route);
+    let name = if only_reads { "GET" } else { method.as_str() };
+    let route = without_base(route);
     let mut lines = TABLE.iter();
-    let line = lines.find(|(known, pattern, _)| *known == method && is_same(pattern, route));
+    let line = lines.find(|(known, pattern, _)| *known == name && is_same(pattern, route));
     match line {
         Some((_, _, need)) => *need,
         None if only_reads => READ,
+        None if is_command(method, route) => OPERATE,
         None => ADMIN,
     }
+}
+
+fn without_base(route: &str) -> &str {
+    route.strip_prefix(BASE).unwrap_or(route)
+}
+
+fn is_command(method: &Method, route: &str) -> bool {
+    commands::patterns(method).any(|pattern| is_same(without_base(pattern), route))
 }
 
 /// Whether two patterns match the same paths.
@@ -165,6 +169,8 @@ mod tests {
             (Method::POST, "/api/v1/runs/{run}/retry", OPERATE),
             (Method::POST, "/api/v1/runs/bulk", OPERATE),
             (Method::PUT, "/api/v1/tools/{tool}", WORK),
+            (Method::DELETE, "/api/v1/runs/{id}", OPERATE),
+            (Method::DELETE, "/api/v1/runs/{id}/pause", ADMIN),
             (Method::PUT, "/api/v1/runs", ADMIN),
             (Method::POST, "/api/v1/runs/{id}", ADMIN),
             (Method::POST, "/api/v1/runs/{id}/of-a-later-version", ADMIN),

@@ -1,8 +1,8 @@
 //! Runs: submitting, reading, changing, and sending them what they wait for.
 
 mod bulk;
-mod change;
 mod check;
+pub(super) mod commands;
 mod feed;
 mod fork;
 mod list;
@@ -24,14 +24,10 @@ pub(crate) use fork::fork_request;
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(under_base(routes!(submit::post_run, list::get_runs)))
-        .routes(under_base(routes!(read::get_run, change::delete_run)))
-        .routes(under_base(routes!(change::post_retry)))
+        .routes(under_base(routes!(read::get_run)))
+        .merge(commands::routes())
         .routes(under_base(routes!(fork::post_fork)))
         .routes(under_base(routes!(bulk::post_bulk)))
-        .routes(under_base(routes!(change::post_pause)))
-        .routes(under_base(routes!(change::post_resume)))
-        .routes(under_base(routes!(change::post_undo)))
-        .routes(under_base(routes!(change::post_try_now)))
         .routes(under_base(routes!(check::post_mark_checked)))
         .routes(under_base(routes!(feed::get_feed)))
         .routes(under_base(routes!(read::get_graph)))

@@ -2,24 +2,13 @@
 
 use crane_core::plan::WaitFor;
 use crane_core::run::SignalTo;
-use crane_core::{Event, Json, Record, Run};
+use crane_core::{Event, Json, Record, Run, RunCommand};
 
 use super::audit::{ANSWER, AuditKind, AuditNote};
 
 /// The order that an event records, without any data that came with it.
 pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNote> {
     let (action, detail) = match &record.event {
-        Event::RunCancelRequested => ("cancel", "the run was cancelled".to_owned()),
-        Event::RunPaused => ("pause", "the run was paused".to_owned()),
-        Event::RunResumed => ("resume", "the run was resumed".to_owned()),
-        Event::StepRetryRequested => {
-            let step = run.address(record.step?.0)?;
-            ("try_now", format!("step {step} is tried before its time"))
-        }
-        Event::RunReopened { undo: true, .. } => ("undo", "failed undos are repeated".to_owned()),
-        Event::RunReopened { round, .. } => {
-            ("retry", format!("the run continues in round {round}"))
-        }
         Event::SignalReceived { name, data, .. } => {
             let (wait, address) = match record.step {
                 Some((step, _)) => (run.wait(step), run.address(step)?.to_string()),
@@ -44,7 +33,10 @@ pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNo
             };
             (action, format!("step {address} was {done}"))
         }
-        _ => return None,
+        _ => {
+            let (command, detail) = RunCommand::recorded_in(run, record)?;
+            (command.name(), detail)
+        }
     };
     let note = AuditNote::new(
         AuditKind::Order,

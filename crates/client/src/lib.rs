@@ -32,6 +32,7 @@
 
 mod addresses;
 mod bench;
+mod commands;
 mod error;
 mod events;
 mod follow;

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use crane_api_types::NewOutcomeCheck;
 use crane_core::event::WaitKind;
-use crane_core::run::RetryOptions;
-use crane_core::{RunId, RunStatus, Seq, Timestamp};
+use crane_core::{RunId, RunStatus, Timestamp};
 use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 
@@ -228,42 +227,6 @@ impl Client {
         }
     }
 
-    /// Cancels a run.
-    ///
-    /// # Errors
-    /// As [`Client::run`]; `conflict` for a run that has ended.
-    pub async fn cancel(&self, id: RunId) -> Result<(), Error> {
-        let url = self.route(&["runs", &id.to_string()]);
-        self.repeat(self.0.http.delete(url)).await.map(drop)
-    }
-
-    /// Pauses a run and its children: nothing starts, and running calls end.
-    ///
-    /// # Errors
-    /// As [`Client::cancel`].
-    pub async fn pause(&self, id: RunId) -> Result<Run, Error> {
-        let url = self.route(&["runs", &id.to_string(), "pause"]);
-        self.read(&self.repeat(self.0.http.post(url)).await?.body)
-    }
-
-    /// Resumes a paused run.
-    ///
-    /// # Errors
-    /// As [`Client::cancel`].
-    pub async fn resume(&self, id: RunId) -> Result<Run, Error> {
-        let url = self.route(&["runs", &id.to_string(), "resume"]);
-        self.read(&self.repeat(self.0.http.post(url)).await?.body)
-    }
-
-    /// Starts the next attempt of a step now. The request is sent once, since a repeat could start another attempt.
-    ///
-    /// # Errors
-    /// As [`Client::run`]; `conflict` if the step does not wait for another attempt, or the run is paused.
-    pub async fn try_now(&self, id: RunId, step: &str) -> Result<Run, Error> {
-        let url = self.route(&["runs", &id.to_string(), "steps", step, "try-now"]);
-        self.read(&self.once(self.0.http.post(url)).await?.body)
-    }
-
     /// Marks the unknown outcomes of an ended run as checked, or withdraws the mark. Another comment corrects the mark.
     ///
     /// # Errors
@@ -272,32 +235,6 @@ impl Client {
         let url = self.route(&["runs", &id.to_string(), "mark-checked"]);
         let request = self.0.http.post(url).json(check);
         self.read(&self.repeat(request).await?.body)
-    }
-
-    /// Repeats the failed undos of a failed or cancelled run. The request is sent once.
-    ///
-    /// # Errors
-    /// As [`Client::run`]; `conflict` for a run that has nothing to undo.
-    pub async fn undo(&self, id: RunId) -> Result<Run, Error> {
-        let url = self.route(&["runs", &id.to_string(), "undo"]);
-        self.read(&self.once(self.0.http.post(url)).await?.body)
-    }
-
-    /// Continues a failed or cancelled run, whose last event is `seen`. The options name steps that may
-    /// have had their effect, and what is added to the budget.
-    ///
-    /// # Errors
-    /// As [`Client::run`]; `conflict` for a run that cannot be retried.
-    pub async fn retry(&self, id: RunId, seen: Seq, options: &RetryOptions) -> Result<(), Error> {
-        let url = self.route(&["runs", &id.to_string(), "retry"]);
-        match self.once(self.0.http.post(url).json(options)).await {
-            Err(error @ (Error::Lost { .. } | Error::TimedOut { .. })) => {
-                // The response is lost. Nothing else writes to an ended run, so its seq shows the outcome.
-                let has_happened = self.run(id).await?.seq > seen;
-                if has_happened { Ok(()) } else { Err(error) }
-            }
-            other => other.map(drop),
-        }
     }
 }
 

@@ -17,6 +17,7 @@ pub mod breaker;
 pub mod budget;
 pub mod bulk;
 pub mod cause;
+mod command;
 pub mod concurrency;
 pub mod delta;
 pub mod event;
@@ -45,6 +46,7 @@ pub mod tool;
 pub mod trace;
 
 pub use cause::Cause;
+pub use command::RunCommand;
 pub use event::{Event, Record};
 pub use ids::{
     Address, Attempt, Epoch, Generation, NodeName, Round, RunId, Seq, ShardId, StepId, StepIndex,

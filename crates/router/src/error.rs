@@ -133,7 +133,7 @@ impl RouteError {
     pub(crate) fn unknown(run: RunId, request: &Request) -> Self {
         match request {
             Request::Submit(_) => SubmitError::Lost.into(),
-            Request::Cancel(_) | Request::Order(_) | Request::Retry(..) | Request::Signal(_) => {
+            Request::Command(..) | Request::Family(_) | Request::Signal(_) => {
                 ChangeError::Lost(run).into()
             }
             Request::Load(_)

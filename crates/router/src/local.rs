@@ -1,8 +1,8 @@
 //! This node's own answers: from its runtime, rendered for users at once.
 
+mod family;
 mod inspect;
 mod link;
-mod order;
 mod values;
 
 use std::future::ready;
@@ -231,19 +231,14 @@ impl Responder for Local {
                     self.read(run, |run| ready(Ok(self.summarized(&run, node))))
                         .await
                 }
-                Request::Cancel(by) => match self.runtime.cancel_by(run, by.clone()).await {
-                    Ok(run) => self.changed(run, node, false).await,
-                    Err(error) => self.of_change(error),
-                },
-                Request::Retry(options, by) => match self
-                    .runtime
-                    .retry_by(run, options.clone(), by.clone())
-                    .await
-                {
-                    Ok(run) => self.changed(run, node, false).await,
-                    Err(error) => self.of_change(error),
-                },
-                Request::Order(order) => Box::pin(self.order(run, order, node)).await,
+                Request::Command(command, by) => {
+                    let applied = self.runtime.command(run, command.clone(), by.clone());
+                    match Box::pin(applied).await {
+                        Ok(run) => self.changed(run, node, false).await,
+                        Err(error) => self.of_change(error),
+                    }
+                }
+                Request::Family(message) => Box::pin(self.family(run, message)).await,
                 Request::Signal(signal) => {
                     match self.runtime.signal(run, (**signal).clone()).await {
                         Ok(run) => Ok(self.summarized(&run, node)),

@@ -9,8 +9,8 @@ use crane_actors::links::LinkAnswer;
 use crane_actors::submit;
 use crane_core::event::WaitKind;
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{ChildOrder, Control, RetryOptions, Signal, SignalTo};
-use crane_core::{Address, RunId, RunStatus, Seq, StepStatus, Timestamp};
+use crane_core::run::{ChildOrder, Signal, SignalTo};
+use crane_core::{Address, RunCommand, RunId, RunStatus, Seq, StepStatus, Timestamp};
 use crane_store::Summary;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
@@ -31,12 +31,10 @@ pub(crate) enum Request {
     Load(ValueBudget),
     /// Return it without payloads.
     Summarize,
-    /// Cancel it.
-    Cancel(By),
-    /// Open it again.
-    Retry(Box<RetryOptions>, By),
-    /// Carry out another order.
-    Order(Order),
+    /// Apply a command to it.
+    Command(RunCommand, By),
+    /// Hand it a message of its parent or of a child.
+    Family(FamilyMessage),
     /// Hand it what was sent to it, or to one of its steps.
     Signal(Box<Signal>),
     /// Return steps of it.
@@ -58,14 +56,9 @@ pub(crate) enum Request {
     Link(Box<LinkRequest>),
 }
 
-/// An order for a run. It is sent to other nodes as it stands here.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Order {
-    /// From an operator.
-    Control(Control, By),
-    /// From an operator, for the next attempt of this step.
-    TryNow(Address, By),
+/// A message between a parent run and its child.
+#[derive(Clone, Debug)]
+pub(crate) enum FamilyMessage {
     /// From its parent.
     ToChild(Box<ChildOrder>),
     /// From the child of this step.
@@ -307,17 +300,14 @@ impl Request {
             Self::Submit(_)
             | Self::Load(_)
             | Self::Summarize
-            | Self::Cancel(_)
+            | Self::Family(_)
             | Self::End { .. }
             | Self::Events(_)
             | Self::Steps(_)
             | Self::Payload(_)
             | Self::Inspect(_)
             | Self::Waits(_) => true,
-            Self::Retry(..) | Self::Order(Order::Control(Control::Undo, _) | Order::TryNow(..)) => {
-                false
-            }
-            Self::Order(_) => true,
+            Self::Command(command, _) => command.is_idempotent(),
             Self::Link(link) => {
                 let answer = link.answer.as_ref();
                 answer.is_none_or(|answer| answer.key.is_some() || answer.step.is_some())
@@ -341,9 +331,8 @@ impl Request {
             Self::Events(after) => after.wait,
             Self::Load(_)
             | Self::Summarize
-            | Self::Cancel(_)
-            | Self::Retry(..)
-            | Self::Order(_)
+            | Self::Command(..)
+            | Self::Family(_)
             | Self::Signal(_)
             | Self::Steps(_)
             | Self::Payload(_)

@@ -1,6 +1,7 @@
 //! The handle for everything that concerns a run, on whichever node the run is.
 
 mod bulk;
+mod commands;
 mod download;
 mod held_up;
 mod links;
@@ -13,9 +14,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use crane_actors::runs::Runs;
 use crane_actors::{Runtime, submit};
+use crane_core::run::Signal;
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{Control, RetryOptions, Signal};
-use crane_core::{Address, NodeName, RunId, Seq, Timestamp, limits};
+use crane_core::{NodeName, RunId, Seq, Timestamp, limits};
 use crane_store::{Filter, Page, Position};
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -26,9 +27,7 @@ use crate::dispatch::Dispatcher;
 use crate::door::Door;
 use crate::error::RouteError;
 use crate::local::Local;
-use crate::protocol::{
-    After, Form, Order, RenderedRun, Request, Response, RunPage, StepQuery, Wait,
-};
+use crate::protocol::{After, Form, RenderedRun, Request, Response, RunPage, StepQuery, Wait};
 use crate::routing::Routing;
 use crate::tail::Tail;
 
@@ -211,57 +210,6 @@ impl Router {
     pub async fn summary(&self, id: RunId) -> Result<Option<Bytes>, RouteError> {
         let response = Box::pin(self.routing.send(id, &Request::Summarize)).await?;
         Ok(run_of(id, response)?.map(|run| run.text))
-    }
-
-    /// Cancels a run; the request is durable when this returns. Repeating it is harmless. `by` is the name of
-    /// the person or client that asks, if it has one.
-    ///
-    /// # Errors
-    /// There is no such run, it has ended already, or no node can do it at the moment.
-    pub async fn cancel(&self, id: RunId, by: Option<Arc<str>>) -> Result<Bytes, RouteError> {
-        self.change(id, Request::Cancel(by)).await
-    }
-
-    /// Opens a failed or cancelled run again; that is durable when this returns. `by` as in [`Router::cancel`].
-    ///
-    /// # Errors
-    /// There is no such run, it has not ended or completed, `options` lack a step of unknown outcome, or no
-    /// node can do it at the moment.
-    pub async fn retry(
-        &self,
-        id: RunId,
-        options: Box<RetryOptions>,
-        by: Option<Arc<str>>,
-    ) -> Result<Bytes, RouteError> {
-        self.change(id, Request::Retry(options, by)).await
-    }
-
-    /// Pauses or resumes a run, or repeats its failed undos; durable when this returns. `by` as in [`Router::cancel`].
-    ///
-    /// # Errors
-    /// There is no such run, its status does not allow that, or no node can do it at the moment.
-    pub async fn control(
-        &self,
-        id: RunId,
-        control: Control,
-        by: Option<Arc<str>>,
-    ) -> Result<Bytes, RouteError> {
-        self.change(id, Request::Order(Order::Control(control, by)))
-            .await
-    }
-
-    /// Makes the next attempt of a step due now; durable when this returns. `by` as in [`Router::cancel`].
-    ///
-    /// # Errors
-    /// There is no such run or step, the step does not wait for another attempt, or no node can do it at the moment.
-    pub async fn try_now(
-        &self,
-        id: RunId,
-        step: Address,
-        by: Option<Arc<str>>,
-    ) -> Result<Bytes, RouteError> {
-        self.change(id, Request::Order(Order::TryNow(step, by)))
-            .await
     }
 
     /// Hands a run what was sent to it, or to one of its steps; durable when this returns. The answer is the

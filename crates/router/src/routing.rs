@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_actors::submit;
-use crane_core::{NodeName, RunId, RunStatus, limits};
+use crane_core::{NodeName, RunCommand, RunId, RunStatus, limits};
 use crane_store::{Filter, Page};
 
 use self::owner_view::SilentOwners;
@@ -161,11 +161,9 @@ impl Routing {
             Request::Events(after) if after.wait.is_zero() => {
                 return self.stored(run, request).await;
             }
-            Request::Submit(_)
-            | Request::Cancel(_)
-            | Request::Order(_)
-            | Request::Retry(..)
-            | Request::Signal(_) => self.budget,
+            Request::Submit(_) | Request::Command(..) | Request::Family(_) | Request::Signal(_) => {
+                self.budget
+            }
             Request::End { .. } | Request::Events(_) => RetryBudget::of_poll(),
             Request::Link(_) => self.budget,
         };
@@ -175,7 +173,7 @@ impl Routing {
         };
         match (request, &delivered.response) {
             // An earlier attempt of this very request may have ended it.
-            (Request::Cancel(_), Response::Refused(error))
+            (Request::Command(RunCommand::Cancel, _), Response::Refused(error))
                 if delivered.again && error.kind == ErrorKind::Conflict =>
             {
                 self.cancelled(run, delivered.response).await
@@ -217,12 +215,11 @@ impl Routing {
             | Request::Summarize
             | Request::Inspect(_)
             | Request::Waits(_)
-            | Request::Cancel(_)
+            | Request::Command(..)
             | Request::Steps(_)
             | Request::Payload(_)
             | Request::Signal(_)
-            | Request::Order(_)
-            | Request::Retry(..) => {}
+            | Request::Family(_) => {}
             // Its owner makes sure that the link is valid.
             Request::Link(_) => {}
         }

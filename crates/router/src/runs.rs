@@ -5,12 +5,12 @@ use crane_actors::submit;
 use crane_core::bulk::BulkAction;
 use crane_core::model::{Conversation, EarlierStep};
 use crane_core::run::{ChildOrder, ChildReport, Signal};
-use crane_core::{Address, RunId, Seq, ShardId};
+use crane_core::{Address, RunCommand, RunId, Seq, ShardId};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 
 use crate::error::{ErrorKind, RouteError};
-use crate::protocol::{Order, PayloadQuery, Request, Response, RunValue};
+use crate::protocol::{FamilyMessage, PayloadQuery, Request, Response, RunValue};
 use crate::routing::Routing;
 
 impl Runs for Routing {
@@ -56,18 +56,22 @@ impl Runs for Routing {
     }
 
     fn order_child(&self, order: Box<ChildOrder>) -> BoxFuture<'_, Result<ChildReport, Unreached>> {
-        let (id, request) = (order.run, Request::Order(Order::ToChild(order)));
+        let (id, request) = (order.run, Request::Family(FamilyMessage::ToChild(order)));
         Box::pin(async move { Ok(parsed(id, self.send(id, &request).await?)?) })
     }
 
     fn notify_parent(&self, parent: RunId, step: Address) -> BoxFuture<'_, Result<(), Unreached>> {
-        let request = Request::Order(Order::ToParent(step));
+        let request = Request::Family(FamilyMessage::ToParent(step));
         Box::pin(async move { Ok(done(parent, self.send(parent, &request).await?)?) })
     }
 
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>> {
         Box::pin(async move {
-            match done(id, self.send(id, &Request::Cancel(None)).await?) {
+            match done(
+                id,
+                self.send(id, &Request::Command(RunCommand::Cancel, None))
+                    .await?,
+            ) {
                 // It has ended.
                 Err(error) if error.kind == ErrorKind::Conflict => Ok(()),
                 done => Ok(done?),

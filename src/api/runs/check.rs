@@ -7,7 +7,7 @@ use axum::response::Response;
 use crane_api_types::{NewOutcomeCheck, Run};
 use crane_router::RouteError;
 
-use super::change::about;
+use super::commands::about;
 use crate::api::answer::{self, Named};
 use crate::api::body;
 use crate::api::error::ApiError;
@@ -33,6 +33,9 @@ pub(super) async fn post_mark_checked(
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
+    if !api.admits() {
+        return Err(ApiError::stopping());
+    }
     let given: NewOutcomeCheck = body::read_options(request, api.limits.request_bytes).await?;
     let runtime = api.node.runtime();
     let run = Box::pin(runtime.mark_checked(id, given.comment, given.withdraw, caller.name))

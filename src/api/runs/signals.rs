@@ -17,7 +17,7 @@ use crane_core::{Address, Json, RunId};
 use crane_router::ErrorKind;
 use serde_json::{Value, json};
 
-use super::change::about;
+use super::commands::about;
 use crate::api::answer::{self, NamedInRun};
 use crate::api::error::ApiError;
 use crate::api::state::Api;

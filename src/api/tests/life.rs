@@ -11,6 +11,7 @@ async fn a_draining_node_admits_nothing_and_says_when_to_come_back() {
     for (path, body) in [
         ("/runs".to_owned(), json!({ "prompt": "calculate 1" })),
         (format!("/runs/{id}/retry"), json!({})),
+        (format!("/runs/{id}/mark-checked"), json!({})),
         ("/tools/echo/test".to_owned(), json!({})),
     ] {
         let answer = bench.post(&path, &body).await;

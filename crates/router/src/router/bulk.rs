@@ -7,7 +7,6 @@ use std::sync::Arc;
 use crane_actors::submit::{self, Derived};
 use crane_core::bulk::BulkAction;
 use crane_core::plan::Finding;
-use crane_core::run::Control;
 use crane_core::run::view::{Lineage, Search, ValueBudget};
 use crane_core::{RunId, RunStatus, Seq, limits};
 use crane_store::{Filter, Page};
@@ -18,7 +17,7 @@ use serde_json::{Value, json};
 use super::observe::{narrowed, wait_kind};
 use super::{Accepted, Router, run_of};
 use crate::error::{ErrorKind, RouteError};
-use crate::protocol::{After, By, Form, Order, Request, Response, Wait};
+use crate::protocol::{After, By, Form, Request, Response, Wait};
 use crate::routing::Routing;
 
 /// An action for all runs that match a filter.
@@ -201,17 +200,12 @@ impl Routing {
         seen: Seq,
         by: By,
     ) -> Result<(), RouteError> {
-        let (request, event) = match action {
-            BulkAction::Cancel => (Request::Cancel(by), "run_cancel_requested"),
-            BulkAction::Retry => (Request::Retry(Box::default(), by), "run_reopened"),
-            BulkAction::Pause => (
-                Request::Order(Order::Control(Control::Pause, by)),
-                "run_paused",
-            ),
-            BulkAction::Resume => (
-                Request::Order(Order::Control(Control::Resume, by)),
-                "run_resumed",
-            ),
+        let request = Request::Command(action.into(), by);
+        let event = match action {
+            BulkAction::Cancel => "run_cancel_requested",
+            BulkAction::Retry => "run_reopened",
+            BulkAction::Pause => "run_paused",
+            BulkAction::Resume => "run_resumed",
         };
         let until = tokio::time::Instant::now() + limits::BULK_SLOT_WAIT;
         while !self.has_event(id, seen, event).await? {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crane_core::{RunId, RunStatus, limits};
+use crane_core::{RunCommand, RunId, RunStatus, limits};
 use tokio::time::Instant;
 
 use super::world::World;
@@ -44,12 +44,20 @@ async fn a_node_that_is_wrong_about_the_owner_learns_who_it_is() {
     );
     world.give(run(), Some("c"));
     let start = Instant::now();
-    let cancelled = text(a.send(run(), &Request::Cancel(None)).await);
+    let cancelled = text(
+        a.send(run(), &Request::Command(RunCommand::Cancel, None))
+            .await,
+    );
     assert!(cancelled.ends_with("cancelled at c"), "{cancelled}");
     assert_eq!((world.calls("b"), world.calls("c")), (1, 1));
     assert_eq!(start.elapsed(), Duration::ZERO);
     // From now on it is asked first.
-    let _ = a.send(run(), &Request::Retry(Box::default(), None)).await;
+    let _ = a
+        .send(
+            run(),
+            &Request::Command(RunCommand::Retry(Box::default()), None),
+        )
+        .await;
     assert_eq!((world.calls("b"), world.calls("c")), (1, 2));
 }
 
@@ -61,7 +69,10 @@ async fn the_owner_itself_may_be_wrong_about_being_it() {
         Ok(Response::Run(_))
     ));
     world.give(run(), Some("c"));
-    let cancelled = text(b.send(run(), &Request::Cancel(None)).await);
+    let cancelled = text(
+        b.send(run(), &Request::Command(RunCommand::Cancel, None))
+            .await,
+    );
     assert!(cancelled.ends_with("cancelled at c"), "{cancelled}");
 }
 
@@ -69,10 +80,16 @@ async fn the_owner_itself_may_be_wrong_about_being_it() {
 async fn a_cancel_whose_answer_is_lost_is_not_told_as_a_conflict() {
     let (world, [a, _, _]) = world();
     world.fault("b", Fault::ReplyLost);
-    let rendered = rendered(a.send(run(), &Request::Cancel(None)).await);
+    let rendered = rendered(
+        a.send(run(), &Request::Command(RunCommand::Cancel, None))
+            .await,
+    );
     assert_eq!(rendered.status, RunStatus::Cancelled);
     // But one that comes too late is.
-    let response = a.send(run(), &Request::Cancel(None)).await.unwrap();
+    let response = a
+        .send(run(), &Request::Command(RunCommand::Cancel, None))
+        .await
+        .unwrap();
     let Response::Refused(error) = response else {
         panic!("{response:?}");
     };
@@ -80,11 +97,30 @@ async fn a_cancel_whose_answer_is_lost_is_not_told_as_a_conflict() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_command_that_the_owner_does_not_know_is_refused_with_advice() {
+    let (world, [a, _, _]) = world();
+    world.fault("b", Fault::OlderVersion);
+    let pause = Request::Command(RunCommand::Pause, None);
+    let detail = unavailable(a.send(run(), &pause).await);
+    assert!(
+        detail.contains("all nodes have the same version"),
+        "{detail}"
+    );
+    assert_eq!(world.calls("b"), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_retry_whose_answer_is_lost_is_not_repeated() {
     let (world, [a, _, _]) = world();
     world.happens(run(), 1, RunStatus::Failed);
     world.fault("b", Fault::ReplyLost);
-    let detail = unavailable(a.send(run(), &Request::Retry(Box::default(), None)).await);
+    let detail = unavailable(
+        a.send(
+            run(),
+            &Request::Command(RunCommand::Retry(Box::default()), None),
+        )
+        .await,
+    );
     assert!(detail.contains("look at the run"), "{detail}");
     assert_eq!(world.calls("b"), 1);
 }
@@ -99,7 +135,10 @@ async fn a_request_waits_while_its_shard_moves() {
         Instant::now()
     };
     let cancel = async {
-        let text = text(a.send(run(), &Request::Cancel(None)).await);
+        let text = text(
+            a.send(run(), &Request::Command(RunCommand::Cancel, None))
+                .await,
+        );
         (text, Instant::now())
     };
     let ((text, answered), moved) = tokio::join!(cancel, moves);
@@ -114,8 +153,8 @@ async fn what_is_nowhere_is_not_found() {
     for node in &nodes {
         for request in [
             Request::load(),
-            Request::Cancel(None),
-            Request::Retry(Box::default(), None),
+            Request::Command(RunCommand::Cancel, None),
+            Request::Command(RunCommand::Retry(Box::default()), None),
         ] {
             let response = node.send(other, &request).await;
             assert_eq!(response, Ok(Response::NotFound), "{request:?}");
@@ -139,7 +178,7 @@ async fn gives_up_when_two_nodes_name_each_other_as_owner() {
     let start = Instant::now();
     tokio::select! {
         // It arrives, or ends with an error; and it does not spin.
-        _ = a.send(run(), &Request::Cancel(None)) => {}
+        _ = a.send(run(), &Request::Command(RunCommand::Cancel, None)) => {}
         () = moves => {}
     }
     assert!(start.elapsed() <= Duration::from_secs(11));

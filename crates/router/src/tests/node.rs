@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use crane_core::{NodeName, RunId, RunStatus, Seq};
+use crane_core::{NodeName, RunCommand, RunId, RunStatus, Seq};
 use crane_store::{Filter, Page};
 use futures_util::future::BoxFuture;
 
@@ -181,9 +181,8 @@ impl Responder for FakeNode {
                 | Request::Payload(_) => false,
                 Request::Events(after) => !after.wait.is_zero(),
                 Request::Submit(_)
-                | Request::Cancel(_)
-                | Request::Order(_)
-                | Request::Retry(..)
+                | Request::Command(..)
+                | Request::Family(_)
                 | Request::Signal(_)
                 | Request::Link(_)
                 | Request::End { .. } => true,
@@ -205,9 +204,9 @@ impl Responder for FakeNode {
                 | Request::Waits(_)
                 | Request::Steps(_)
                 | Request::Payload(_) => Ok(self.rendered(run, node, false)),
-                Request::Cancel(_) => Ok(self.change(run, false)),
+                Request::Command(RunCommand::Cancel, _) => Ok(self.change(run, false)),
                 Request::Signal(_) => Ok(self.signaled(run)),
-                Request::Retry(..) | Request::Order(_) => Ok(self.change(run, true)),
+                Request::Command(..) | Request::Family(_) => Ok(self.change(run, true)),
                 Request::End { wait } => {
                     self.until(run, *wait, |run| run.status.is_ended()).await?;
                     Ok(self.rendered(run, node, false))

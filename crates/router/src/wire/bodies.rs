@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crane_actors::follow::TextCursor;
 use crane_actors::submit;
-use crane_core::Json;
 use crane_core::run::view::ValueBudget;
+use crane_core::run::{ChildOrder, Control};
+use crane_core::{Address, Json, RunCommand};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -33,6 +34,23 @@ pub(super) struct SubmitBody<'a> {
     pub(super) by: By,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) fork_guard: Option<Box<submit::ForkGuard>>,
+}
+
+/// Any command. Those that earlier versions know are sent with the bodies below.
+#[derive(Serialize, Deserialize)]
+pub(super) struct CommandBody<'a> {
+    pub(super) command: Cow<'a, RunCommand>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) by: By,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum OrderBody<'a> {
+    Control(Control, By),
+    TryNow(Address, By),
+    ToChild(Cow<'a, ChildOrder>),
+    ToParent(Address),
 }
 
 #[derive(Serialize, Deserialize)]

@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use crane_actors::submit;
 use crane_cluster::gateway::envelope::{self, Trace};
-use crane_core::run::RetryOptions;
 use crane_core::run::view::ValueBudget;
+use crane_core::run::{Control, RetryOptions};
 use crane_core::trace::TraceContext;
-use crane_core::{RunId, Seq};
+use crane_core::{RunCommand, RunId, Seq};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::bodies::{CancelBody, EndBody, EventsBody, RetryBody, SubmitBody};
+use super::bodies::{
+    CancelBody, CommandBody, EndBody, EventsBody, OrderBody, RetryBody, SubmitBody,
+};
 use super::{NotUnderstood, VERSION, versioned};
-use crate::protocol::{After, By, Form, NewRun, Request, Wait};
+use crate::protocol::{After, By, FamilyMessage, Form, NewRun, Request, Wait};
 
 /// The kinds of request; 1 is ownership's, and [`super::WORK`], [`super::REPORT`] and [`super::RELAY`] are taken.
 /// Earlier versions used 21 to 23 and 33, which must not get another meaning.
@@ -34,6 +36,7 @@ mod kind {
     pub(super) const INSPECT: u16 = 34;
     pub(super) const LINK: u16 = 29;
     pub(super) const ORDER: u16 = 44;
+    pub(super) const COMMAND: u16 = 51;
     pub(super) const END: u16 = WAITS | 24;
     pub(super) const NEWS: u16 = WAITS | EVENTS;
     /// A submission that waits for the run's end.
@@ -53,9 +56,14 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
         Request::Load(budget) if *budget == ValueBudget::default() => (kind::LOAD, vec![VERSION]),
         Request::Load(budget) => (kind::LOAD, json(budget)),
         Request::Summarize => (kind::SUMMARIZE, vec![VERSION]),
-        Request::Cancel(by) => (kind::CANCEL, cancel(by)),
-        Request::Retry(options, by) => (kind::RETRY, retry(options, by)),
-        Request::Order(order) => (kind::ORDER, json(order)),
+        Request::Command(command, by) => encode_command(command, by),
+        Request::Family(message) => {
+            let body = match message {
+                FamilyMessage::ToChild(order) => OrderBody::ToChild(Cow::Borrowed(order)),
+                FamilyMessage::ToParent(step) => OrderBody::ToParent(step.clone()),
+            };
+            (kind::ORDER, json(&body))
+        }
         Request::Signal(signal) => (kind::SIGNAL, json(signal)),
         Request::Steps(query) => (kind::STEPS, json(query)),
         Request::Payload(query) => (kind::PAYLOAD, json(query)),
@@ -103,6 +111,29 @@ fn trace_of(request: &Request) -> Option<Trace> {
         span,
         flags: 1,
     })
+}
+
+/// A command that earlier versions know keeps the message that they understand. Any other has the general one, which
+/// they refuse without doing anything.
+fn encode_command(command: &RunCommand, by: &By) -> (u16, Vec<u8>) {
+    let control = |control| (kind::ORDER, json(&OrderBody::Control(control, by.clone())));
+    match command {
+        RunCommand::Cancel => (kind::CANCEL, cancel(by)),
+        RunCommand::Retry(options) => (kind::RETRY, retry(options, by)),
+        RunCommand::Pause => control(Control::Pause),
+        RunCommand::Resume => control(Control::Resume),
+        RunCommand::Undo => control(Control::Undo),
+        RunCommand::TryNow(step) => (
+            kind::ORDER,
+            json(&OrderBody::TryNow(step.clone(), by.clone())),
+        ),
+        _ => general_command(command, by),
+    }
+}
+
+pub(super) fn general_command(command: &RunCommand, by: &By) -> (u16, Vec<u8>) {
+    let (command, by) = (Cow::Borrowed(command), by.clone());
+    (kind::COMMAND, json(&CommandBody { command, by }))
 }
 
 /// Earlier versions read no more than the version of it.
@@ -154,7 +185,8 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<(RunId, Request), No
         kind::SUMMARIZE => about_run(message, empty(message, Request::Summarize)),
         kind::CANCEL => about_run(message, Request::cancelled(message)),
         kind::RETRY => about_run(message, Request::retried(message)),
-        kind::ORDER => about_run(message, parse(&message.body).map(Request::Order)),
+        kind::ORDER => about_run(message, parse(&message.body).map(Request::ordered)),
+        kind::COMMAND => about_run(message, parse(&message.body).map(Request::commanded)),
         kind::SIGNAL => about_run(message, parse(&message.body).map(Request::Signal)),
         kind::STEPS => about_run(message, parse(&message.body).map(Request::Steps)),
         kind::PAYLOAD => about_run(message, parse(&message.body).map(Request::Payload)),
@@ -203,16 +235,31 @@ fn empty(message: &envelope::Request, request: Request) -> Result<Request, NotUn
 }
 
 impl Request {
+    fn commanded(CommandBody { command, by }: CommandBody<'_>) -> Self {
+        Self::Command(command.into_owned(), by)
+    }
+
+    fn ordered(body: OrderBody<'_>) -> Self {
+        match body {
+            OrderBody::Control(control, by) => Self::Command(control.into(), by),
+            OrderBody::TryNow(step, by) => Self::Command(RunCommand::TryNow(step), by),
+            OrderBody::ToChild(order) => {
+                Self::Family(FamilyMessage::ToChild(Box::new(order.into_owned())))
+            }
+            OrderBody::ToParent(step) => Self::Family(FamilyMessage::ToParent(step)),
+        }
+    }
+
     fn cancelled(message: &envelope::Request) -> Result<Self, NotUnderstood> {
         match message.body.as_slice() {
-            [VERSION] => Ok(Self::Cancel(None)),
-            body => parse(body).map(|CancelBody { by }| Self::Cancel(by)),
+            [VERSION] => Ok(Self::Command(RunCommand::Cancel, None)),
+            body => parse(body).map(|CancelBody { by }| Self::Command(RunCommand::Cancel, by)),
         }
     }
 
     fn retried(message: &envelope::Request) -> Result<Self, NotUnderstood> {
         if let [VERSION] = message.body.as_slice() {
-            return Ok(Self::Retry(Box::default(), None));
+            return Ok(Self::Command(RunCommand::Retry(Box::default()), None));
         }
         let body: RetryBody<'_> = parse(&message.body)?;
         let options = RetryOptions {
@@ -220,7 +267,7 @@ impl Request {
             repeat: body.repeat.into_owned(),
             budget: body.budget,
         };
-        Ok(Self::Retry(Box::new(options), body.by))
+        Ok(Self::Command(RunCommand::Retry(Box::new(options)), body.by))
     }
 
     fn submitted(message: &envelope::Request) -> Result<Self, NotUnderstood> {

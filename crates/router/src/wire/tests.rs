@@ -9,15 +9,15 @@ use crane_core::event::WaitKind;
 use crane_core::run::view::ValueBudget;
 use crane_core::run::{RetryOptions, Signal, SignalKind, SignalTo};
 use crane_core::trace::TraceContext;
-use crane_core::{Address, Attempt, Json, RunId, RunStatus, Seq, StepStatus};
+use crane_core::{Address, Attempt, Json, RunCommand, RunId, RunStatus, Seq, StepStatus};
 use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
 use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{
-    After, Events, Form, LinkRequest, PayloadQuery, RenderedRun, Request, Response, RunWaits,
-    StepQuery, Wait,
+    After, Events, FamilyMessage, Form, LinkRequest, PayloadQuery, RenderedRun, Request, Response,
+    RunWaits, StepQuery, Wait,
 };
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
@@ -92,16 +92,16 @@ fn questions_arrive_as_they_were_sent() {
     for request in [
         Request::load(),
         Request::Summarize,
-        Request::Cancel(None),
-        Request::Cancel(Some("anna".into())),
-        Request::Retry(Box::default(), None),
-        Request::Retry(Box::default(), Some("anna".into())),
-        Request::Retry(
-            Box::new(RetryOptions {
+        Request::Command(RunCommand::Cancel, None),
+        Request::Command(RunCommand::Cancel, Some("anna".into())),
+        Request::Command(RunCommand::Retry(Box::default()), None),
+        Request::Command(RunCommand::Retry(Box::default()), Some("anna".into())),
+        Request::Command(
+            RunCommand::Retry(Box::new(RetryOptions {
                 budget: None,
                 assume: [("pay".to_owned(), Json::from_trusted("{\"id\":7}"))].into(),
                 repeat: ["ship".to_owned()].into(),
-            }),
+            })),
             None,
         ),
         Request::Link(Box::new(LinkRequest {
@@ -195,7 +195,7 @@ fn only_what_may_be_held_back_counts_as_such() {
     assert!(waits(&Request::End {
         wait: Duration::ZERO
     }));
-    assert!(!waits(&Request::Cancel(None)));
+    assert!(!waits(&Request::Command(RunCommand::Cancel, None)));
 }
 
 #[test]
@@ -228,6 +228,47 @@ fn the_bytes_of_this_version_never_change() {
     let bytes = [1, 1, 1, 0, 0, 0, 0, 0, 0, 1, 2, b'x'];
     assert_eq!(encode_response(&events), bytes);
     assert_eq!(encode_response(&Response::NotFound), [1, 2]);
+}
+
+#[test]
+fn commands_keep_the_messages_of_earlier_versions_and_arrive_in_the_general_one() {
+    let by = Some("anna".into());
+    let retry = r#"{"assume":{},"repeat":[],"by":"anna"}"#;
+    let try_now = RunCommand::TryNow(Address::new("pay"));
+    for (command, kind, body) in [
+        (RunCommand::Cancel, 18, r#"{"by":"anna"}"#),
+        (RunCommand::Retry(Box::default()), 19, retry),
+        (RunCommand::Pause, 44, r#"{"control":["pause","anna"]}"#),
+        (RunCommand::Resume, 44, r#"{"control":["resume","anna"]}"#),
+        (RunCommand::Undo, 44, r#"{"control":["undo","anna"]}"#),
+        (try_now, 44, r#"{"try_now":["pay","anna"]}"#),
+    ] {
+        let request = Request::Command(command.clone(), by.clone());
+        let mut message = encode(run(), &request);
+        assert_eq!((message.kind, &message.body[1..]), (kind, body.as_bytes()));
+        assert_eq!(format!("{:?}", sent(&request)), format!("{request:?}"));
+
+        (message.kind, message.body) = request::general_command(&command, &by);
+        let (_, general) = decode(&message).unwrap();
+        assert_eq!(format!("{general:?}"), format!("{request:?}"));
+    }
+}
+
+#[test]
+fn a_command_of_a_later_version_is_not_understood() {
+    let mut message = encode(run(), &Request::load());
+    (message.kind, message.body) = (51, b"\x01{\"command\":\"rewind\"}".to_vec());
+    let error = decode(&message).unwrap_err().to_string();
+    assert!(error.contains("unknown variant `rewind`"), "{error}");
+}
+
+#[test]
+fn a_hint_to_a_parent_keeps_its_message() {
+    let request = Request::Family(FamilyMessage::ToParent(Address::new("each.0")));
+    let message = encode(run(), &request);
+    assert_eq!(message.kind, 44);
+    assert_eq!(message.body, b"\x01{\"to_parent\":\"each.0\"}");
+    assert_eq!(format!("{:?}", sent(&request)), format!("{request:?}"));
 }
 
 #[test]

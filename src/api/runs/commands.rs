@@ -1,20 +1,63 @@
-//! Changes of a run: cancel, retry, pause, resume, undo and try now. Each is durable when it is answered, and is
-//! answered with the run, whose end is yet to come.
+//! The routes of [`RunCommand`]s. Each needs the role `operate`, is durable when it is answered, and is answered with
+//! the run, whose end is yet to come.
+//!
+//! A command is `POST /runs/{id}/NAME`, or `POST /runs/{id}/steps/{address}/NAME` if it is for a step, with its options
+//! as the body. Clients rely on that. Only a cancellation is a `DELETE`.
+
+use std::sync::LazyLock;
 
 use axum::Extension;
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use crane_api_types::{ErrorType, Run};
-use crane_core::run::Control;
-use crane_core::{Address, RunId};
+use crane_core::{Address, RunCommand, RunId};
 use serde_json::{Value, json};
+use utoipa::openapi::Paths;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use crate::api::answer::{self, Named, NamedInRun};
 use crate::api::error::ApiError;
+use crate::api::openapi::under_base;
 use crate::api::state::Api;
 use crate::api::{body, models};
 use crate::token::Caller;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(under_base(routes!(delete_run)))
+        .routes(under_base(routes!(post_retry)))
+        .routes(under_base(routes!(post_pause)))
+        .routes(under_base(routes!(post_resume)))
+        .routes(under_base(routes!(post_undo)))
+        .routes(under_base(routes!(post_try_now)))
+}
+
+/// The patterns of the commands that have this method, with the base of the API.
+pub(in crate::api) fn patterns(method: &Method) -> impl Iterator<Item = &'static str> {
+    static PATHS: LazyLock<Paths> = LazyLock::new(|| routes().into_openapi().paths);
+    let paths = PATHS.paths.iter().filter(move |(_, item)| match *method {
+        Method::POST => item.post.is_some(),
+        Method::DELETE => item.delete.is_some(),
+        _ => false,
+    });
+    paths.map(|(pattern, _)| pattern.as_str())
+}
+
+async fn apply(
+    api: &Api,
+    id: RunId,
+    command: RunCommand,
+    caller: Caller,
+) -> Result<Response, ApiError> {
+    if command.needs_admission() && !api.admits() {
+        return Err(ApiError::stopping());
+    }
+    let applied = api.node.router().command(id, command, caller.name).await;
+    let run = applied.map_err(|error| about(id, error.into()))?;
+    Ok(answer::respond(StatusCode::ACCEPTED, run))
+}
 
 /// Cancels a run. Until the run has ended, the request can be repeated.
 #[utoipa::path(
@@ -25,14 +68,12 @@ use crate::token::Caller;
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has already ended"),
     ),
 )]
-pub(super) async fn delete_run(
+async fn delete_run(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    let cancelled = api.node.router().cancel(id, caller.name).await;
-    let run = cancelled.map_err(|error| about(id, error.into()))?;
-    Ok(answer::respond(StatusCode::ACCEPTED, run))
+    apply(&api, id, RunCommand::Cancel, caller).await
 }
 
 /// Retries a failed or cancelled run; completed steps do not run again.
@@ -49,19 +90,14 @@ pub(super) async fn delete_run(
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended or is completed, or the request must name the steps in details.steps"),
     ),
 )]
-pub(super) async fn post_retry(
+async fn post_retry(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
     let options = body::read_options(request, api.limits.request_bytes).await?;
-    let retried = api.node.router().retry(id, options, caller.name).await;
-    let run = retried.map_err(|error| about(id, error.into()))?;
-    Ok(answer::respond(StatusCode::ACCEPTED, run))
+    apply(&api, id, RunCommand::Retry(options), caller).await
 }
 
 /// Pauses a run and its children: nothing starts and no timer fires, and running calls end. It can be repeated.
@@ -73,12 +109,12 @@ pub(super) async fn post_retry(
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, or is being cancelled"),
     ),
 )]
-pub(super) async fn post_pause(
+async fn post_pause(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    control(&api, id, Control::Pause, caller).await
+    apply(&api, id, RunCommand::Pause, caller).await
 }
 
 /// Resumes a paused run; its durations are longer by the pause. It can be repeated.
@@ -90,12 +126,12 @@ pub(super) async fn post_pause(
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, or is being cancelled"),
     ),
 )]
-pub(super) async fn post_resume(
+async fn post_resume(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    control(&api, id, Control::Resume, caller).await
+    apply(&api, id, RunCommand::Resume, caller).await
 }
 
 /// Repeats the undos of a failed or cancelled run that have failed.
@@ -107,12 +143,12 @@ pub(super) async fn post_resume(
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not failed, or has nothing left to undo"),
     ),
 )]
-pub(super) async fn post_undo(
+async fn post_undo(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
-    control(&api, id, Control::Undo, caller).await
+    apply(&api, id, RunCommand::Undo, caller).await
 }
 
 /// Starts the next attempt of a step now, in place of waiting for its time.
@@ -129,26 +165,12 @@ pub(super) async fn post_undo(
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The step does not wait for another attempt, or the run is paused"),
     ),
 )]
-pub(super) async fn post_try_now(
+async fn post_try_now(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     NamedInRun(id, step): NamedInRun,
 ) -> Result<Response, ApiError> {
-    let router = api.node.router();
-    let changed = router.try_now(id, Address::new(step), caller.name).await;
-    let run = changed.map_err(|error| about(id, error.into()))?;
-    Ok(answer::respond(StatusCode::ACCEPTED, run))
-}
-
-async fn control(
-    api: &Api,
-    id: RunId,
-    control: Control,
-    caller: Caller,
-) -> Result<Response, ApiError> {
-    let changed = api.node.router().control(id, control, caller.name).await;
-    let run = changed.map_err(|error| about(id, error.into()))?;
-    Ok(answer::respond(StatusCode::ACCEPTED, run))
+    apply(&api, id, RunCommand::TryNow(Address::new(step)), caller).await
 }
 
 /// The error, with the run that it is about if it is in no state for what was asked.

@@ -1,9 +1,9 @@
-//! Requests that change an existing run: cancel, retry, pause, resume and signals.
+//! Commands and signals, on their way to the actor of an existing run.
 
 use std::sync::Arc;
 
 use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal};
-use crane_core::{Address, Json, Run, RunId, limits};
+use crane_core::{Address, Json, Run, RunCommand, RunId, limits};
 use tokio::sync::oneshot;
 
 use super::signal::check_signal;
@@ -12,6 +12,23 @@ use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
 
 impl Runtime {
+    /// Applies a command to a run; that is durable when this returns. Its events name `by`, the person or client
+    /// that asks.
+    ///
+    /// # Errors
+    /// There is no such run, it is not here, or it refuses the command.
+    pub async fn command(
+        &self,
+        id: RunId,
+        command: RunCommand,
+        by: Option<Arc<str>>,
+    ) -> Result<Run, ChangeError> {
+        match command.needs_admission() {
+            true => Box::pin(self.reopen(id, command.into(), by)).await,
+            false => self.change(id, command.into(), by).await,
+        }
+    }
+
     /// Cancels a run; the request is durable when this returns. Repeating it is harmless until
     /// the run has ended.
     ///
@@ -26,7 +43,7 @@ impl Runtime {
     /// # Errors
     /// The same.
     pub async fn cancel_by(&self, id: RunId, by: Option<Arc<str>>) -> Result<Run, ChangeError> {
-        self.change(id, Input::Cancel, by).await
+        self.command(id, RunCommand::Cancel, by).await
     }
 
     /// Opens a failed or cancelled run again; that is durable when this returns.
@@ -48,7 +65,7 @@ impl Runtime {
         options: Box<RetryOptions>,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
-        Box::pin(self.reopen(id, Input::Retry(options), by)).await
+        self.command(id, RunCommand::Retry(options), by).await
     }
 
     /// Pauses or resumes a run, or repeats its failed undos; that is durable when this returns.
@@ -61,7 +78,7 @@ impl Runtime {
         control: Control,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
-        self.change(id, Input::Control(control), by).await
+        self.command(id, control.into(), by).await
     }
 
     /// Makes the next attempt of a step due now; that is durable when this returns.
@@ -74,7 +91,7 @@ impl Runtime {
         step: Address,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
-        self.change(id, Input::TryNow(step), by).await
+        self.command(id, RunCommand::TryNow(step), by).await
     }
 
     /// Sends something to a run, or to a step that asks for it; that is durable when this returns.

@@ -1,0 +1,138 @@
+//! What a person or client can ask of an existing run.
+//!
+//! ```text
+//!   Client ── HTTP ──> API ──> Router ── wire ──> Runtime ──> shard ──> run actor ──> decision
+//! ```
+//!
+//! Every layer passes a [`RunCommand`] on as it is. What a layer must know of one, it asks here.
+
+use serde::{Deserialize, Serialize};
+
+use crate::bulk::BulkAction;
+use crate::event::{Event, Record};
+use crate::ids::Address;
+use crate::json::Json;
+use crate::run::{Control, Input, RetryOptions, Run};
+
+/// An operation on a run. It is sent to other nodes as it stands here, unless it has a message of its own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum RunCommand {
+    /// Cancel the run.
+    Cancel,
+    /// Continue a failed or cancelled run, or add to the budget of one that waits for that.
+    Retry(Box<RetryOptions>),
+    /// Start nothing more, and stop all timers.
+    Pause,
+    /// End the pause.
+    Resume,
+    /// Repeat the undos that have failed.
+    Undo,
+    /// Make the next attempt of this step due.
+    TryNow(Address),
+}
+
+impl RunCommand {
+    /// Its name in the audit log and, with hyphens, in its route.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Cancel => "cancel",
+            Self::Retry(_) => "retry",
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+            Self::Undo => "undo",
+            Self::TryNow(_) => "try_now",
+        }
+    }
+
+    /// The step that it is for, unless it is for the whole run.
+    pub fn step(&self) -> Option<&Address> {
+        match self {
+            Self::TryNow(step) => Some(step),
+            Self::Cancel | Self::Retry(_) | Self::Pause | Self::Resume | Self::Undo => None,
+        }
+    }
+
+    /// What it carries besides its step; the body of its HTTP request.
+    pub fn options(&self) -> Option<Json> {
+        match self {
+            Self::Retry(options) => serde_json::to_string(options).ok().map(Json::from_string),
+            Self::Cancel | Self::Pause | Self::Resume | Self::Undo | Self::TryNow(_) => None,
+        }
+    }
+
+    /// Whether a repetition has no further effect, so that it can be sent again when its response is lost.
+    pub fn is_idempotent(&self) -> bool {
+        match self {
+            Self::Cancel | Self::Pause | Self::Resume => true,
+            // The run may have failed again in between.
+            Self::Retry(_) | Self::Undo | Self::TryNow(_) => false,
+        }
+    }
+
+    /// Whether it may begin another round of the run's steps. Like a new run, it then needs a node that accepts runs,
+    /// a slot, and its concurrency keys.
+    pub fn needs_admission(&self) -> bool {
+        match self {
+            Self::Retry(_) => true,
+            Self::Cancel | Self::Pause | Self::Resume | Self::Undo | Self::TryNow(_) => false,
+        }
+    }
+
+    /// The command that an event of `run` records, without its options, and what has happened in words.
+    pub fn recorded_in(run: &Run, record: &Record) -> Option<(Self, String)> {
+        Some(match &record.event {
+            Event::RunCancelRequested => (Self::Cancel, "the run was cancelled".to_owned()),
+            Event::RunPaused => (Self::Pause, "the run was paused".to_owned()),
+            Event::RunResumed => (Self::Resume, "the run was resumed".to_owned()),
+            Event::RunReopened { undo: true, .. } => {
+                (Self::Undo, "failed undos are repeated".to_owned())
+            }
+            Event::RunReopened { round, .. } => {
+                let detail = format!("the run continues in round {round}");
+                (Self::Retry(Box::default()), detail)
+            }
+            Event::StepRetryRequested => {
+                let step = run.address(record.step?.0)?;
+                let detail = format!("step {step} is tried before its time");
+                (Self::TryNow(step), detail)
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl From<Control> for RunCommand {
+    fn from(control: Control) -> Self {
+        match control {
+            Control::Pause => Self::Pause,
+            Control::Resume => Self::Resume,
+            Control::Undo => Self::Undo,
+        }
+    }
+}
+
+impl From<BulkAction> for RunCommand {
+    fn from(action: BulkAction) -> Self {
+        match action {
+            BulkAction::Cancel => Self::Cancel,
+            BulkAction::Retry => Self::Retry(Box::default()),
+            BulkAction::Pause => Self::Pause,
+            BulkAction::Resume => Self::Resume,
+        }
+    }
+}
+
+impl From<RunCommand> for Input {
+    fn from(command: RunCommand) -> Self {
+        match command {
+            RunCommand::Cancel => Self::Cancel,
+            RunCommand::Retry(options) => Self::Retry(options),
+            RunCommand::Pause => Self::Control(Control::Pause),
+            RunCommand::Resume => Self::Control(Control::Resume),
+            RunCommand::Undo => Self::Control(Control::Undo),
+            RunCommand::TryNow(step) => Self::TryNow(step),
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! Messages between parents and children, at the node of their receiver.
+
+use crane_core::{RunId, RunStatus};
+use serde::Serialize;
+
+use super::{Answered, Local};
+use crate::error::RouteError;
+use crate::protocol::{FamilyMessage, RenderedRun, Response};
+
+impl Local {
+    pub(super) async fn family(&self, run: RunId, message: &FamilyMessage) -> Answered {
+        match message {
+            FamilyMessage::ToChild(order) => match self.runtime.order_child(order).await {
+                Ok(report) => Ok(for_program(&report)),
+                Err(error) => self.of_change(error),
+            },
+            FamilyMessage::ToParent(step) => {
+                self.runtime.notify_parent(run, step.clone());
+                Ok(for_program(&()))
+            }
+        }
+    }
+}
+
+/// A response that another run reads, and no user; only its text counts.
+fn for_program(value: &impl Serialize) -> Response {
+    match serde_json::to_vec(value) {
+        Ok(text) => Response::Run(RenderedRun {
+            text: text.into(),
+            status: RunStatus::Running,
+            created: false,
+            needs_owner: false,
+        }),
+        Err(error) => Response::Refused(RouteError::internal(error)),
+    }
+}
