@@ -27,6 +27,7 @@ mod events;
 mod fallback;
 mod health;
 mod identity;
+mod in_process;
 mod key;
 mod language_models;
 mod links;
@@ -61,6 +62,7 @@ use axum::Router;
 use utoipa_axum::router::OpenApiRouter;
 
 pub use error::ApiError;
+pub(crate) use in_process::InProcess;
 use middleware::Middleware;
 pub(crate) use runs::{bulk_order, bulk_preview, fork_request};
 pub use state::{Api, Parts};

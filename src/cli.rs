@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   arguments ──> Cli ──> a command's module ──> exit code
-//!                              └── session: open the node, work, close it
+//!                              └── target: a client of a server, or of a node in this process (session)
 //! ```
 //!
 //! | code | means |
@@ -19,11 +19,12 @@ mod check;
 mod cluster;
 mod completions;
 mod config;
-mod door;
+mod endpoint;
 mod failure;
 mod format;
 mod health;
 mod interrupt;
+mod launch;
 mod mcp;
 mod models;
 mod place;
@@ -31,7 +32,6 @@ mod plan;
 mod plans;
 mod remote;
 mod request;
-mod resuming;
 mod run;
 mod runs;
 mod schedules;
@@ -40,6 +40,7 @@ mod serve;
 mod session;
 mod store;
 mod supervised;
+mod target;
 mod threads;
 mod tools;
 mod top;

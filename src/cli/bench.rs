@@ -10,10 +10,9 @@ use crane_core::plan::parse_duration;
 use super::failure::{FAILED, Failure};
 use super::place::{ConfigFile, Data};
 use super::remote::{ServerOptions, attend};
-use super::session;
+use super::session::{self, Access};
 use super::threads::{block_on, block_on_one_thread};
 use crate::bench::{self, Amount, Measured, Shape, Source, probe};
-use crate::node::Node;
 use crate::output::{self, Table};
 
 /// Longest time to measure.
@@ -127,8 +126,8 @@ async fn in_process(arguments: &Arguments) -> Result<Vec<Measured>, Failure> {
         (None, None) => return Err(Failure::failed("no directory to store the runs in")),
     };
     let data = Data::at(path.clone(), arguments.config.clone());
-    session::with_node(&data, async |node: &Node| {
-        let source = Source::Node(node.runtime().clone());
+    session::with_node(&data, Access::Create, &Default::default(), async |local| {
+        let source = Source::Node(local.node.runtime().clone());
         shapes(&source, "", Some(&path), arguments).await
     })
     .await

@@ -19,8 +19,9 @@ use serde_json::{Value, json};
 
 use super::failure::{FAILED, Failure};
 use super::format::Shape;
-use super::remote::{Found, Place, attend};
+use super::remote::attend;
 use super::session;
+use super::target::{Place, Target};
 use crate::config::PostgresConfig;
 use crate::output::{self, counted};
 
@@ -78,8 +79,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     let checked = match arguments.store {
         Some(url) => attend(tables(&arguments.place.database(url)?)).await?,
         None => match arguments.place.named()? {
-            Found::Server(remote) => attend(api(&remote.client)).await?,
-            Found::Data(data) => {
+            Target::Server(remote) => attend(api(&remote.client)).await?,
+            Target::Data(data, _) => {
                 let config = data.find()?;
                 match &config.store.postgres {
                     Some(database) => attend(tables(database)).await?,

@@ -94,18 +94,6 @@ impl From<crane_store::Error> for Failure {
     }
 }
 
-impl From<crane_actors::runtime::ReadError> for Failure {
-    fn from(error: crane_actors::runtime::ReadError) -> Self {
-        match error {
-            crane_actors::runtime::ReadError::Store(error) => error.into(),
-            crane_actors::runtime::ReadError::Damaged(detail) => Self::failed(detail),
-            elsewhere @ crane_actors::runtime::ReadError::NotOwner(_) => {
-                Self::failed(elsewhere.to_string())
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

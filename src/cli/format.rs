@@ -1,10 +1,8 @@
 //! The forms in which commands print their results.
 
 use clap::ValueEnum;
-use serde::Serialize;
-use serde_json::value::{RawValue, to_raw_value};
 
-use super::failure::Failure;
+use crate::output;
 
 /// How a list is printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -28,7 +26,16 @@ pub(super) enum Shape {
     Json,
 }
 
-/// Serializes a value to the JSON text that a server would send.
-pub(super) fn raw<T: Serialize>(value: &T) -> Result<Box<RawValue>, Failure> {
-    Ok(to_raw_value(value).map_err(std::io::Error::from)?)
+/// Prints these lines; nothing if there are none.
+pub(super) fn print_lines(lines: impl IntoIterator<Item = String>) -> std::io::Result<()> {
+    let lines = Vec::from_iter(lines);
+    match lines.is_empty() {
+        true => Ok(()),
+        false => output::print(&lines.join("\n")),
+    }
+}
+
+/// The host and port of an origin such as `https://example.com:8443`.
+pub(super) fn host_of(origin: &str) -> &str {
+    origin.split_once("://").map_or(origin, |(_, host)| host)
 }

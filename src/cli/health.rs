@@ -7,13 +7,13 @@
 //! In a container the program itself can ask, with the configuration of the node. It repeats no
 //! request, and needs no token.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use clap::Args;
 use crane_api_types::Condition;
 use crane_client::{Client, Options};
 
+use super::endpoint::reachable;
 use super::failure::Failure;
 use super::place::ConfigFile;
 use super::remote::{ServerOptions, attend};
@@ -92,31 +92,5 @@ pub(super) async fn trouble(client: &Client, timeout: Duration) -> Vec<String> {
 
 /// The node that this configuration starts, as its own machine reaches it.
 fn own_node(api: &ApiConfig) -> Result<Client, Failure> {
-    Ok(Client::new(Options::new(api.url(reached_at(api.listen))))?)
-}
-
-/// The address to connect to; a node that listens on all interfaces is reached on loopback.
-fn reached_at(listen: SocketAddr) -> SocketAddr {
-    let ip = match listen.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
-        ip => ip,
-    };
-    SocketAddr::new(ip, listen.port())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn connects_to_loopback_when_all_interfaces_are_open() {
-        for (listen, reached) in [
-            ("0.0.0.0:8080", "127.0.0.1:8080"),
-            ("[::]:8080", "[::1]:8080"),
-            ("10.0.0.7:80", "10.0.0.7:80"),
-        ] {
-            assert_eq!(reached_at(listen.parse().unwrap()).to_string(), reached);
-        }
-    }
+    Ok(Client::new(Options::new(api.url(reachable(api.listen))))?)
 }

@@ -7,17 +7,13 @@ use std::sync::Arc;
 use std::thread;
 
 use clap::Args;
-use crane_actors::Restore;
-use crane_client::{Client, Options};
+use crane_client::Client;
 use crane_mcp::server::{self, ApiCall, ApiReply, CraneApi};
 use futures_util::future::BoxFuture;
 
-use super::door::{Contact, Door};
 use super::failure::Failure;
-use super::remote::{self, Found, Place};
-use super::session;
-use super::supervised::WorkOptions;
-use crate::life::Life;
+use super::session::Access;
+use super::target::{Place, Target};
 use crate::output;
 
 #[derive(Debug, Args)]
@@ -32,32 +28,20 @@ pub(super) struct Arguments {
 
 /// Serves until standard input ends.
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
-    let data = match arguments.place.find()? {
-        Found::Server(server) => return remote::attend(serve(server.client)).await,
-        Found::Data(data) => data,
-    };
-    let config = data.find()?;
-    session::restoring(
-        &data,
-        &WorkOptions::default(),
-        Restore::All,
-        async |node, _| {
-            let door = Door::open(node, &config, Life::default());
-            let (Some(door), Some(contact)) = (door, Contact::find(&config.node.data)) else {
-                return Err(Failure::failed(
-                    "cannot listen on a loopback port; the log shows why",
-                ));
-            };
-            node.runtime()
-                .set_public_url(config.api.public_url.as_deref().unwrap_or(door.url()));
-            serve(Client::new(Options {
-                token: Some(contact.token),
-                ..Options::new(contact.address)
-            })?)
-            .await
-        },
-    )
-    .await
+    let target = arguments.place.find()?;
+    let served = target.open(Access::ResumeAll, async |connection| {
+        // Requests of the MCP client pass the limits of the HTTP API, and its links need a port.
+        if let Some(local) = connection.local {
+            local.listen();
+        }
+        match arguments.place.find()? {
+            Target::Server(server) => serve(server.client).await,
+            Target::Data(..) => Err(Failure::failed(
+                "cannot listen on a loopback port; the log shows why",
+            )),
+        }
+    });
+    served.await
 }
 
 async fn serve(client: Client) -> Result<u8, Failure> {

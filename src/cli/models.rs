@@ -4,17 +4,15 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use crane_api_types::{LanguageModel, ModelPrompt, ModelTrial};
+use crane_client::Client;
 use crane_core::money::Usd;
 
 use super::failure::{FAILED, Failure};
-use super::format::{Format, Shape};
-use super::place::quoted_word;
-use super::remote::{Found, Place, attend};
-use super::session;
-use super::tools::local::look_at;
-use super::tools::reset::ResetEffect;
+use super::format::{Format, Shape, print_lines};
+use super::session::Access;
+use super::target::Place;
+use super::tools::reset::{self, ResetEffect};
 use crate::model_view;
-use crate::node::Node;
 use crate::output::{self, Table};
 
 /// List and try language models
@@ -39,14 +37,14 @@ enum Command {
     /// Ask a model once, to check its URL, name and key
     Try {
         #[command(flatten)]
-        model: Target,
+        model: One,
 
         /// What to ask; by default a short greeting
         #[arg(long, value_name = "TEXT")]
         prompt: Option<String>,
     },
     /// Close a model's breaker and end its pause after a 429, so that calls go through again
-    Reset(Target),
+    Reset(One),
 }
 
 #[derive(Debug, Args)]
@@ -60,7 +58,7 @@ struct List {
 }
 
 #[derive(Debug, Args)]
-struct Target {
+struct One {
     /// The model, as in the configuration
     #[arg(value_name = "NAME")]
     name: String,
@@ -83,17 +81,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 }
 
 async fn list(arguments: List) -> Result<u8, Failure> {
-    let found = arguments.place.find()?;
-    let option = found.option();
-    let models = match found {
-        Found::Data(data) => {
-            look_at(&data, async |node: &Node| {
-                Ok(model_view::list(node.runtime()))
-            })
-            .await?
-        }
-        Found::Server(server) => attend(async { Ok(server.client.models().await?) }).await?,
-    };
+    let target = arguments.place.find()?;
+    let (models, option) = (
+        target.call(Access::Inspect, Client::models).await?,
+        target.option(),
+    );
     match arguments.output {
         Format::Json => output::print_json(&models)?,
         Format::Table if models.is_empty() => output::note(model_view::NO_MODELS),
@@ -103,19 +95,19 @@ async fn list(arguments: List) -> Result<u8, Failure> {
                 output::note(&hint);
             }
         }
-        Format::Ids => models
-            .iter()
-            .try_for_each(|model| output::print(&model.name))?,
+        Format::Ids => print_lines(models.into_iter().map(|model| model.name))?,
     }
     Ok(0)
 }
 
 /// The cause of a model's pause and how to end it, if it has one.
 pub(super) fn pause_hint(model: &LanguageModel, option: &str) -> Option<String> {
-    let (name, until) = (&model.name, output::seconds(model.paused_until?));
-    Some(format!(
-        "hint: model {name} is paused until {until} after a 429, and steps then continue spread over time; to end the pause: crane models reset {}{option}",
-        quoted_word(name)
+    let (subject, name) = (format!("model {}", model.name), model.name.as_str());
+    Some(reset::pause_hint(
+        &subject,
+        model.paused_until?,
+        ("models", name),
+        option,
     ))
 }
 
@@ -156,33 +148,24 @@ fn table(models: &[LanguageModel]) -> String {
     })
 }
 
-async fn try_model(target: Target, prompt: ModelPrompt) -> Result<u8, Failure> {
-    let name = &target.name;
-    let (trial, hint) = match target.place.find()? {
-        // A stored breaker must not hide that a changed configuration works.
-        Found::Data(data) => {
-            let ask = async |node: &Node| {
-                model_view::trial(node.runtime(), name, prompt)
-                    .await
-                    .map_err(Failure::failed)
-            };
-            (session::without_data(&data, ask).await?, None)
-        }
-        Found::Server(server) => {
-            attend(async {
-                let trial = server.client.try_model(name, &prompt).await?;
-                let models = match trial.success {
-                    true => Vec::new(),
-                    false => server.client.models().await.unwrap_or_default(),
-                };
-                let model = models.iter().find(|model| model.name == *name);
-                let hint = model.and_then(|model| pause_hint(model, &server.option));
-                Ok((trial, hint))
-            })
-            .await?
-        }
-    };
-    match (target.output, &trial.error) {
+async fn try_model(one: One, prompt: ModelPrompt) -> Result<u8, Failure> {
+    let (name, target) = (&one.name, one.place.find()?);
+    // A breaker in a data directory must not hide that a changed configuration works.
+    let tried = target.call(Access::Memory, async |client| {
+        let trial = client.try_model(name, &prompt).await?;
+        // The pause of a node in memory ends with this command.
+        let models = match trial.success || target.is_local() {
+            true => Vec::new(),
+            false => client.models().await.unwrap_or_default(),
+        };
+        let model = models.iter().find(|model| model.name == *name);
+        Ok((
+            trial,
+            model.and_then(|model| pause_hint(model, &target.option())),
+        ))
+    });
+    let (trial, hint) = tried.await?;
+    match (one.output, &trial.error) {
         (Shape::Json, _) => output::print_json(&trial)?,
         (Shape::Text, Some(error)) => {
             output::note(&format!("error: {error}"));
@@ -220,29 +203,14 @@ fn dollars(amount: f64) -> String {
     Usd::from_dollars(amount).unwrap_or_default().to_string()
 }
 
-async fn reset(target: Target) -> Result<u8, Failure> {
-    let name = &target.name;
-    let found = target.place.find()?;
-    let (before, model) = match &found {
-        Found::Data(data) => {
-            look_at(data, async |node: &Node| {
-                let before = model_view::list(node.runtime());
-                let model = model_view::reset(node.runtime(), name).map_err(Failure::failed)?;
-                Ok((before, model))
-            })
-            .await?
-        }
-        Found::Server(server) => {
-            attend(async {
-                let before = server.client.models().await?;
-                Ok((before, server.client.reset_model(name).await?))
-            })
-            .await?
-        }
-    };
-    match target.output {
+async fn reset(one: One) -> Result<u8, Failure> {
+    let (name, target) = (&one.name, one.place.find()?);
+    let reset =
+        async |client: &Client| Ok((client.models().await?, client.reset_model(name).await?));
+    let (before, model) = target.call(Access::Inspect, reset).await?;
+    match one.output {
         Shape::Json => output::print_json(&model)?,
-        Shape::Text => ResetEffect::on_model(name, &before).print(name, &found)?,
+        Shape::Text => ResetEffect::on_model(name, &before).print(name, &target)?,
     }
     Ok(0)
 }

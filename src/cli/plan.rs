@@ -13,8 +13,8 @@ use serde_json::json;
 
 use super::failure::{Failure, USAGE};
 use super::format::Shape;
-use super::remote::{Found, Place};
 use super::supervised::WorkOptions;
+use super::target::Place;
 use super::threads::block_on;
 use super::{plans, request};
 use crate::config::Config;
@@ -89,7 +89,7 @@ fn read(path: &Path, place: &Place, config: &Config) -> Result<Document, Failure
     if PlanResolver::new(&document.value).wanted().is_none() {
         return Ok(document);
     }
-    match block_on(plans::used(&document.value, place.clone()))? {
+    match block_on(plans::used(&document.value, &place.find()?))? {
         Ok(used) => {
             document.value = with_plans(document.value, used);
             Ok(document)
@@ -119,7 +119,12 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
             output::note(&format!("warning: {}", warning.line_of(&document.file)));
         }
     };
-    let has_server = || matches!(arguments.place.clone().find(), Ok(Found::Server(_)));
+    let has_server = || {
+        arguments
+            .place
+            .find()
+            .is_ok_and(|target| !target.is_local())
+    };
     match arguments.output {
         Shape::Text => {
             let checked = request::checked_plan(&document, &config, declared);

@@ -1,22 +1,22 @@
 //! `crane plans`: stores plans under a name, runs, lists, shows and deletes them.
-//!
-//! A data directory and a server return the same description of a plan; `show` turns it into text.
 
-mod local;
-mod remote;
 mod show;
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use crane_actors::submit::UsedPlans;
-use crane_core::plan;
-use serde_json::Value;
+use crane_api_types::ErrorType;
+use crane_client::{Client, Error};
+use crane_core::plan::{self, PlanResolver};
+use serde_json::{Map, Value};
 
 use super::failure::Failure;
-use super::format::{Format, Shape};
-use super::remote::{Found, Place};
+use super::format::{Format, Shape, print_lines};
+use super::request;
 use super::run::RunStored;
+use super::session::Access;
+use super::target::{Place, Target};
 use crate::output;
 
 /// Store plans under a name, run, list, show and delete them
@@ -96,23 +96,34 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
     }
 }
 
-/// The stored plans of a place that a plan uses.
-pub(super) async fn used(plan: &Value, place: Place) -> Result<UsedPlans, Failure> {
-    match place.find()? {
-        Found::Data(data) => local::used(plan, &data).await,
-        Found::Server(server) => remote::used(plan, &server.client).await,
+/// The stored plans that a plan uses; none where nothing is stored.
+pub(super) async fn used(plan: &Value, target: &Target) -> Result<UsedPlans, Failure> {
+    if target.is_empty()? {
+        return Ok(Ok(Map::new()));
     }
+    let resolved = target.call(Access::Read, async |client| {
+        let mut resolver = PlanResolver::new(plan);
+        while let Some(name) = resolver.wanted() {
+            let stored = match client.plan(name).await {
+                Err(error) if error.is(ErrorType::NotFound) => None,
+                stored => Some(stored?.plan),
+            };
+            resolver.add(stored.as_ref());
+        }
+        Ok(resolver.finish())
+    });
+    resolved.await
 }
 
 async fn put(arguments: Put) -> Result<u8, Failure> {
-    let (name, file) = (&arguments.name, &arguments.plan);
-    let found = arguments.place.find()?;
-    let has_server = matches!(found, Found::Server(_));
-    let stored = match found {
-        Found::Data(data) => local::put(name, file, &data).await,
-        Found::Server(server) => remote::put(name, file, &server.client).await,
-    };
-    let stored = stored.map_err(|failure| super::request::with_tool_hint(failure, has_server))?;
+    let (name, target) = (&arguments.name, arguments.place.find()?);
+    let with_hint = |failure| request::with_tool_hint(failure, !target.is_local());
+    let document = target.read_plan(&arguments.plan).map_err(with_hint)?;
+    let stored = target.open(Access::Create, async |connection| {
+        let put = connection.client.put_plan(name, &document.value).await;
+        put.map_err(|error| with_hint(request::refused(error, Some(&document))))
+    });
+    let stored = stored.await?;
     if let Some(schedule) = &stored.schedule {
         super::schedules::warn(schedule);
     }
@@ -130,28 +141,43 @@ async fn put(arguments: Put) -> Result<u8, Failure> {
 }
 
 async fn list(arguments: List) -> Result<u8, Failure> {
-    let plans = match arguments.place.find()? {
-        Found::Data(data) => local::list(&data).await?,
-        Found::Server(server) => remote::list(&server.client).await?,
-    };
+    let plans = arguments
+        .place
+        .find()?
+        .call(Access::Read, Client::plans)
+        .await?;
     match arguments.output {
         Format::Table | Format::Ids if plans.is_empty() => output::note("no plans found"),
         Format::Table => output::print(&show::list(&plans))?,
         Format::Json => output::print_json(&plans)?,
-        Format::Ids => {
-            let names: Vec<&str> = plans.iter().map(|plan| plan.name.as_str()).collect();
-            output::print(&names.join("\n"))?;
-        }
+        Format::Ids => print_lines(plans.into_iter().map(|plan| plan.name))?,
     }
     Ok(0)
 }
 
+impl One {
+    /// Sends a request about the plan. For an unknown one the failure has the words of the node, which name the nearest.
+    async fn call<T>(
+        &self,
+        request: impl AsyncFnOnce(&Client, &str) -> Result<T, Error>,
+    ) -> Result<T, Failure> {
+        let target = self.place.find()?;
+        let response = target.open(Access::Read, async |connection| {
+            request(&connection.client, &self.name)
+                .await
+                .map_err(|error| match error {
+                    Error::Refused(refusal) if refusal.error_type == ErrorType::NotFound => {
+                        Failure::failed(refusal.detail)
+                    }
+                    error => error.into(),
+                })
+        });
+        response.await
+    }
+}
+
 async fn show(arguments: One) -> Result<u8, Failure> {
-    let name = &arguments.name;
-    let stored = match arguments.place.find()? {
-        Found::Data(data) => local::show(name, &data).await?,
-        Found::Server(server) => remote::show(name, &server.client).await?,
-    };
+    let stored = arguments.call(Client::plan).await?;
     match arguments.output {
         Shape::Json => output::print_json(&stored)?,
         Shape::Text => output::print(&show::describe(&stored))?,
@@ -161,10 +187,7 @@ async fn show(arguments: One) -> Result<u8, Failure> {
 
 async fn delete(arguments: One) -> Result<u8, Failure> {
     let name = &arguments.name;
-    let deleted = match arguments.place.find()? {
-        Found::Data(data) => local::delete(name, &data).await?,
-        Found::Server(server) => remote::delete(name, &server.client).await?,
-    };
+    let deleted = arguments.call(Client::delete_plan).await?;
     match arguments.output {
         Shape::Json => output::print_json(&deleted)?,
         Shape::Text => output::print(&format!("deleted plan {name}"))?,

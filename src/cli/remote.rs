@@ -1,27 +1,17 @@
-//! Where a command's runs are: in a data directory of this machine, or at a server.
-//!
-//! ```text
-//!   --server ──> server        --data, --config ──> data directory
-//!        otherwise: CRANE_SERVER ──> server, else ./crane-data
-//!   data directory that another process has open ──> the node of that process
-//! ```
-//!
-//! Options take precedence over the environment, so that a command on a data directory works without
-//! unsetting a variable.
+//! A server as the target of a command: its options, its client, and its errors.
 
 use std::path::PathBuf;
 
 use clap::Args;
+use crane_api_types::ErrorType;
 use crane_client::{Client, Error, Options, StatusCode};
-use crane_core::RunId;
 use crane_core::plan::Finding;
 
-use super::door::Contact;
+use super::endpoint::Contact;
 use super::failure::Failure;
 use super::interrupt::Interrupt;
-use super::place::{ConfigFile, Data, quoted, quoted_word};
+use super::place::{Data, quoted, quoted_word};
 use super::request::errors;
-use crate::config::{Config, Hidden, PostgresConfig};
 use crate::output;
 
 /// Names the server when no option does.
@@ -46,136 +36,12 @@ pub(super) struct ServerOptions {
     ca_cert: Option<PathBuf>,
 }
 
-/// Where the runs are.
-#[derive(Clone, Debug, Args)]
-pub(super) struct Place {
-    #[command(flatten)]
-    server: ServerOptions,
-
-    #[command(flatten)]
-    data: Data,
-}
-
-/// Where the runs are, for commands whose `--data` is what they send.
-#[derive(Clone, Debug, Args)]
-pub(super) struct SenderPlace {
-    #[command(flatten)]
-    server: ServerOptions,
-
-    /// Directory that holds the runs, which is `--data` in other commands [default: ./crane-data]
-    #[arg(long = "data-dir", value_name = "DIR")]
-    directory: Option<PathBuf>,
-
-    #[command(flatten)]
-    config: ConfigFile,
-}
-
-impl SenderPlace {
-    /// As [`Place::find`].
-    pub(super) fn find(self) -> Result<Found, Failure> {
-        if self.server.server.is_some() && self.directory.is_some() {
-            return Err(Failure::usage("--server cannot be used with --data-dir"));
-        }
-        let place = Place {
-            server: self.server,
-            data: Data::named(self.directory, self.config),
-        };
-        place.find()
-    }
-}
-
-/// A place that was found.
-#[derive(Debug)]
-pub(super) enum Found {
-    /// On this machine; only this process executes anything there.
-    Data(Data),
-    /// At a server.
-    Server(Remote),
-}
-
-impl Found {
-    /// The options that another command needs to use the same data directory or server.
-    pub(super) fn option(&self) -> String {
-        match self {
-            Self::Data(data) => data.option(),
-            Self::Server(server) => server.option.clone(),
-        }
-    }
-}
-
 /// A server to talk to.
 #[derive(Debug)]
 pub(super) struct Remote {
     pub(super) client: Client,
     /// The options that another command needs to use the same server.
     pub(super) option: String,
-}
-
-impl Place {
-    /// The place, and for a server a client of it. A data directory that another process has open is reached
-    /// through the node of that process.
-    pub(super) fn find(self) -> Result<Found, Failure> {
-        let data = match self.named()? {
-            Found::Data(data) => data,
-            server @ Found::Server(_) => return Ok(server),
-        };
-        Ok(match Remote::at_work_on(&data)? {
-            Some(remote) => Found::Server(remote),
-            None => Found::Data(data),
-        })
-    }
-
-    /// A client for commands that need a running node. If nothing names one, it is at the address where
-    /// `crane serve` would listen.
-    pub(super) fn running_node(self) -> Result<Client, Failure> {
-        let options = self.server.clone();
-        let data = match self.find()? {
-            Found::Server(remote) => return Ok(remote.client),
-            Found::Data(data) => data,
-        };
-        let config = data.find()?;
-        if data.is_given() {
-            return Err(Failure::failed(format!(
-                "no node listens for {}; start `crane serve{}`, or name a node with --server URL",
-                config.node.data.display(),
-                data.option()
-            )));
-        }
-        Ok(options
-            .remote(&config.api.url(config.api.listen), false)?
-            .client)
-    }
-
-    /// The configuration for work in this process.
-    pub(super) fn config(&self) -> Result<Config, Failure> {
-        self.data.find()
-    }
-
-    /// The place that was named, also if a data directory is in use.
-    pub(super) fn named(self) -> Result<Found, Failure> {
-        match self.server.find(self.data.is_given())? {
-            Some(server) => Ok(Found::Server(server)),
-            None => Ok(Found::Data(self.data)),
-        }
-    }
-
-    /// The database at `url`, with the other settings of databases from the configuration.
-    pub(super) fn database(self, url: String) -> Result<PostgresConfig, Failure> {
-        let configured = self.data.find()?.store.postgres;
-        let url = Hidden::new(url);
-        Ok(match configured {
-            Some(configured) => PostgresConfig { url, ..configured },
-            None => PostgresConfig::at(url),
-        })
-    }
-
-    /// The data directory, for what only works there: `refusal` is the error when a server was named.
-    pub(super) fn only_data(self, refusal: &str) -> Result<Data, Failure> {
-        match self.named()? {
-            Found::Data(data) => Ok(data),
-            Found::Server(_) => Err(Failure::usage(refusal)),
-        }
-    }
 }
 
 impl Remote {
@@ -192,19 +58,14 @@ impl Remote {
         let option = data.option();
         Ok(Some(Self { client, option }))
     }
-
-    /// Prints that the run continues on the server, and how to follow or cancel it.
-    pub(super) fn note_continues(&self, id: RunId) {
-        let (target, option) = (self.client.server(), &self.option);
-        output::note(&format!(
-            "interrupted; run {id} continues on {target}\n\
-             to follow it: crane runs events {id} --follow{option}\n\
-             to cancel it: crane runs cancel {id}{option}"
-        ));
-    }
 }
 
 impl ServerOptions {
+    /// Whether a server was named on the command line.
+    pub(super) fn is_typed(&self) -> bool {
+        self.server.is_some()
+    }
+
     /// The server, if there is one; `data_is_given` is true when a data directory was typed.
     pub(super) fn find(self, data_is_given: bool) -> Result<Option<Remote>, Failure> {
         if self.server.is_some() && data_is_given {
@@ -226,7 +87,8 @@ impl ServerOptions {
         }
     }
 
-    fn remote(self, server: &str, was_typed: bool) -> Result<Remote, Failure> {
+    /// The server at this address, with the token and the certificates of the options.
+    pub(super) fn remote(self, server: &str, was_typed: bool) -> Result<Remote, Failure> {
         let token = match &self.token_file {
             Some(path) => {
                 let unreadable = |error| Failure::usage(format!("{}: {error}", path.display()));
@@ -285,6 +147,12 @@ pub(super) fn attend<T>(
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
+        let missing = error.detail::<String>("run_id");
+        if let Some(id) = missing.filter(|_| error.is(ErrorType::RunNotFound)) {
+            return Self::Failed(format!(
+                "run not found: {id}; `crane runs list` shows those there are"
+            ));
+        }
         match &error {
             Error::Address { .. } | Error::Token(_) | Error::Certificates(_) => {
                 Self::Usage(error.to_string())

@@ -4,17 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crane_actors::secrets::Secrets;
-use crane_actors::submit::SubmitError;
 use crane_actors::tool::Tool;
 use crane_actors::tools::ToolSet;
 use crane_client::Error;
 use crane_core::event::Labels;
 use crane_core::plan::{Finding, PlanResolver};
-use crane_core::{Limits, Plan, limits, number};
+use crane_core::{Limits, Plan, RunStatus, Timestamp, limits, number};
 use serde_json::{Map, Value};
 
 use super::failure::Failure;
-use super::session;
 use crate::config::Config;
 use crate::node;
 use crate::plan_file::{self, Document, Located};
@@ -37,18 +35,13 @@ const TOOL_HINT: &str = "hint: a tool of your own is known once a worker has dec
 /// `NAME=VALUE` of `--input`: the value is JSON if it parses, else text. A number that would print
 /// differently is text as well: `1.10` is a version, and `007` an agent.
 pub(super) fn named_value(text: &str) -> Result<(String, Value), String> {
-    let (name, text) = pair(text)?;
+    let (name, text) = label(text)?;
     let value = match number::read_exact(&text) {
         Ok(Value::Number(number)) if number.to_string() != text => Value::String(text),
         Ok(value) => value,
         Err(_) => Value::String(text),
     };
     Ok((name, value))
-}
-
-/// `NAME=VALUE` of `--label`.
-pub(super) fn label(text: &str) -> Result<(String, String), String> {
-    pair(text)
 }
 
 /// The value of `--key`, which must fit into the header `Idempotency-Key`.
@@ -62,7 +55,32 @@ pub(super) fn key(text: &str) -> Result<String, String> {
     }
 }
 
-fn pair(text: &str) -> Result<(String, String), String> {
+/// The value of an option such as `--since`.
+pub(super) fn time(text: &str) -> Result<Timestamp, &'static str> {
+    text.parse()
+        .map_err(|_| "write the time as 2026-01-31T08:00:00Z")
+}
+
+/// A value of `--status`.
+pub(super) fn status(text: &str) -> Result<RunStatus, String> {
+    one_of(&RunStatus::ALL, RunStatus::as_str, text)
+}
+
+/// The one of `all` that has this name.
+pub(super) fn one_of<T: Copy>(
+    all: &[T],
+    name: fn(T) -> &'static str,
+    text: &str,
+) -> Result<T, String> {
+    let found = all.iter().copied().find(|one| name(*one) == text);
+    found.ok_or_else(|| {
+        let names = Vec::from_iter(all.iter().copied().map(name));
+        format!("use one of {}", names.join(", "))
+    })
+}
+
+/// `NAME=VALUE` of `--label`.
+pub(super) fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some(("", _)) => Err("the name before '=' is missing".to_owned()),
         Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
@@ -70,24 +88,9 @@ fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Reads a plan file and checks it as a node with this configuration would. If it uses stored plans or
-/// declared tools, it is not checked: that takes a node which has the data directory open.
-pub(super) fn read_plan(path: &Path, config: &Config) -> Result<Document, Failure> {
-    let document = read_document(path, &config.limits)?;
-    if !needs_node(&document, config) {
-        checked_plan(&document, config, Vec::new())?;
-    }
-    Ok(document)
-}
-
-/// Whether a plan uses other plans or tools that are not built in, and the data directory or an MCP server may have them.
-pub(super) fn needs_node(document: &Document, config: &Config) -> bool {
-    let may_have_some = !config.mcp.is_empty()
-        || config.store.postgres.is_some()
-        || !session::is_unused(&config.node.data);
-    may_have_some
-        && (PlanResolver::new(&document.value).wanted().is_some()
-            || uses_other_tools(document, config))
+/// Whether a plan uses stored plans or tools that are not built in, so that only a node can check it.
+pub(super) fn needs_more(document: &Document, config: &Config) -> bool {
+    PlanResolver::new(&document.value).wanted().is_some() || uses_other_tools(document, config)
 }
 
 /// Whether a plan names a tool that is not built in.
@@ -228,39 +231,14 @@ pub(super) fn labels(pairs: &[(String, String)]) -> Result<Labels, Failure> {
     Ok(labels)
 }
 
-/// The failure of the command when its run message, with the plan of this file, was refused.
-pub(super) fn refused(error: SubmitError, plan: Option<&Document>) -> Failure {
-    match error {
-        SubmitError::Invalid(findings) => invalid(&findings, plan),
-        SubmitError::Store(error) => error.into(),
-        other @ (SubmitError::KeyReused(_)
-        | SubmitError::NoSource(_)
-        | SubmitError::Exists(_)
-        | SubmitError::Occupied(_)
-        | SubmitError::UnknownOutcomes { .. }
-        | SubmitError::TooMany { .. }
-        | SubmitError::Stopping
-        | SubmitError::NotOwner(_)
-        | SubmitError::Lost) => Failure::failed(other.to_string()),
-    }
-}
-
-/// The failure of the command when a request, with the plan of this file, is not valid.
-pub(super) fn invalid(findings: &[Finding], plan: Option<&Document>) -> Failure {
-    let lines = findings.iter().map(|finding| match plan {
-        Some(document) => line(finding, document),
-        None => finding.to_string(),
-    });
-    Failure::Usage(errors(lines))
-}
-
-/// The failure of the command when a server refused a request with the plan of this file.
-pub(super) fn refused_by_server(error: Error, document: &Document) -> Failure {
-    match error {
-        Error::Refused(refusal) if !refusal.findings.is_empty() => {
-            invalid(&refusal.findings, Some(document))
+/// The failure of the command when a request, with the plan of this file, was refused.
+pub(super) fn refused(error: Error, plan: Option<&Document>) -> Failure {
+    match (error, plan) {
+        (Error::Refused(refusal), Some(document)) if !refusal.findings.is_empty() => {
+            let lines = refusal.findings.iter().map(|found| line(found, document));
+            Failure::Usage(errors(lines))
         }
-        error => error.into(),
+        (error, _) => error.into(),
     }
 }
 

@@ -1,21 +1,15 @@
 //! `crane schedules`: lists, shows, pauses, resumes and runs the schedules of stored plans.
 
 use clap::{Args, Subcommand};
-use crane_actors::submit::Request;
 use crane_api_types::{PlanRun, Schedule};
 use crane_client::Client;
-use crane_core::{RunStatus, Seq};
 
 use super::failure::Failure;
-use super::format::{Format, Shape};
-use super::place::Data;
-use super::remote::{Found, Place, attend};
-use super::screen::Screen;
-use super::supervised::WorkOptions;
-use super::{door, request, session, watch};
-use crate::config::LOCAL_NAME;
-use crate::live::{Live, harmless};
-use crate::node::Node;
+use super::format::{Format, Shape, print_lines};
+use super::launch::{Launch, Started};
+use super::session::Access;
+use super::target::Place;
+use crate::live::harmless;
 use crate::output::{self, Table};
 use crate::plan_view;
 
@@ -85,42 +79,42 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 }
 
 async fn list(arguments: List) -> Result<u8, Failure> {
-    let here = async |node: &Node| {
-        let states = node
-            .runtime()
-            .schedules(None, usize::MAX)
-            .await?
-            .into_iter();
-        states
-            .map(|state| Ok(plan_view::schedule(state, node.runtime())?))
-            .collect()
-    };
-    let schedules: Vec<Schedule> = match arguments.place.find()? {
-        Found::Data(data) => session::with_existing(&data, here).await?,
-        Found::Server(server) => attend(async { Ok(server.client.schedules().await?) }).await?,
-    };
+    let schedules = arguments
+        .place
+        .find()?
+        .call(Access::Read, Client::schedules)
+        .await?;
     match arguments.output {
         Format::Table | Format::Ids if schedules.is_empty() => output::note("no schedules found"),
         Format::Table => output::print(&table(&schedules))?,
         Format::Json => output::print_json(&schedules)?,
-        Format::Ids => {
-            output::print(&Vec::from_iter(schedules.into_iter().map(|one| one.name)).join("\n"))?
-        }
+        Format::Ids => print_lines(schedules.into_iter().map(|one| one.name))?,
     }
     Ok(0)
 }
 
 /// Prints a schedule, after setting whether it is `paused`.
 async fn show(one: One, paused: Option<bool>) -> Result<u8, Failure> {
-    let name = &one.name;
-    let (schedule, last) = match one.place.find()? {
-        Found::Data(data) => {
-            session::with_existing(&data, async |node| read_here(node, name, paused).await).await?
-        }
-        Found::Server(server) => {
-            attend(Box::pin(read_remote(&server.client, name, paused))).await?
-        }
-    };
+    let (name, target) = (&one.name, one.place.find()?);
+    let read = target.open(Access::Read, async |connection| {
+        let client = &connection.client;
+        let schedule = match paused {
+            Some(paused) => Some(client.pause_schedule(name, paused).await?),
+            None => client.plan(name).await?.schedule,
+        };
+        let schedule = schedule.ok_or_else(|| Failure::failed(plan_view::lacks_schedule(name)))?;
+        // The schedule is shown even if its last run cannot be read.
+        let last = match schedule.last_run_id {
+            Some(id) => client.summary(id).await.ok(),
+            None => None,
+        };
+        Ok((schedule, last))
+    });
+    let (schedule, last) = read.await?;
+    let last = last.map(|run| match run.error {
+        Some(error) => format!("{}: {}", run.status.as_str(), harmless(&error)),
+        None => run.status.as_str().to_owned(),
+    });
     warn(&schedule);
     match one.output {
         Shape::Json => output::print_json(&schedule)?,
@@ -140,95 +134,21 @@ pub(super) fn warn(schedule: &Schedule) {
     }
 }
 
-/// A schedule, and the outcome of its last run unless that cannot be read.
-type WithOutcome = (Schedule, Option<String>);
-
-async fn read_here(node: &Node, name: &str, paused: Option<bool>) -> Result<WithOutcome, Failure> {
-    let runtime = node.runtime();
-    if let Some(paused) = paused {
-        runtime.pause_schedule(name, paused).await?;
-    }
-    let Some(stored) = runtime.stored_plan(name).await? else {
-        return Err(Failure::failed(runtime.unknown_plan(name).await?));
-    };
-    let schedule = plan_view::summary(stored.head, runtime).await?.schedule;
-    let schedule = schedule.ok_or_else(|| Failure::failed(plan_view::lacks_schedule(name)))?;
-    let last = match schedule.last_run_id {
-        Some(id) => runtime.load(id).await.ok().flatten(),
-        None => None,
-    };
-    Ok((
-        schedule,
-        last.map(|run| outcome(run.status(), run.error.as_deref())),
-    ))
-}
-
-async fn read_remote(
-    client: &Client,
-    name: &str,
-    paused: Option<bool>,
-) -> Result<WithOutcome, Failure> {
-    let schedule = match paused {
-        Some(paused) => Some(client.pause_schedule(name, paused).await?),
-        None => client.plan(name).await?.schedule,
-    };
-    let schedule = schedule.ok_or_else(|| Failure::failed(plan_view::lacks_schedule(name)))?;
-    let last = match schedule.last_run_id {
-        Some(id) => client.run(id).await.ok(),
-        None => None,
-    };
-    Ok((
-        schedule,
-        last.map(|run| outcome(run.status, run.error.as_deref())),
-    ))
-}
-
-fn outcome(status: RunStatus, error: Option<&str>) -> String {
-    match error {
-        Some(error) => format!("{}: {}", status.as_str(), harmless(error)),
-        None => status.as_str().to_owned(),
-    }
-}
-
 async fn run_now(one: One) -> Result<u8, Failure> {
-    let server = match one.place.find()? {
-        Found::Data(data) => return Box::pin(run_here(&one.name, &data, one.output)).await,
-        Found::Server(server) => server,
+    let (target, request) = (one.place.find()?, PlanRun::default());
+    let launch = Launch {
+        shape: one.output,
+        detach: !target.is_local(),
+        is_verbose: false,
     };
-    let run = attend(async {
-        Ok(server
-            .client
-            .run_plan(&one.name, &PlanRun::default())
-            .await?)
-    })
-    .await?;
-    match one.output {
-        Shape::Json => output::print_json(&run)?,
-        Shape::Text => output::print(&run.run_id.to_string())?,
-    }
-    Ok(0)
-}
-
-async fn run_here(name: &str, data: &Data, shape: Shape) -> Result<u8, Failure> {
-    let run = session::with_workers(data, &WorkOptions::default(), async |node, workers| {
-        let runtime = node.runtime();
-        let mut request = Request {
-            stored_plan: Some(runtime.named_plan(name).await?),
-            by: door::user(),
-            ..Request::default()
-        };
-        runtime.trigger(name, &mut request).await?;
-        workers.wait_for_tools(node, &request).await;
-        let submitted = runtime.submit(request, false).await;
-        let id = submitted
-            .map_err(|error| request::refused(error, None))?
-            .run
-            .id;
-        let screen = Screen::new(Live::of_one());
-        Box::pin(screen.attend(node, data, watch::to_the_end(node, id, Seq(0), &screen))).await
-    })
-    .await?;
-    watch::report(&run, LOCAL_NAME, shape, &data.option())
+    let launched = launch.run(&target, Access::Start, async |connection| {
+        let start = async || connection.client.run_plan(&one.name, &request).await;
+        Ok(Started::new(
+            connection.with_late_tools(start).await?,
+            false,
+        ))
+    });
+    launched.await
 }
 
 fn table(schedules: &[Schedule]) -> String {

@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!   watch ──> event ──┬─> live view
-//!                     └─> open questions ──┬─> on a terminal: asked one after the other ──> the node or server
+//!                     └─> open questions ──┬─> on a terminal: asked one after the other ──> the node
 //!                                          └─> otherwise: printed with the command that answers them
 //! ```
 //!
 //! As soon as a run of this process waits for somebody or may need a worker, other commands can reach it, see
-//! [`Door`].
+//! [`LocalNode::listen`].
 
 mod answer;
 mod children;
@@ -22,15 +22,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crane_core::delta::StepDelta;
 use crane_core::{Record, Run, RunId};
 
-use super::door::Door;
 use super::failure::Failure;
-use super::place::Data;
-use super::remote::Remote;
-use crate::config::Config;
-use crate::life::Life;
+use super::session::LocalNode;
+use super::target::Connection;
 use crate::live::Live;
-use crate::node::Node;
-use dialog::{Dialog, Recipient};
+use dialog::Dialog;
 use questions::Questions;
 use terminal::Terminal;
 
@@ -79,80 +75,43 @@ impl Screen {
         self.live().text(run, delta);
     }
 
-    /// Does `work`, which follows runs of `node` on this screen. Meanwhile their questions are asked on the
-    /// terminal, if there is one.
+    /// Does `work`, which follows runs on this screen. Meanwhile their questions are asked on the terminal, if there
+    /// is one.
     pub(super) async fn attend<T>(
         &self,
-        node: &Node,
-        data: &Data,
+        connection: &Connection<'_>,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let config = data.find()?;
         let terminal = Terminal::of_this_process();
-        let mut desk = Desk {
-            screen: self,
-            node,
-            config,
-            dialog: Dialog::new(self, Recipient::Node(node), data.option(), terminal),
-            door: None,
-        };
-        if !node.runtime().desk().records().is_empty() {
-            desk.open_door();
+        let outcome = self.with_dialog(connection, terminal, work).await?;
+        if let Some(local) = connection.local {
+            local.stop_listening().await;
         }
-        let (url, option) = (
-            desk.door.as_ref().map(|door| door.url().to_owned()),
-            data.option(),
-        );
-        let outcome = {
-            let asking = Box::pin(desk.ask_all());
-            tokio::select! {
-                biased;
-                outcome = work => outcome,
-                never = Box::pin(self.follow_children(async |id| self.follow_here(node, id).await)) => match never {},
-                never = asking => match never {},
-                never = unserved::report(node, url, &option) => match never {},
-            }
-        };
-        // The last answer may have ended the work at once.
-        self.live().hold(false);
-        if let Some(door) = desk.door.filter(|_| outcome.is_ok()) {
-            door.close(node).await;
-        }
-        outcome
+        Ok(outcome)
     }
 
-    /// The same for runs of a server.
-    pub(super) async fn attend_server<T>(
+    /// As [`Self::attend`], for a user who only watches: it prints how to answer, and never asks.
+    pub(super) async fn watch<T>(
         &self,
-        server: &Remote,
+        connection: &Connection<'_>,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        self.at_server(server, Terminal::of_this_process(), work)
-            .await
+        self.with_dialog(connection, None, work).await
     }
 
-    /// As [`Self::attend_server`], for a user who only watches: it prints how to answer, and never asks.
-    pub(super) async fn watch_server<T>(
+    async fn with_dialog<T>(
         &self,
-        server: &Remote,
-        work: impl Future<Output = Result<T, Failure>>,
-    ) -> Result<T, Failure> {
-        self.at_server(server, None, work).await
-    }
-
-    async fn at_server<T>(
-        &self,
-        server: &Remote,
+        connection: &Connection<'_>,
         terminal: Option<Terminal>,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let recipient = Recipient::Server(&server.client);
-        let dialog = Dialog::new(self, recipient, server.option.clone(), terminal);
+        let dialog = Dialog::new(self, connection, terminal);
         let outcome = tokio::select! {
             biased;
             outcome = work => outcome,
+            never = Box::pin(self.follow_children(&connection.client)) => match never {},
             never = Box::pin(dialog.ask_all()) => match never {},
-            never = Box::pin(self.follow_children(async |id| self.follow_on_server(&server.client, id).await)) => match never {},
+            never = Box::pin(listen_when_needed(connection)) => match never {},
         };
         // The last answer may have ended the work at once.
         self.live().hold(false);
@@ -160,42 +119,16 @@ impl Screen {
     }
 }
 
-/// Asks the questions of runs of this process, and lets other commands reach them.
-struct Desk<'a> {
-    screen: &'a Screen,
-    node: &'a Node,
-    config: Config,
-    dialog: Dialog<'a>,
-    door: Option<Door>,
-}
-
-impl Desk<'_> {
-    async fn ask_all(&mut self) -> Infallible {
-        loop {
-            let question = tokio::select! {
-                question = self.screen.questions.next() => question,
-                // A step is about to send somebody the link that answers the run.
-                () = self.node.runtime().public_url_wanted() => {
-                    self.open_door();
-                    continue;
-                }
-            };
-            self.open_door();
-            self.dialog.ask(&question).await;
+/// Lets a node of this process listen: at once if workers have declared tools, and otherwise when a step is about to
+/// send somebody the link that answers its run.
+async fn listen_when_needed(connection: &Connection<'_>) -> Infallible {
+    if let Some(local @ LocalNode { node, .. }) = connection.local {
+        if node.runtime().desk().records().is_empty() {
+            node.runtime().public_url_wanted().await;
+            local.listen();
+        } else if let Some(url) = local.listen() {
+            unserved::report(connection, &url, local.path()).await;
         }
     }
-
-    /// Listens from now on, for other commands and for those who open a link.
-    fn open_door(&mut self) {
-        if self.door.is_some() {
-            return;
-        }
-        self.door = Door::open(self.node, &self.config, Life::default());
-        if let Some(door) = &self.door {
-            let url = self.config.api.public_url.as_deref();
-            self.node
-                .runtime()
-                .set_public_url(url.unwrap_or(door.url()));
-        }
-    }
+    std::future::pending().await
 }

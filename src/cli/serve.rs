@@ -26,12 +26,11 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::config::warn;
-use super::door::Door;
+use super::endpoint::{self, LocalEndpoint};
 use super::failure::Failure;
 use super::interrupt::Interrupt;
 use super::place::Service;
 use super::supervised::{SupervisedWorkers, WorkOptions};
-use crate::api::{self, Api, Parts};
 use crate::config::{Config, Loaded, Purpose};
 use crate::life::{Life, Phase};
 use crate::node::{Node, OpenError};
@@ -105,20 +104,14 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
         .listen()
         .map_err(|error| cannot_listen(address, &error))?;
     let mut access = config.api.clone();
-    let _door = Door::of_server(&node, config, address, &mut access.tokens, life.clone());
+    let _endpoint =
+        LocalEndpoint::of_server(&node, config, address, &mut access.tokens, life.clone());
     greet(&loaded, &node, address)?;
     let (url, version) = (config.api.url(address), env!("CARGO_PKG_VERSION"));
     let unfinished = node.runtime().unfinished_at_start();
     tracing::info!(%url, version, unfinished, "serving");
     record_start(&node, &config.node.name);
-    let api = Api::new(Parts {
-        node: node.clone(),
-        name: config.node.name.clone(),
-        limits: config.limits.clone(),
-        config: access.clone(),
-        life: life.clone(),
-    });
-    let router = workers.hold_plans(api::router(api));
+    let router = workers.hold_plans(endpoint::routes(&node, config, &access, &life));
     let server = Server::new(router, &access, tls.clone(), life.clone());
     let mut serving = JoinSet::new();
     serving.spawn(server.run(listener));

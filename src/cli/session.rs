@@ -8,18 +8,26 @@
 //!                                                                                   has finished
 //! ```
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
-use std::pin::{Pin, pin};
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crane_actors::Restore;
+use crane_client::Client;
+use crane_core::{RunId, RunStatus, limits};
 use crane_store::embedded;
+use futures_util::future::LocalBoxFuture;
 
+use super::endpoint::{self, LocalEndpoint};
 use super::failure::Failure;
 use super::interrupt::Interrupt;
 use super::place::{Data, NO_NODE};
 use super::supervised::{SupervisedWorkers, WorkOptions};
+use crate::api::InProcess;
 use crate::config::{Config, DEFAULT_DATA};
+use crate::life::Life;
 use crate::node::Node;
 use crate::output;
 
@@ -27,137 +35,184 @@ use crate::output;
 /// and an at-most-once step cannot.
 const GRACE: Duration = Duration::from_secs(3);
 
-/// Works with a node on `data`, which is created if it is missing.
+/// How a command opens a data directory. Only [`Access::ResumeAll`] resumes a run on its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Access {
+    /// The directory must exist. No tool is called, so no MCP server starts.
+    Read,
+    /// The same, and no step starts: what is sent to a run is saved until a process executes the run.
+    Save,
+    /// The directory must exist, and workers start.
+    Execute,
+    /// The directory is created if it is missing.
+    Create,
+    /// The same, and workers start.
+    Start,
+    /// As [`Access::Start`], and all unfinished runs resume.
+    ResumeAll,
+    /// As [`Access::Create`] if something is stored, and otherwise as [`Access::Memory`].
+    Inspect,
+    /// The node has the configuration and stores nothing.
+    Memory,
+    /// The same with workers in place of MCP servers, to learn their tools.
+    Declare,
+}
+
+/// The node of this process, for what only the command that has opened it can do.
+pub(super) struct LocalNode {
+    pub(super) node: Node,
+    config: Config,
+    workers: SupervisedWorkers,
+    endpoint: RefCell<Option<LocalEndpoint>>,
+}
+
+impl LocalNode {
+    /// Opens the node and starts its workers.
+    async fn open(
+        data: &Data,
+        access: Access,
+        options: &WorkOptions,
+    ) -> Result<(Self, Interrupt), Failure> {
+        use Access::{Declare, Execute, Inspect, Memory, Read, ResumeAll, Save, Start};
+        let mut config = data.find()?;
+        if matches!(access, Read | Save | Declare) {
+            config.mcp.clear();
+        }
+        if access == Save {
+            // A run needs one of these slots for its steps, and none to save something.
+            config.limits.active_runs = 0;
+        }
+        let is_in_memory =
+            matches!(access, Memory | Declare) || (access == Inspect && !has_state(&config));
+        match access {
+            _ if is_in_memory || config.store.postgres.is_some() => {}
+            Read | Save | Execute => require(&config.node.data)?,
+            _ => refuse_parent(&config.node.data)?,
+        }
+        let mut interrupt = Interrupt::listen()?;
+        let opening = Box::pin(async {
+            match access {
+                _ if is_in_memory => Node::in_memory(&config).await,
+                ResumeAll => Node::open(&config, Restore::All).await,
+                _ => Node::open(&config, Restore::None).await,
+            }
+        });
+        let node = tokio::select! {
+            node = opening => node?,
+            () = interrupt.next() => {
+                output::note("interrupted before anything started");
+                return Err(Failure::Interrupted);
+            }
+        };
+        let workers = match access {
+            Execute | Start | ResumeAll | Declare => {
+                SupervisedWorkers::start(&node, &config, options)
+            }
+            _ => Ok(SupervisedWorkers::default()),
+        };
+        if workers.is_err() {
+            node.close(GRACE).await?;
+        }
+        let (workers, endpoint) = (workers?, RefCell::default());
+        Ok((
+            Self {
+                node,
+                config,
+                workers,
+                endpoint,
+            },
+            interrupt,
+        ))
+    }
+
+    /// A client that calls its routes, as the user of this process.
+    pub(super) fn client(&self) -> Result<Client, Failure> {
+        let routes = InProcess::new(&self.node, &self.config, endpoint::owner());
+        Ok(Client::in_process(Arc::new(routes))?)
+    }
+
+    /// Its name.
+    pub(super) fn name(&self) -> &str {
+        &self.config.node.name
+    }
+
+    /// Its data directory.
+    pub(super) fn path(&self) -> &Path {
+        &self.config.node.data
+    }
+
+    /// Whether it has started any workers.
+    pub(super) fn has_workers(&self) -> bool {
+        !self.workers.is_empty()
+    }
+
+    /// The number of runs that were unfinished when it was opened.
+    pub(super) fn unfinished(&self) -> usize {
+        self.node.runtime().unfinished_at_start()
+    }
+
+    /// Executes an unfinished run from now on.
+    pub(super) fn resume(&self, id: RunId) {
+        self.node.runtime().resume(id);
+    }
+
+    /// Waits until a run has ended or waits for something, so that closing the node cuts off none of its steps.
+    pub(super) async fn until_idle(&self, id: RunId) {
+        // The API would show a run as waiting even while its call is only queued for a worker.
+        while let Ok(Some(run)) = self.node.runtime().summary(id).await
+            && run.status == RunStatus::Running
+        {
+            tokio::time::sleep(limits::LAZY_DELAY).await;
+        }
+    }
+
+    /// Listens from now on for other commands, for workers and for those who open a link. Returns its URL.
+    pub(super) fn listen(&self) -> Option<String> {
+        let mut endpoint = self.endpoint.borrow_mut();
+        if endpoint.is_none() {
+            let opened = LocalEndpoint::open(&self.node, &self.config, Life::default())?;
+            let url = self.config.api.public_url.as_deref();
+            self.node
+                .runtime()
+                .set_public_url(url.unwrap_or(opened.url()));
+            *endpoint = Some(opened);
+        }
+        Some(endpoint.as_ref()?.url().to_owned())
+    }
+
+    /// Waits for the runs that other commands have started here, and stops listening.
+    pub(super) async fn stop_listening(&self) {
+        if let Some(endpoint) = self.endpoint.take() {
+            endpoint.close(&self.node).await;
+        }
+    }
+}
+
+/// Works with a node on `data`. The work begins when the workers, if `access` has any, have declared their tools.
 pub(super) async fn with_node<T>(
     data: &Data,
-    work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    with_config(&data.find()?, work).await
-}
-
-/// Works with a node on `data`, which must exist, that starts no step: what is sent to a run is saved, and the
-/// run continues when a process executes it.
-pub(super) async fn to_save<T>(
-    data: &Data,
-    work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let mut config = data.find()?;
-    if config.store.postgres.is_none() {
-        require(&config.node.data)?;
-    }
-    // A run needs one of these places for its steps, and none to save something.
-    config.limits.active_runs = 0;
-    config.mcp.clear();
-    with_config(&config, work).await
-}
-
-/// As [`with_node`], with the workers of the configuration and of `options`. The work begins when they have
-/// declared their tools.
-pub(super) async fn with_workers<T>(
-    data: &Data,
+    access: Access,
     options: &WorkOptions,
-    work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
+    work: impl AsyncFnOnce(&LocalNode) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    restoring(data, options, Restore::None, work).await
+    let (local, mut interrupt) = Box::pin(LocalNode::open(data, access, options)).await?;
+    let mut outcome = None;
+    let work = Box::pin(async {
+        local.workers.declared().await?;
+        outcome = Some(work(&local).await?);
+        Ok(())
+    });
+    Box::pin(attend(&local, &mut interrupt, work)).await?;
+    outcome.ok_or(Failure::Interrupted)
 }
 
-/// As [`with_workers`]; `restore` selects the unfinished runs that are resumed.
-pub(super) async fn restoring<T>(
-    data: &Data,
-    options: &WorkOptions,
-    restore: Restore,
-    work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let config = data.find()?;
-    let (node, interrupt) = open(&config, restore).await?;
-    Box::pin(supervise(node, interrupt, &config, options, work)).await
-}
-
-/// As [`with_workers`], with a node that stores nothing.
-pub(super) async fn with_workers_in_memory<T>(
-    config: &Config,
-    options: &WorkOptions,
-    work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let node = Node::in_memory(config).await?;
-    supervise(node, Interrupt::listen()?, config, options, work).await
-}
-
-async fn supervise<T>(
-    node: Node,
-    mut interrupt: Interrupt,
-    config: &Config,
-    options: &WorkOptions,
-    work: impl AsyncFnOnce(&Node, &SupervisedWorkers) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let workers = match SupervisedWorkers::start(&node, config, options) {
-        Ok(workers) => workers,
-        Err(failure) => {
-            node.close(GRACE).await?;
-            return Err(failure);
-        }
-    };
-    let work = async |node: &Node| {
-        workers.declared().await?;
-        Box::pin(work(node, &workers)).await
-    };
-    attend(&node, &workers, &mut interrupt, work).await
-}
-
-async fn with_config<T>(
-    config: &Config,
-    work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let (node, mut interrupt) = open(config, Restore::None).await?;
-    attend(&node, &SupervisedWorkers::default(), &mut interrupt, work).await
-}
-
-async fn open(config: &Config, restore: Restore) -> Result<(Node, Interrupt), Failure> {
-    if config.store.postgres.is_none() {
-        refuse_parent(&config.node.data)?;
-    }
-    let mut interrupt = Interrupt::listen()?;
-    let opening = Node::open(config, restore);
-    let node = tokio::select! {
-        node = opening => node?,
-        () = interrupt.next() => {
-            output::note("interrupted before anything started");
-            return Err(Failure::Interrupted);
-        }
-    };
-    Ok((node, interrupt))
-}
-
-/// Works with a node on `data`, which must exist: a command that only reads must not create it.
-pub(super) async fn with_existing<T>(
-    data: &Data,
-    work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    require_existing(data)?;
-    let mut config = data.find()?;
-    // These commands call no tools.
-    config.mcp.clear();
-    with_config(&config, work).await
-}
-
-/// As [`require`], unless the runs are in a database.
-pub(super) fn require_existing(data: &Data) -> Result<(), Failure> {
-    let config = data.find()?;
+/// Whether there may be stored runs, plans or states of tools.
+pub(super) fn has_state(config: &Config) -> bool {
+    let path = &config.node.data;
     match config.store.postgres {
-        Some(_) => Ok(()),
-        None => require(&config.node.data),
+        Some(_) => path.exists(),
+        None => !is_unused(path),
     }
-}
-
-/// Works with a node that is configured as for `data` and stores nothing.
-pub(super) async fn without_data<T>(
-    data: &Data,
-    work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let config = data.find()?;
-    let node = Node::in_memory(&config).await?;
-    let mut interrupt = Interrupt::listen()?;
-    attend(&node, &SupervisedWorkers::default(), &mut interrupt, work).await
 }
 
 /// Refuses a data directory that does not exist or is another directory, and names the option for the
@@ -180,7 +235,7 @@ pub(super) fn require(data: &Path) -> Result<(), Failure> {
 }
 
 /// Whether `data` is missing, or a directory without runs. One that cannot be read may have some.
-pub(super) fn is_unused(data: &Path) -> bool {
+fn is_unused(data: &Path) -> bool {
     let is_other = || !embedded::is_store(data) && inner_store(data).is_none();
     !data.exists() || (is_other() && data.read_dir().is_ok())
 }
@@ -203,13 +258,15 @@ fn inner_store(data: &Path) -> Option<PathBuf> {
     embedded::is_store(&inner).then_some(inner)
 }
 
-async fn attend<T>(
-    node: &Node,
-    workers: &SupervisedWorkers,
+/// The work of a command. Its type is erased, so that the code below is not compiled once for each command.
+type Work<'a> = LocalBoxFuture<'a, Result<(), Failure>>;
+
+async fn attend(
+    local: &LocalNode,
     interrupt: &mut Interrupt,
-    work: impl AsyncFnOnce(&Node) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let mut work = pin!(work(node));
+    mut work: Work<'_>,
+) -> Result<(), Failure> {
+    let LocalNode { node, workers, .. } = local;
     let outcome = tokio::select! {
         biased;
         reason = node.runtime().failed() => return Err(Failure::Broken(reason.to_string())),
@@ -234,11 +291,7 @@ async fn attend<T>(
 }
 
 /// Closes the node while the work continues: it may still finish.
-async fn stop<T>(
-    node: &Node,
-    interrupt: &mut Interrupt,
-    mut work: Pin<&mut impl Future<Output = Result<T, Failure>>>,
-) -> Result<T, Failure> {
+async fn stop(node: &Node, interrupt: &mut Interrupt, mut work: Work<'_>) -> Result<(), Failure> {
     let mut closing = pin!(node.close(GRACE));
     // The node starts no more steps once its closing has been polled.
     let mut closed = tokio::select! {

@@ -20,17 +20,15 @@ use axum::extract::Request;
 use axum::http::header::AUTHORIZATION;
 use axum::middleware::map_request;
 use clap::Args;
-use crane_actors::submit;
 use crane_api_types::Role;
 use crane_core::limits;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
+use super::endpoint;
 use super::failure::Failure;
 use super::place::quoted;
-use super::{door, request};
-use crate::api::{self, Api, Parts};
 use crate::config::{Config, WorkerConfig};
 use crate::life::Life;
 use crate::node::Node;
@@ -49,18 +47,6 @@ pub(super) struct WorkOptions {
 }
 
 impl WorkOptions {
-    /// Fails if there are workers, since the run is at this server.
-    pub(super) fn refuse_for(&self, client: &crane_client::Client) -> Result<(), Failure> {
-        match self.commands.is_empty() {
-            true => Ok(()),
-            false => Err(Failure::usage(format!(
-                "--work needs a node in this process, but the run would go to {}; use `crane serve --work` \
-                 there, or another directory with --data DIR",
-                client.server()
-            ))),
-        }
-    }
-
     /// The options that another command needs to start the same workers.
     pub(super) fn option(&self) -> String {
         let option = |worker: &WorkerConfig| {
@@ -96,7 +82,7 @@ impl SupervisedWorkers {
             .map(|worker| {
                 Ok(Arc::new(WorkerCommand {
                     config: worker.clone(),
-                    token: door::new_token()?,
+                    token: endpoint::new_token()?,
                     startup: watch::Sender::new(Startup::Pending),
                 }))
             });
@@ -150,18 +136,13 @@ impl SupervisedWorkers {
         access.tokens = hashes.map(|hash| (hash, caller.clone())).collect();
         let bound = server::bind(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0))?;
         let (url, life) = (access.url(bound.address()?), Life::default());
-        let api = Api::new(Parts {
-            node: node.clone(),
-            name: config.node.name.clone(),
-            limits: config.limits.clone(),
-            config: access.clone(),
-            life: life.clone(),
-        });
         let commands = self.commands.clone();
-        let router = api::router(api).layer(map_request(move |request: Request| {
-            note_ready(&commands, &request);
-            std::future::ready(request)
-        }));
+        let router = endpoint::routes(node, config, &access, &life).layer(map_request(
+            move |request: Request| {
+                note_ready(&commands, &request);
+                std::future::ready(request)
+            },
+        ));
         self.tasks
             .spawn(Server::new(router, &access, None, life).run(bound.listen()?));
         Ok(url)
@@ -181,17 +162,6 @@ impl SupervisedWorkers {
             }
         }
         Ok(())
-    }
-
-    /// Waits a little longer while a plan has an unknown tool: one command may start several workers.
-    pub(super) async fn wait_for_tools(&self, node: &Node, run: &submit::Request) {
-        let until = Instant::now() + limits::LATE_DECLARATION;
-        while !self.is_empty() && Instant::now() < until {
-            if !request::lacks_tool(&node.runtime().findings(run)) {
-                return;
-            }
-            sleep(limits::WORKER_PAUSE).await;
-        }
     }
 
     /// Lets requests with a plan wait as [`Self::declared`] does.

@@ -1,22 +1,21 @@
 //! `crane tools`: lists and shows tools, calls one outside of any run, and forces their breakers.
-//!
-//! A data directory and a server return the same description of a tool; `show` turns it into text.
 
-pub(super) mod local;
-mod remote;
 pub(super) mod reset;
 mod show;
 
 use clap::{Args, Subcommand};
-use crane_api_types::Tool;
+use crane_api_types::{ErrorType, OrderedState, Tool};
+use crane_client::{Client, Error};
 use crane_core::breaker::{Mode, State};
 use crane_core::number;
 use serde_json::Value;
 
+use self::reset::ResetEffect;
 use super::failure::{FAILED, Failure};
-use super::format::{Format, Shape};
+use super::format::{Format, Shape, host_of, print_lines};
 use super::place::quoted_word;
-use super::remote::{Found, Place};
+use super::session::Access;
+use super::target::{Place, Target};
 use crate::output;
 
 /// Most hosts for which `show` prints a hint.
@@ -111,59 +110,84 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
         Command::List(arguments) => list(arguments).await,
         Command::Show(arguments) => show(arguments).await,
         Command::Call(arguments) => call(arguments).await,
-        Command::Open(arguments) => force(arguments, Mode::ForcedOpen).await,
-        Command::Close(arguments) => force(arguments, Mode::ForcedClosed).await,
-        Command::Reset(arguments) => force(arguments, Mode::Auto).await,
+        Command::Open(arguments) => force(arguments, OrderedState::Open).await,
+        Command::Close(arguments) => force(arguments, OrderedState::Closed).await,
+        Command::Reset(arguments) => force(arguments, OrderedState::Auto).await,
     }
 }
 
+/// The target of a command that shows tools, with a note if those are only the tools of a new node.
+fn find(place: &Place) -> Result<Target, Failure> {
+    let target = place.find()?;
+    if target.is_empty()? {
+        target.note_no_node();
+    }
+    Ok(target)
+}
+
 async fn list(arguments: List) -> Result<u8, Failure> {
-    let tools = match arguments.place.find()? {
-        Found::Data(data) => {
-            local::note_if_new(&data)?;
-            local::views(&data).await?
-        }
-        Found::Server(server) => remote::views(&server.client).await?,
-    };
+    let tools = find(&arguments.place)?
+        .call(Access::Inspect, Client::tools)
+        .await?;
     match arguments.output {
         Format::Table => output::print(&show::list(&tools))?,
         Format::Json => output::print_json(&tools)?,
-        Format::Ids => output::print(&names(&tools).join("\n"))?,
+        Format::Ids => print_lines(tools.into_iter().map(|tool| tool.name))?,
     }
     Ok(0)
 }
 
-/// The tools of a data directory or a server.
-pub(super) async fn all(place: Place) -> Result<Vec<crane_api_types::Tool>, Failure> {
-    match place.find()? {
-        Found::Data(data) => local::views(&data).await,
-        Found::Server(server) => remote::views(&server.client).await,
-    }
+/// Sends requests about the tool `name`. For an unknown tool the failure lists the known ones.
+async fn about<T>(
+    name: &str,
+    target: &Target,
+    access: Access,
+    requests: impl AsyncFnOnce(&Client) -> Result<T, Error>,
+) -> Result<T, Failure> {
+    let response = target.open(access, async |connection| {
+        match requests(&connection.client).await {
+            Err(error) if error.is(ErrorType::ToolNotFound) => {
+                let tools = connection.client.tools().await?.into_iter();
+                let names = Vec::from_iter(tools.map(|tool| tool.name)).join(", ");
+                Err(Failure::failed(format!(
+                    "unknown tool {name:?}; the tools are {names}"
+                )))
+            }
+            response => Ok(response?),
+        }
+    });
+    response.await
 }
 
-async fn show(arguments: Show) -> Result<u8, Failure> {
-    let name = &arguments.name;
-    let (tool, node, option) = match arguments.place.find()? {
-        Found::Data(data) => {
-            local::note_if_new(&data)?;
-            (local::view(name, &data).await?, None, data.option())
-        }
-        Found::Server(server) => {
-            let tool = remote::view(name, &server.client).await?;
-            let node = match arguments.output {
-                Shape::Text => remote::node_in_cluster(&server.client).await?,
-                Shape::Json => None,
-            };
-            (tool, node, server.option)
-        }
-    };
-    let code = print_tool(&tool, node.as_deref(), arguments.output)?;
-    if matches!(arguments.output, Shape::Text) {
-        for hint in hints(&tool) {
-            output::note(&format!("hint: {hint}{option}"));
+async fn show(
+    Show {
+        name,
+        output: shape,
+        place,
+    }: Show,
+) -> Result<u8, Failure> {
+    let target = find(&place)?;
+    let read = about(&name, &target, Access::Inspect, async |client| {
+        let tool = client.tool(&name).await?;
+        // A request that fails only leaves the name of the node out.
+        let cluster = match shape {
+            Shape::Text => client.cluster().await.ok(),
+            Shape::Json => None,
+        };
+        Ok((tool, cluster.filter(|cluster| cluster.members.len() > 1)))
+    });
+    let (tool, cluster) = read.await?;
+    match shape {
+        Shape::Json => output::print_json(&tool)?,
+        Shape::Text => {
+            let node = cluster.map(|cluster| cluster.node);
+            output::print(&show::describe(&tool, node.as_deref()))?;
+            for hint in hints(&tool) {
+                output::note(&format!("hint: {hint}{}", target.option()));
+            }
         }
     }
-    Ok(code)
+    Ok(0)
 }
 
 /// How to list and change the runs that a breaker or a pause of the tool holds up, and how to end a pause.
@@ -173,11 +197,11 @@ fn hints(tool: &Tool) -> Vec<String> {
     let hosts =
         hosts.filter(|host| host.breaker.state != State::Closed || host.paused_until.is_some());
     // Unlike `--waiting-for`, this also finds a run in the moment in which it runs.
-    let selections = hosts.filter_map(|host| {
-        let (_, host) = host.origin.split_once("://")?;
+    let selections = hosts.map(|host| {
+        let host = host_of(&host.origin);
         let text = quoted_word(format_args!("//{host}/"));
         let filter = format!("--status running,waiting --text {text}");
-        Some((format!("call {host}"), filter))
+        (format!("call {host}"), filter)
     });
     let mut selections: Vec<(String, String)> = selections.take(HINTED_HOSTS).collect();
     let is_of_hosts = !selections.is_empty() && tool.breaker.mode != Mode::ForcedOpen;
@@ -196,34 +220,21 @@ fn hints(tool: &Tool) -> Vec<String> {
     hints.chain(reset).collect()
 }
 
-fn print_tool(tool: &Tool, node: Option<&str>, shape: Shape) -> Result<u8, Failure> {
-    match shape {
-        Shape::Json => output::print_json(tool)?,
-        Shape::Text => output::print(&show::describe(tool, node))?,
-    }
-    Ok(0)
-}
-
-fn names(tools: &[Tool]) -> Vec<&str> {
-    tools.iter().map(|tool| tool.name.as_str()).collect()
-}
-
-fn not_found(name: &str, tools: &[Tool]) -> Failure {
-    let names = names(tools).join(", ");
-    Failure::failed(format!("unknown tool {name:?}; the tools are {names}"))
-}
-
 async fn call(arguments: Call) -> Result<u8, Failure> {
-    let Call {
-        name,
-        input,
-        place,
-        output: shape,
-    } = arguments;
-    let tried = match place.find()? {
-        Found::Data(data) => local::call(&name, input, &data).await?,
-        Found::Server(server) => remote::call(&name, &input, &server.client).await?,
+    let (name, shape, target) = (&arguments.name, arguments.output, arguments.place.find()?);
+    let is_stateful = || {
+        let mut specs = crane_tools::standard(Default::default())
+            .into_iter()
+            .map(|tool| tool.spec());
+        specs.any(|spec| spec.stateful && spec.name.as_str() == name)
     };
+    // A call of the calculator must not create a data directory.
+    let access = match target.is_empty()? && is_stateful() {
+        true => Access::Create,
+        false => Access::Inspect,
+    };
+    let request = async |client: &Client| client.try_tool(name, &arguments.input).await;
+    let tried = about(name, &target, access, request).await?;
     match (shape, tried.success) {
         (Shape::Json, _) => output::print_json(&tried)?,
         (Shape::Text, true) => output::print_json(&tried.output)?,
@@ -235,21 +246,24 @@ async fn call(arguments: Call) -> Result<u8, Failure> {
     Ok(if tried.success { 0 } else { FAILED })
 }
 
-async fn force(arguments: Force, mode: Mode) -> Result<u8, Failure> {
-    let Force {
-        name,
-        place,
-        output: shape,
-    } = arguments;
-    let found = place.find()?;
-    let (tool, effect) = match &found {
-        Found::Data(data) => local::force(&name, mode, data).await?,
-        Found::Server(server) => remote::force(&name, mode, &server.client).await?,
-    };
-    match shape {
-        Shape::Json => output::print_json(&tool)?,
-        Shape::Text if mode == Mode::Auto => effect.print(&name, &found)?,
-        Shape::Text => {
+async fn force(arguments: Force, state: OrderedState) -> Result<u8, Failure> {
+    let (name, target) = (&arguments.name, arguments.place.find()?);
+    let forced = about(name, &target, Access::Create, async |client| {
+        let effect = match state {
+            OrderedState::Auto => Some(ResetEffect::on_tool(
+                &client.tool(name).await?,
+                &client.models().await?,
+            )),
+            OrderedState::Open | OrderedState::Closed => None,
+        };
+        client.force_breaker(name, state).await?;
+        Ok((client.tool(name).await?, effect))
+    });
+    let (tool, effect) = forced.await?;
+    match (arguments.output, effect) {
+        (Shape::Json, _) => output::print_json(&tool)?,
+        (Shape::Text, Some(effect)) => effect.print(name, &target)?,
+        (Shape::Text, None) => {
             let state = show::breaker(&tool.breaker);
             output::print(&format!("the breaker of {name} is {state}"))?;
         }

@@ -28,8 +28,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use super::failure::Failure;
-use super::remote::{Place, attend};
+use super::remote::attend;
 use super::screen::Screen;
+use super::target::Place;
 use super::watch;
 use crate::live::Live;
 use crate::output;
@@ -132,7 +133,7 @@ async fn follow(client: &Client, id: RunId, keys: &mut mpsc::Receiver<Key>) {
         }
         match run.status().is_ended() {
             true => Ok(run),
-            false => watch::remote_to_the_end(client, id, run.seq, Some(&screen)).await,
+            false => watch::to_the_end(client, run, Some(&screen)).await,
         }
     };
     let mut back =

@@ -4,17 +4,14 @@ mod blocked;
 
 use clap::Args;
 use crane_api_types::Waiting;
-use crane_client::{OpenWait, WaitPage, WaitQuery};
+use crane_client::{OpenWait, WaitQuery};
 use crane_core::event::WaitKind;
-use crane_router::{WaitPosition, WaitQuery as LocalQuery};
 
-use self::blocked::Source;
 use super::failure::Failure;
-use super::format::Format;
-use super::place::Data;
-use super::remote::{Found, Place, attend};
-use super::{request, session};
-use crate::node::Node;
+use super::format::{Format, host_of, print_lines};
+use super::request;
+use super::session::Access;
+use super::target::Place;
 use crate::output::{self, Table, one_line, seconds};
 
 /// Longest question in a table, in characters.
@@ -56,11 +53,7 @@ pub(super) struct Arguments {
 }
 
 fn kind(text: &str) -> Result<WaitKind, String> {
-    let mut known = WaitKind::ANSWERABLE.into_iter();
-    known.find(|kind| kind.as_str() == text).ok_or_else(|| {
-        let names = WaitKind::ANSWERABLE.map(WaitKind::as_str);
-        format!("use one of {}", names.join(", "))
-    })
+    request::one_of(&WaitKind::ANSWERABLE, WaitKind::as_str, text)
 }
 
 /// Executes the command.
@@ -71,26 +64,27 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         limit: usize::from(arguments.limit),
         before: arguments.before,
     };
-    let is_table = matches!(arguments.output, Format::Table);
-    let (page, notes) = match arguments.place.find()? {
-        Found::Data(data) => {
-            let (page, notes) = local(query, &data, is_table).await?;
-            if page.waits.is_empty() {
-                data.note_no_node();
+    let target = arguments.place.find()?;
+    let read = target.open(Access::Read, async |connection| {
+        let page = match (connection.client.waits(&query).await, &query.before) {
+            (Err(error), Some(text)) if error.detail("parameter") == Some("before".to_owned()) => {
+                let problem = format!("invalid --before {text}; copy it from the end of a list");
+                return Err(Failure::usage(problem));
             }
-            (page, notes)
-        }
-        Found::Server(server) => {
-            attend(async {
-                let page = server.client.waits(&query).await?;
-                let waits: &[OpenWait] = if is_table { &page.waits } else { &[] };
-                let source = Source::Server(&server.client);
-                let notes = blocked::notes(waits, source, &server.option).await;
-                Ok((page, notes))
-            })
-            .await?
-        }
-    };
+            (page, _) => page?,
+        };
+        let notes = match arguments.output {
+            Format::Table => {
+                blocked::notes(&page.waits, &connection.client, &connection.option).await
+            }
+            Format::Json | Format::Ids => Vec::new(),
+        };
+        Ok((page, notes))
+    });
+    let (page, notes) = read.await?;
+    if page.waits.is_empty() {
+        target.note_no_node();
+    }
     match arguments.output {
         Format::Table | Format::Ids if page.waits.is_empty() => {
             output::note("no waits found");
@@ -99,8 +93,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         Format::Json => output::print_json(&page.waits)?,
         Format::Ids => {
             let line = |wait: &OpenWait| format!("{} {}", wait.run_id, wait.step);
-            let lines: Vec<String> = page.waits.iter().map(line).collect();
-            output::print(&lines.join("\n"))?;
+            print_lines(page.waits.iter().map(line))?;
         }
     }
     for note in &notes {
@@ -114,56 +107,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// The waits of a data directory, and for a table the notes on the runs that they block. Nothing is executed there.
-async fn local(
-    query: WaitQuery,
-    data: &Data,
-    is_table: bool,
-) -> Result<(WaitPage, Vec<String>), Failure> {
-    let query = local_query(query)?;
-    session::with_existing(data, async |node: &Node| {
-        let page = local_page(node, query).await?;
-        let waits: &[OpenWait] = if is_table { &page.waits } else { &[] };
-        let notes = blocked::notes(waits, Source::Data(node), &data.option()).await;
-        Ok((page, notes))
-    })
-    .await
-}
-
-/// The query for a node of this process.
-pub(super) fn local_query(query: WaitQuery) -> Result<LocalQuery, Failure> {
-    let before = query.before.map(|text| {
-        WaitPosition::parse(&text).ok_or_else(|| {
-            let problem = format!("invalid --before {text}; copy it from the end of a list");
-            Failure::usage(problem)
-        })
-    });
-    Ok(LocalQuery {
-        kinds: query.kinds,
-        labels: query.labels,
-        limit: query.limit,
-        before: before.transpose()?,
-    })
-}
-
-/// A page of the waits of a node of this process, in the form that a server returns.
-pub(super) async fn local_page(node: &Node, query: LocalQuery) -> Result<WaitPage, Failure> {
-    let page = node.router().waits(query).await;
-    let page = page.map_err(|error| Failure::failed(error.to_string()))?;
-    let waits = page.waits.iter();
-    let waits: Result<Vec<OpenWait>, serde_json::Error> =
-        waits.map(|wait| serde_json::from_str(wait.get())).collect();
-    Ok(WaitPage {
-        waits: waits.map_err(|error| Failure::failed(error.to_string()))?,
-        next: page.next.map(|next| next.to_string()),
-    })
-}
-
 /// What a run waits for: the kind, with the question, key or tool if it has one.
 pub(super) fn reason(wait: &Waiting) -> String {
     let model = wait.model.as_ref().map(|model| format!("model {model}"));
-    let origin = wait.origin.as_deref();
-    let host = origin.and_then(|origin| Some(origin.split_once("://")?.1));
+    let host = wait.origin.as_deref().map(host_of);
     let callee = model.as_deref().or(host).or(wait.tool.as_deref());
     match wait.text.as_deref().or(callee) {
         Some(subject) => format!("{}: {subject}", wait.kind),

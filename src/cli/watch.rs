@@ -1,129 +1,92 @@
-//! Follows runs until they end and reports their outcome: runs of this process, and runs of a server,
-//! which are folded here from their events.
+//! Follows runs until they end, by folding their events, and reports their outcome.
 
 mod advice;
 mod repeats;
 
-use std::fmt::Display;
-
-use crane_api_types::ErrorType;
 use crane_client::{Client, Error};
 use crane_core::event::FailureReason;
-use crane_core::run::view::{ValueBudget, run_view};
-use crane_core::{Run, RunId, RunStatus, Seq};
+use crane_core::run::view::run_view;
+use crane_core::{Run, RunId, RunStatus};
 
 use super::failure::{FAILED, Failure};
 use super::format::Shape;
 use super::place::quoted_word;
 use super::screen::Screen;
-use crate::node::Node;
+use super::target::Target;
 use crate::output;
 
 pub(super) use advice::{print_unknown_calls, unknown_outcomes, with_flags};
 pub(super) use repeats::{names, steps};
 
-/// Follows a run from the event after `seen` until it ends, and shows what happens.
+/// Follows a run from its next event to the end of that round, even over restarts of its server.
 pub(super) async fn to_the_end(
-    node: &Node,
-    id: RunId,
-    seen: Seq,
-    screen: &Screen,
-) -> Result<Run, Failure> {
-    let mut follower = node
-        .runtime()
-        .follow(id, seen)
-        .await?
-        .ok_or_else(|| not_found(id))?;
-    while let Some(record) = follower
-        .next_with_text(|delta| screen.text(id, &delta))
-        .await?
-    {
-        screen.event(follower.run(), &record);
-    }
-    let run = follower.run().clone();
-    if run.status().is_ended() {
-        with_values(node, run).await
-    } else {
-        Err(Failure::failed(format!(
-            "the node has stopped before run {id} ended"
-        )))
-    }
-}
-
-/// A run of this process as it is printed: with its whole result, and other values as the API shows them.
-pub(super) async fn with_values(node: &Node, mut run: Run) -> Result<Run, Failure> {
-    let payloads = node.runtime().payloads();
-    let result = run.result.take();
-    payloads
-        .show(run.shown_values(), &mut ValueBudget::default())
-        .await?;
-    if let Some(result) = result {
-        run.result = Some(payloads.whole(&result).await?);
-    }
-    Ok(run)
-}
-
-/// As [`to_the_end`], for a run of a server; also over restarts of the node.
-pub(super) async fn remote_to_the_end(
     client: &Client,
-    id: RunId,
-    seen: Seq,
+    run: Run,
     screen: Option<&Screen>,
 ) -> Result<Run, Failure> {
-    let mut follower = client.follow(id);
+    let (id, mut follower) = (run.id, client.follow_from(run));
     let on_text = |delta| {
         if let Some(screen) = screen {
             screen.text(id, &delta);
         }
     };
-    while let Some(record) = follower.next_with_text(on_text).await.map_err(about(id))? {
-        if record.seq <= seen {
-            continue;
-        }
+    loop {
+        let record = match follower.next_with_text(on_text).await {
+            Ok(Some(record)) => record,
+            Ok(None) if follower.run().status().is_ended() => break,
+            Ok(None) | Err(Error::Lost { .. }) if client.is_in_process() => {
+                return Err(Failure::failed(format!(
+                    "the node has stopped before run {id} ended"
+                )));
+            }
+            Ok(None) => {
+                let server = client.server();
+                return Err(Failure::failed(format!(
+                    "{server} sends no more events of run {id}, which may still be running"
+                )));
+            }
+            Err(error) => return Err(error.into()),
+        };
         if let Some(screen) = screen {
             screen.event(follower.run(), &record);
         }
-        // The outcome is known; it does not matter if the server stops now.
+        // The outcome is known; it does not matter if the node stops now.
         if record.event.is_terminal() {
             break;
         }
     }
-    let run = follower.run().clone();
-    if run.status().is_ended() {
-        Ok(run)
-    } else {
-        let server = client.server();
-        Err(Failure::failed(format!(
-            "{server} sends no more events of run {id}, which may still be running"
-        )))
-    }
+    Ok(follower.into_run())
 }
 
-/// Follows a run of a server from where it is now; one that has ended is returned at once.
-pub(super) async fn join(client: &Client, id: RunId, screen: &Screen) -> Result<Run, Failure> {
-    let run = client.folded(id).await.map_err(about(id))?;
+/// Shows the state of a run that has begun earlier, and follows it unless it has ended.
+pub(super) async fn join(client: &Client, run: Run, screen: &Screen) -> Result<Run, Failure> {
     screen.joins(&run);
     match run.status().is_ended() {
         true => Ok(run),
-        false => remote_to_the_end(client, id, run.seq, Some(screen)).await,
+        false => to_the_end(client, run, Some(screen)).await,
     }
 }
 
-/// Prints the outcome of a run and returns its exit code. `node` is the node that has the run, and
-/// `option` what a later command needs to find it.
-pub(super) fn report(run: &Run, node: &str, shape: Shape, option: &str) -> Result<u8, Failure> {
+/// Why a paused run would never end in this process, and what to do.
+pub(super) fn how_to_end_pause(id: RunId, option: &str) -> String {
+    format!("run {id} is paused; to end the pause: crane runs resume {id}{option}")
+}
+
+/// Prints the outcome of a run and returns its exit code. `node` is the node that has the run.
+pub(super) fn report(run: &Run, node: &str, shape: Shape, target: &Target) -> Result<u8, Failure> {
     match (shape, &run.result) {
         (Shape::Json, _) => output::print_json(&run_view(run, node))?,
         (Shape::Text, Some(result)) => output::print_json(&result.to_value())?,
         (Shape::Text, None) => {}
     }
-    advise(run, option, None);
+    advise(run, target, None);
     Ok(code_of(run))
 }
 
 /// Prints the calls whose outcome is unknown, and how to continue a run that has failed or was cancelled.
 /// `fork` is a fork that is known to repeat those calls.
-pub(super) fn advise(run: &Run, option: &str, fork: Option<(RunId, RunStatus)>) {
+pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)>) {
+    let option = &target.option_with_workers();
     // The planner refuses the same prompt again.
     let is_hopeless = run.failure == Some(FailureReason::Planning);
     let can_retry =
@@ -139,9 +102,7 @@ pub(super) fn advise(run: &Run, option: &str, fork: Option<(RunId, RunStatus)>) 
     if can_retry {
         advice::print(run, option);
     } else if run.status().is_ended() && run.unchecked_calls().next().is_some() {
-        // The workers come last, and this command starts none.
-        let place = option.split(" --work ").next().unwrap_or_default();
-        let mark = mark_command(run.id, place);
+        let mark = mark_command(run.id, target);
         output::note(&format!("When you have checked: {mark}"));
         if fork.is_some() {
             return;
@@ -166,8 +127,11 @@ pub(super) fn repeat_command(id: RunId, option: &str, unknown: &[String]) -> Opt
 }
 
 /// The command that marks the unknown outcomes of a run as checked.
-pub(super) fn mark_command(id: RunId, place: &str) -> String {
-    format!("crane runs mark-checked {id}{place} --comment TEXT")
+pub(super) fn mark_command(id: RunId, target: &Target) -> String {
+    format!(
+        "crane runs mark-checked {id}{} --comment TEXT",
+        target.option()
+    )
 }
 
 /// The addresses of the calls whose outcome is unknown.
@@ -211,20 +175,5 @@ pub(super) fn code_of(run: &Run) -> u8 {
         0
     } else {
         FAILED
-    }
-}
-
-/// The error for an unknown run.
-pub(super) fn not_found(id: impl Display) -> Failure {
-    Failure::failed(format!(
-        "run not found: {id}; `crane runs list` shows those there are"
-    ))
-}
-
-/// Turns an error of a request about one run into a failure of the command.
-pub(super) fn about(id: RunId) -> impl Fn(Error) -> Failure {
-    move |error| match error.is(ErrorType::RunNotFound) {
-        true => not_found(id),
-        false => error.into(),
     }
 }

@@ -14,8 +14,8 @@ use tokio::sync::Mutex;
 
 use super::failure::Failure;
 use super::interrupt::Interrupt;
-use super::remote::Place;
 use super::request;
+use super::target::Place;
 use crate::output;
 use script::Script;
 

@@ -6,7 +6,8 @@ use crane_core::limits::WORKER_NAME_BYTES;
 
 use super::failure::Failure;
 use super::format::Format;
-use super::remote::{Place, attend};
+use super::remote::attend;
+use super::target::Place;
 use crate::output::{self, Table, one_line, seconds};
 
 /// List the workers that are connected

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use reqwest::{Request, RequestBuilder, Response, StatusCode, Url};
 
+use super::transport::Transport;
 use super::{Client, Error, Inner};
 
 /// An address without a slash at its end.
@@ -31,6 +32,7 @@ impl Client {
     pub(crate) fn only(&self, server: Url) -> Self {
         Self(Arc::new(Inner {
             options: self.0.options.clone(),
+            transport: self.0.transport.clone(),
             http: self.0.http.clone(),
             headers: self.0.headers.clone(),
             servers: vec![server],
@@ -44,6 +46,9 @@ impl Client {
     pub(crate) async fn send(&self, request: RequestBuilder) -> Result<Response, Error> {
         let built = request.build();
         let mut request = built.map_err(|error| Error::of(self.server(), &error))?;
+        if let Transport::InProcess(routes) = &self.0.transport {
+            return self.call(&**routes, request).await;
+        }
         let count = self.0.servers.len();
         let first = self.0.current.load(Ordering::Relaxed);
         let mut index = first;

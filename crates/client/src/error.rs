@@ -9,6 +9,7 @@ use crane_core::plan::Finding;
 use reqwest::StatusCode;
 use reqwest::header::{LOCATION, RETRY_AFTER};
 use rustls::CertificateError;
+use serde_json::{Map, Value};
 
 use super::request::{BufferedResponse, SILENCE};
 
@@ -91,6 +92,10 @@ pub struct Refusal {
     pub findings: Vec<Finding>,
     /// When it may be tried again.
     pub retry_after: Option<Duration>,
+    /// More for programs, such as the `run_id` that has a key. Control characters are not removed here.
+    pub details: Map<String, Value>,
+    /// Whether the node is in this process. The message then speaks of no server and no status.
+    pub is_in_process: bool,
 }
 
 impl Refusal {
@@ -120,10 +125,15 @@ impl Refusal {
             detail,
             findings: findings.into_iter().map(finding).collect(),
             retry_after: seconds.map(Duration::from_secs),
+            details: error.map(|error| error.details).unwrap_or_default(),
+            is_in_process: false,
         }
     }
 
     fn message(&self) -> String {
+        if self.is_in_process {
+            return self.detail.clone();
+        }
         let code = self.status.as_u16();
         let mut message = match self.detail.as_str() {
             "" => format!("the server answered {}", self.status),
@@ -202,6 +212,14 @@ impl Error {
             | Self::Invalid { .. }
             | Self::Random(_) => false,
         }
+    }
+
+    /// A member of the details of a refusal, if it has one of this name and type.
+    pub fn detail<T: serde::de::DeserializeOwned>(&self, name: &str) -> Option<T> {
+        let Self::Refused(refusal) = self else {
+            return None;
+        };
+        T::deserialize(refusal.details.get(name)?).ok()
     }
 
     /// Whether the server refused the request with an error of this type.

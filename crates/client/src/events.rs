@@ -58,14 +58,24 @@ impl std::fmt::Debug for Messages {
 impl Client {
     /// The events of a run, from its first on.
     pub fn events(&self, run: RunId) -> Events {
+        self.events_after(run, Seq(0))
+    }
+
+    /// The events of a run that follow the event `last`.
+    pub(crate) fn events_after(&self, run: RunId, last: Seq) -> Events {
+        // A node in this process does not come back.
+        let patience = match self.is_in_process() {
+            true => Duration::ZERO,
+            false => RECONNECT,
+        };
         Events {
             client: self.clone(),
             run,
-            last: Seq(0),
+            last,
             is_terminal: false,
             stream: None,
             text: SeenText::default(),
-            outage: Outage::new(self.0.notify, RECONNECT),
+            outage: Outage::new(self.0.notify, patience),
         }
     }
 }
@@ -127,7 +137,7 @@ impl Events {
                 }
                 // The server could not keep what this reader was too slow to receive.
                 Some(Ok(message)) if message.event.as_deref() == Some("lagged") => {
-                    match stream.has_events {
+                    match stream.has_events || self.client.is_in_process() {
                         true => self.stream = None,
                         false => {
                             self.give_up(self.client.ended("this reader was too slow"))

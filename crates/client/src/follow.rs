@@ -3,27 +3,36 @@
 
 use std::sync::Arc;
 
-use crane_core::payload::is_left_out;
+use crane_core::payload::{Payload, is_left_out};
 use crane_core::run::OutcomeCheck;
 use crane_core::run::read::{Unreadable, record_of};
-use crane_core::{Event, Record, Run, RunId, StepIndex};
+use crane_core::run::view::ValueBudget;
+use crane_core::{Event, Json, Record, Run, RunId, StepIndex};
 
 use super::events::Events;
 use super::{Client, Error, StepDelta};
 
-/// Follows one run from its first event on.
+/// Follows one run, and folds its events.
 #[derive(Debug)]
 pub struct Follower {
     events: Events,
     run: Run,
+    /// What the run may still keep of the values of calls inside of groups and loops.
+    budget: ValueBudget,
 }
 
 impl Client {
     /// Follows a run, from its first event on.
     pub fn follow(&self, id: RunId) -> Follower {
+        self.follow_from(Run::empty(id))
+    }
+
+    /// Follows a run that [`Client::folded`] has returned, from its next event on.
+    pub fn follow_from(&self, run: Run) -> Follower {
         Follower {
-            events: self.events(id),
-            run: Run::empty(id),
+            events: self.events_after(run.id, run.seq),
+            run,
+            budget: ValueBudget::default(),
         }
     }
 
@@ -33,9 +42,9 @@ impl Client {
     /// As [`Client::run`], or when the events do not make a run.
     pub async fn folded(&self, id: RunId) -> Result<Run, Error> {
         let mut run = Run::empty(id);
-        for event in self.events_so_far(id).await? {
-            let json = serde_json::to_string(&event).map_err(|error| self.invalid(&error))?;
-            self.fold(&mut run, &json).await?;
+        for event in self.stored_events::<Json>(id).await? {
+            // The list of events has had its own budget.
+            self.fold(&mut run, event.as_str(), None).await?;
         }
         if run.has_ended_with_unknown_calls() {
             let shown = Box::pin(self.run(id)).await?;
@@ -54,7 +63,12 @@ impl Client {
     }
 
     /// Applies an event; `None` if it is of a type that a newer server has added.
-    async fn fold(&self, run: &mut Run, event: &str) -> Result<Option<Record>, Error> {
+    async fn fold(
+        &self,
+        run: &mut Run,
+        event: &str,
+        budget: Option<&mut ValueBudget>,
+    ) -> Result<Option<Record>, Error> {
         let mut record = match record_of(run, event) {
             Ok(record) => record,
             Err(Unreadable::Type { seq, .. }) => {
@@ -65,6 +79,9 @@ impl Client {
         };
         if record.event.value().is_some_and(is_left_out) {
             Box::pin(self.download_needed(run, &mut record)).await?;
+        }
+        if let Some(budget) = budget {
+            limit_value(run, &mut record, budget);
         }
         run.apply(&record).map_err(|error| self.invalid(&error))?;
         Ok(Some(record))
@@ -85,10 +102,33 @@ impl Client {
     }
 }
 
+/// Replaces the value of an inner call by its reference once the budget is spent. A loop may have more outputs than
+/// fit into memory, and the node does not keep them there either.
+fn limit_value(run: &Run, record: &mut Record, budget: &mut ValueBudget) {
+    let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
+    if let Some((step, _)) = record.step
+        && step.position() >= own
+        && run.definition(step).is_some_and(|step| step.is_call())
+        && matches!(
+            record.event,
+            Event::StepStarted { .. } | Event::StepCompleted { .. }
+        )
+        && let Some(value) = record.event.value_mut()
+        && !budget.admits(value)
+    {
+        *value = Payload::of(value.clone()).reference();
+    }
+}
+
 impl Follower {
     /// The run as it was after the last event that was returned.
     pub fn run(&self) -> &Run {
         &self.run
+    }
+
+    /// Stops following, and returns that run.
+    pub fn into_run(self) -> Run {
+        self.run
     }
 
     /// The next event; `None` after the terminal event of the current round. Events of types that a newer server
@@ -109,7 +149,10 @@ impl Follower {
         mut on_text: impl FnMut(StepDelta),
     ) -> Result<Option<Record>, Error> {
         while let Some(json) = self.events.next_json(&mut on_text).await? {
-            let record = self.events.client().fold(&mut self.run, &json).await?;
+            // The checks belong to the round that has ended.
+            self.run.outcome_checks.clear();
+            let (client, budget) = (self.events.client(), Some(&mut self.budget));
+            let record = client.fold(&mut self.run, &json, budget).await?;
             if record.is_some() {
                 return Ok(record);
             }

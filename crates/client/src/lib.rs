@@ -17,7 +17,7 @@
 //! ```
 //!
 //! ```text
-//!   runs, steps, signals, plans, tools, operate ──> request ──> reqwest ──> /api/v1/...
+//!   runs, steps, signals, plans, tools, operate ──> request ──> transport: HTTP, or in process ──> /api/v1/...
 //!                                               └── outage: pauses, repeats what may be repeated, reports it
 //!   follow ──> events: the stream of a run, over restarts of the node ──> Run, folded as on the node
 //! ```
@@ -52,6 +52,7 @@ mod tests;
 mod text;
 mod tls;
 mod tools;
+mod transport;
 mod waits;
 mod worker;
 
@@ -76,6 +77,7 @@ pub use reqwest::StatusCode;
 pub use runs::{Page, RunQuery};
 pub use signals::Asker;
 pub use steps::{StepFilter, StepPage};
+pub use transport::{BodyStream, Routes};
 pub use waits::{WaitPage, WaitQuery};
 pub use worker::{LateResult, Worker};
 
@@ -121,6 +123,8 @@ pub struct Client(Arc<Inner>);
 
 struct Inner {
     options: Options,
+    transport: transport::Transport,
+    /// Builds all requests, and sends those that go over HTTP.
     http: reqwest::Client,
     /// The headers of each request, the token among them.
     headers: HeaderMap,

@@ -73,6 +73,19 @@ impl Client {
         Ok((response.status, response.headers, response.body))
     }
 
+    /// The request with this idempotency key; without one, with a new key wherever its response could be lost.
+    pub(crate) fn with_key(
+        &self,
+        request: RequestBuilder,
+        key: Option<&str>,
+    ) -> Result<RequestBuilder, Error> {
+        Ok(match key {
+            Some(key) => request.header("idempotency-key", key),
+            None if self.is_in_process() => request,
+            None => request.header("idempotency-key", super::runs::new_key()?),
+        })
+    }
+
     /// Reads something.
     pub(crate) async fn get<T: DeserializeOwned>(&self, url: Url) -> Result<T, Error> {
         let answer = self.repeat(self.0.http.get(url)).await?;
@@ -124,7 +137,10 @@ impl Client {
             return Ok(response);
         }
         let answer = self.collect(response).await?;
-        Err(Error::Refused(Box::new(Refusal::read(&answer))))
+        Err(Error::Refused(Box::new(Refusal {
+            is_in_process: self.is_in_process(),
+            ..Refusal::read(&answer)
+        })))
     }
 
     /// The whole of a response.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crane_api_types::NewOutcomeCheck;
 use crane_core::event::WaitKind;
-use crane_core::{RunId, RunStatus, Timestamp};
+use crane_core::{Json, RunId, RunStatus, Timestamp};
 use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 
@@ -101,9 +101,8 @@ impl Client {
         run: &impl serde::Serialize,
         key: Option<&str>,
     ) -> Result<(Run, bool), Error> {
-        let key = key.map_or_else(new_key, |key| Ok(key.to_owned()))?;
-        let request = self.0.http.post(url).json(run);
-        let answer = self.repeat(request.header("idempotency-key", key)).await?;
+        let request = self.with_key(self.0.http.post(url).json(run), key)?;
+        let answer = self.repeat(request).await?;
         Ok((self.read(&answer.body)?, answer.status == StatusCode::OK))
     }
 
@@ -112,10 +111,19 @@ impl Client {
     /// # Errors
     /// As [`Client::submit`]; `validation_error` also for a prompt without a plan.
     pub async fn plan_only(&self, run: &NewRun) -> Result<RunPlan, Error> {
+        self.read(self.plan_only_json(run).await?.as_str().as_bytes())
+    }
+
+    /// The same plan as the node has written it.
+    ///
+    /// # Errors
+    /// As [`Client::plan_only`].
+    pub async fn plan_only_json(&self, run: &NewRun) -> Result<Json, Error> {
         let mut url = self.route(&["runs"]);
         url.set_query(Some("plan=only"));
-        let patient = Self::with_silence(self.0.options.clone(), PLANNING)?;
-        self.read(&self.once(patient.0.http.post(url).json(run)).await?.body)
+        let (options, transport) = (self.0.options.clone(), self.0.transport.clone());
+        let patient = Self::with_transport(options, PLANNING, transport)?;
+        self.read(&patient.once(patient.0.http.post(url).json(run)).await?.body)
     }
 
     /// A page of the runs that match, with all their plans, inputs and outputs.
@@ -123,6 +131,14 @@ impl Client {
     /// # Errors
     /// As [`Client::run`].
     pub async fn runs(&self, query: &RunQuery) -> Result<Page, Error> {
+        self.page(self.route(&["runs"]), query).await
+    }
+
+    /// The same page with each run as the node has written it.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn runs_json(&self, query: &RunQuery) -> Result<Page<Json>, Error> {
         self.page(self.route(&["runs"]), query).await
     }
 
@@ -204,6 +220,14 @@ impl Client {
         self.get(self.route(&["runs", &id.to_string()])).await
     }
 
+    /// A run as the node has written it: with its null members, and with those that a newer node has added.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn run_json(&self, id: RunId) -> Result<Json, Error> {
+        self.get(self.route(&["runs", &id.to_string()])).await
+    }
+
     /// A run without its plan, inputs and outputs.
     ///
     /// # Errors
@@ -219,6 +243,13 @@ impl Client {
     /// # Errors
     /// As [`Client::run`].
     pub async fn events_so_far(&self, id: RunId) -> Result<Vec<Event>, Error> {
+        self.stored_events(id).await
+    }
+
+    pub(crate) async fn stored_events<T: DeserializeOwned>(
+        &self,
+        id: RunId,
+    ) -> Result<Vec<T>, Error> {
         let url = self.route(&["runs", &id.to_string(), "events"]);
         let answer = self.repeat(self.0.http.get(url)).await?;
         match answer.status {

@@ -9,6 +9,7 @@ use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderMap, HeaderValue, USER_AGENT}
 use reqwest::{Url, redirect};
 use rustls::ClientConfig;
 
+use super::transport::Transport;
 use super::{Client, Error, Inner, Options, error, tls};
 
 /// Longest time until a connection stands, the name's resolution and TLS included.
@@ -19,6 +20,15 @@ const AGENT: &str = concat!("crane/", env!("CARGO_PKG_VERSION"));
 impl Client {
     /// A client that gives a response up when no byte of it arrives for `silence`.
     pub(crate) fn with_silence(options: Options, silence: Duration) -> Result<Self, Error> {
+        Self::with_transport(options, silence, Transport::Http)
+    }
+
+    /// The same with any transport.
+    pub(crate) fn with_transport(
+        options: Options,
+        silence: Duration,
+        transport: Transport,
+    ) -> Result<Self, Error> {
         let Options {
             server,
             token,
@@ -50,6 +60,7 @@ impl Client {
         };
         Ok(Self(Arc::new(Inner {
             options,
+            transport,
             http: http.build().map_err(failed)?,
             headers,
             servers,

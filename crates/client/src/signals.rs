@@ -5,7 +5,6 @@ use crane_core::{RunId, Timestamp};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::runs::new_key;
 use super::{Client, Error, RunSummary};
 
 /// The step that gets a decision or an answer. A string converts to one without `since`.
@@ -39,12 +38,8 @@ impl Client {
         key: Option<&str>,
     ) -> Result<RunSummary, Error> {
         let url = self.route(&["runs", &run.to_string(), "signals", name]);
-        let key = match key {
-            Some(key) => key.to_owned(),
-            None => new_key()?,
-        };
-        let request = self.0.http.post(url).json(data);
-        let answer = self.repeat(request.header("idempotency-key", key)).await?;
+        let request = self.with_key(self.0.http.post(url).json(data), key)?;
+        let answer = self.repeat(request).await?;
         self.read(&answer.body)
     }
 

@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
-use crane_actors::submit::Request;
 use crane_actors::tool::{CallContext, Outcome, Tool};
+use crane_client::{Client, NewRun};
 use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 
 use super::super::failure::Failure;
-use super::super::remote::Place;
+use super::super::request;
+use super::super::session::Access;
 use super::super::supervised::WorkOptions;
+use super::super::target::Place;
 use super::super::threads::block_on;
-use super::super::{request, session, tools};
 use crate::config::Config;
+use crate::output;
 use crate::plan_file::Document;
-use crate::{output, tool_view};
 
 /// A tool of which only the declaration is known here.
 struct DescribedTool(crane_api_types::Tool);
@@ -55,10 +56,11 @@ pub(super) fn tools(
         true => Vec::new(),
         false => block_on(of_workers(document, work, place))?,
     };
-    let mut stored = block_on(tools::all(place.clone())).unwrap_or_else(|_| {
-        output::note("warning: cannot read the declared tools; `crane tools list` shows why");
-        Vec::new()
-    });
+    let mut stored = block_on(async { place.find()?.call(Access::Inspect, Client::tools).await })
+        .unwrap_or_else(|_| {
+            output::note("warning: cannot read the declared tools; `crane tools list` shows why");
+            Vec::new()
+        });
     stored.retain(|old| all.iter().all(|new| new.name != old.name));
     all.extend(stored);
     // No built-in tool has a dot in its name, and every tool of an MCP server has.
@@ -76,17 +78,17 @@ async fn of_workers(
     work: &WorkOptions,
     place: &Place,
 ) -> Result<Vec<crane_api_types::Tool>, Failure> {
-    let mut config = place.config()?;
-    // Their tools come with those of the place.
-    config.mcp.clear();
-    let run = Request {
-        plan: Some(document.value.clone()),
-        ..Request::default()
-    };
-    let declared = session::with_workers_in_memory(&config, work, async |node, workers| {
-        workers.wait_for_tools(node, &run).await;
-        let views = node.runtime().tools();
-        Ok(views.iter().map(tool_view::tool).collect::<Vec<_>>())
+    let (target, run) = (
+        place.local(work, false)?,
+        NewRun::plan(document.value.clone()),
+    );
+    let declared = target.open(Access::Declare, async |connection| {
+        let client = &connection.client;
+        // The caller's own check reports what is wrong with the plan.
+        let _ = connection
+            .with_late_tools(async || client.plan_only(&run).await)
+            .await;
+        Ok(client.tools().await?)
     });
-    Box::pin(declared).await
+    declared.await
 }

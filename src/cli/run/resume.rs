@@ -1,108 +1,81 @@
 //! `crane run --resume`: resumes the unfinished runs of a data directory.
 
 use std::cell::Cell;
-use std::sync::Arc;
 
+use crane_client::{Client, RunQuery};
 use crane_core::run::view::run_view;
 use crane_core::{Run, RunId, RunStatus, Seq, limits};
-use crane_store::{Filter, Page};
-use tokio::task::JoinSet;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::super::failure::Failure;
-use super::super::format::Shape;
-use super::super::place::Data;
-use super::super::resuming::{follow_one, without_paused};
-use super::super::runs::{self, Reference};
-use super::super::screen::Screen;
-use super::super::supervised::WorkOptions;
-use super::super::{session, watch};
-use super::{note_resumable, path_of};
-use crate::config::LOCAL_NAME;
+use crate::cli::failure::Failure;
+use crate::cli::format::Shape;
+use crate::cli::runs::Reference;
+use crate::cli::screen::Screen;
+use crate::cli::session::{Access, LocalNode};
+use crate::cli::target::{Connection, Target};
+use crate::cli::watch;
 use crate::live::Live;
-use crate::node::Node;
 use crate::output::{self, COLORS, Table, one_line};
 
 /// Longest result in a table, in characters.
 const RESULT_CHARS: usize = 80;
-/// Runs read from the store's list at a time.
-const PAGE: usize = 1_000;
 
 /// Resumes one run, or all unfinished runs.
 pub(super) async fn resume(
     run: Option<Reference>,
     shape: Shape,
     is_verbose: bool,
-    data: &Data,
-    work: &WorkOptions,
+    target: &Target,
 ) -> Result<u8, Failure> {
     let named = Cell::new(None);
-    session::require_existing(data)?;
-    let outcome = session::with_workers(data, work, async |node, _| {
-        let unfinished = match &run {
-            Some(run) => {
-                let id = runs::find(node, run).await?;
-                named.set(Some(id));
-                vec![one_unfinished(node, id).await?]
-            }
-            None => all_unfinished(node).await?,
+    let work = target.open(Access::Execute, async |connection| {
+        let client = &connection.client;
+        let Some(local) = connection.local else {
+            return Err(Failure::usage("a server resumes its runs automatically"));
         };
-        if unfinished.is_empty() {
-            output::note(&format!("{} has no unfinished runs", path_of(node)));
+        if let Some(run) = &run {
+            named.set(Some(run.find(client).await?));
         }
-        let unfinished = without_paused(node, unfinished, &data.option()).await?;
+        let ids = match named.get() {
+            Some(id) => vec![id],
+            None => all_unfinished(client).await?,
+        };
+        if ids.is_empty() {
+            output::note(&format!(
+                "{} has no unfinished runs",
+                local.path().display()
+            ));
+        }
+        let unfinished = resumable(connection, ids).await?;
         let live = match unfinished.len() {
             1 => Live::of_one(),
             count => Live::of_several(count),
         };
-        let screen = Arc::new(Screen::new(live.verbose(is_verbose)));
-        let following = follow_all(node, unfinished, &screen);
-        screen.attend(node, data, following).await
-    })
-    .await;
-    let runs = match outcome {
-        Ok(runs) => runs,
-        Err(failure) => {
-            if let Failure::Interrupted = failure {
-                let id = named.get().map(|id| format!(" {id}")).unwrap_or_default();
-                note_resumable("unfinished runs are", &id, data, work);
-            }
-            return Err(failure);
+        let screen = Screen::new(live.verbose(is_verbose));
+        let following = Box::pin(follow_all(client, local, unfinished, &screen));
+        Ok((
+            screen.attend(connection, following).await?,
+            local.name().to_owned(),
+        ))
+    });
+    let (runs, node) = work.await.inspect_err(|failure| {
+        if matches!(failure, Failure::Interrupted) {
+            let id = named.get().map(|id| format!(" {id}")).unwrap_or_default();
+            let option = target.option_with_workers();
+            output::note(&format!(
+                "unfinished runs are saved; to resume: crane run --resume{id}{option}"
+            ));
         }
-    };
-    match shape {
-        Shape::Json => {
-            let views: Vec<_> = runs.iter().map(|run| run_view(run, LOCAL_NAME)).collect();
-            output::print_json(&views)?;
+    })?;
+    match (shape, runs.as_slice()) {
+        (Shape::Json, runs) => {
+            output::print_json(&Vec::from_iter(runs.iter().map(|run| run_view(run, &node))))?
         }
-        Shape::Text => match runs.as_slice() {
-            [] => {}
-            [run] => {
-                watch::report(
-                    run,
-                    LOCAL_NAME,
-                    Shape::Text,
-                    &(data.option() + &work.option()),
-                )?;
-            }
-            several => output::print(&results(several))?,
-        },
+        (Shape::Text, []) => {}
+        (Shape::Text, [run]) => return watch::report(run, &node, shape, target),
+        (Shape::Text, several) => output::print(&results(several))?,
     }
     Ok(runs.iter().map(watch::code_of).max().unwrap_or(0))
-}
-
-async fn one_unfinished(node: &Node, id: RunId) -> Result<(RunId, Seq), Failure> {
-    let run = node
-        .runtime()
-        .load(id)
-        .await?
-        .ok_or_else(|| watch::not_found(id))?;
-    if run.status().is_ended() {
-        let status = run.status().as_str();
-        return Err(Failure::failed(format!(
-            "run {id} is {status}; there is nothing to resume"
-        )));
-    }
-    Ok((id, run.seq))
 }
 
 /// How several runs ended.
@@ -123,69 +96,80 @@ fn results(runs: &[Run]) -> String {
     table.render()
 }
 
-/// The unfinished runs and their last events, oldest first.
-async fn all_unfinished(node: &Node) -> Result<Vec<(RunId, Seq)>, Failure> {
-    let statuses = RunStatus::ALL
-        .into_iter()
-        .filter(|status| !status.is_ended())
-        .collect();
-    let filter = Filter {
-        statuses,
-        // Parents resume their children.
-        lineage: crane_core::run::view::Lineage::TopLevel,
-        ..Filter::default()
+/// The unfinished runs, oldest first. Child runs are left out, since their parents resume them.
+async fn all_unfinished(client: &Client) -> Result<Vec<RunId>, Failure> {
+    let mut query = RunQuery {
+        statuses: Vec::from_iter(
+            RunStatus::ALL
+                .into_iter()
+                .filter(|status| !status.is_ended()),
+        ),
+        limit: limits::PAGE_RUNS,
+        ..RunQuery::default()
     };
-    let mut unfinished = Vec::new();
+    let mut ids = Vec::new();
     loop {
-        let page = Page::new(unfinished.len(), PAGE);
-        // Nothing runs yet, so the list stands still while it is read.
-        let listing = node.runtime().list(filter.clone(), page).await?;
-        let read = listing.runs.len();
-        unfinished.extend(listing.runs.into_iter().map(|(id, run)| (id, run.seq)));
-        if read < PAGE {
-            break;
+        let page = client.summaries(&query).await?.runs;
+        ids.extend(page.iter().map(|run| run.run_id));
+        if page.len() < query.limit {
+            ids.reverse();
+            return Ok(ids);
+        }
+        query.before = ids.last().copied();
+    }
+}
+
+/// These runs with their last events. It leaves out paused runs, which would never end here, and fails if there are no
+/// others.
+async fn resumable(
+    connection: &Connection<'_>,
+    ids: Vec<RunId>,
+) -> Result<Vec<(RunId, Seq)>, Failure> {
+    let (mut others, mut notes) = (Vec::new(), Vec::new());
+    for id in ids {
+        let run = Box::pin(connection.client.folded(id)).await?;
+        if run.status().is_ended() {
+            let status = run.status().as_str();
+            return Err(Failure::failed(format!(
+                "run {id} is {status}; there is nothing to resume"
+            )));
+        }
+        match run.is_paused() {
+            true => notes.push(watch::how_to_end_pause(id, &connection.option)),
+            false => others.push((id, run.seq)),
         }
     }
-    unfinished.reverse();
-    Ok(unfinished)
+    if others.is_empty() && !notes.is_empty() {
+        return Err(Failure::failed(notes.join("\n")));
+    }
+    notes.iter().for_each(|note| output::note(note));
+    Ok(others)
 }
 
 /// Resumes all and follows each to its end; returns them in the order of `unfinished`.
 async fn follow_all(
-    node: &Node,
+    client: &Client,
+    local: &LocalNode,
     unfinished: Vec<(RunId, Seq)>,
-    screen: &Arc<Screen>,
+    screen: &Screen,
 ) -> Result<Vec<Run>, Failure> {
     for (id, _) in unfinished.iter().skip(limits::FOLLOWED_RUNS) {
-        node.runtime().resume(*id);
+        local.resume(*id);
     }
-    let mut ended: Vec<Option<Run>> = Vec::new();
-    ended.resize_with(unfinished.len(), || None);
-    let mut followers = JoinSet::new();
-    for (position, (id, seen)) in unfinished.into_iter().enumerate() {
-        if followers.len() >= limits::FOLLOWED_RUNS {
-            collect(followers.join_next().await, &mut ended)?;
-        }
-        let (node, screen) = (node.clone(), Arc::clone(screen));
-        followers.spawn(async move {
-            let run = follow_one(&node, id, seen, &screen).await?;
-            Ok((position, run))
-        });
-    }
-    while let Some(joined) = followers.join_next().await {
-        collect(Some(joined), &mut ended)?;
-    }
-    Ok(ended.into_iter().flatten().collect())
-}
-
-type Joined = Result<Result<(usize, Run), Failure>, tokio::task::JoinError>;
-
-fn collect(joined: Option<Joined>, ended: &mut [Option<Run>]) -> Result<(), Failure> {
-    let Some(joined) = joined else {
-        return Ok(());
+    let follow = |(position, (id, seen)): (usize, (RunId, Seq))| async move {
+        // A run whose turn comes late has made progress, which the screen shows as well.
+        let mut follower = client.follow(id);
+        while follower.run().seq < seen && follower.next().await?.is_some() {}
+        screen.resumes(follower.run());
+        local.resume(id);
+        let run = watch::to_the_end(client, follower.into_run(), Some(screen)).await?;
+        Ok::<_, Failure>((position, run))
     };
-    let (position, run) =
-        joined.map_err(|error| Failure::failed(format!("cannot follow a run: {error}")))??;
-    ended[position] = Some(run);
-    Ok(())
+    let followers = stream::iter(unfinished).enumerate().map(follow);
+    let mut ended: Vec<_> = followers
+        .buffer_unordered(limits::FOLLOWED_RUNS)
+        .try_collect()
+        .await?;
+    ended.sort_by_key(|(position, _)| *position);
+    Ok(ended.into_iter().map(|(_, run)| run).collect())
 }

@@ -6,19 +6,17 @@ use clap::Args;
 use crane_api_types::{BulkPreview, BulkRequest};
 use crane_core::bulk::BulkAction;
 use crane_core::event::WaitKind;
-use crane_core::{RunId, RunStatus, Seq, Timestamp};
-use crane_router::{BulkOrder, ErrorKind, RouteError};
+use crane_core::{Json, Run, RunId, RunStatus, Timestamp};
 use serde_json::{Value, json};
 
-use crate::api::{bulk_order, bulk_preview};
-use crate::cli::door::user;
+use super::read::print_result;
 use crate::cli::failure::{FAILED, Failure};
-use crate::cli::format::Shape;
-use crate::cli::remote::{Found, Place, Remote, attend};
+use crate::cli::format::{Shape, print_lines};
+use crate::cli::session::Access;
 use crate::cli::supervised::WorkOptions;
-use crate::cli::{session, watch};
+use crate::cli::target::{Place, Target};
+use crate::cli::{request, watch};
 use crate::live::harmless;
-use crate::node::Node;
 use crate::output::{self, counted};
 
 #[derive(Debug, Args)]
@@ -53,7 +51,7 @@ pub(crate) struct Arguments {
 #[group(required = true, multiple = true)]
 struct Conditions {
     /// Only runs with this status; may be repeated, or separated by commas
-    #[arg(long, value_name = "STATUS", value_delimiter = ',', value_parser = super::status)]
+    #[arg(long, value_name = "STATUS", value_delimiter = ',', value_parser = request::status)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     status: Vec<RunStatus>,
 
@@ -63,11 +61,11 @@ struct Conditions {
     label: Vec<String>,
 
     /// Only runs accepted at this time or later, such as 2026-01-31T08:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = super::time)]
+    #[arg(long, value_name = "TIME", value_parser = request::time)]
     since: Option<Timestamp>,
 
     /// Only runs accepted before this time
-    #[arg(long, value_name = "TIME", value_parser = super::time)]
+    #[arg(long, value_name = "TIME", value_parser = request::time)]
     until: Option<Timestamp>,
 
     /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
@@ -100,12 +98,7 @@ struct Conditions {
 }
 
 fn action(text: &str) -> Result<BulkAction, String> {
-    serde_json::from_value(json!(text)).map_err(|_| {
-        format!(
-            "use one of {}",
-            BulkAction::ALL.map(BulkAction::as_str).join(", ")
-        )
-    })
+    request::one_of(&BulkAction::ALL, BulkAction::as_str, text)
 }
 
 /// How many of the selected runs wait for what, if any waits or was not read.
@@ -125,100 +118,67 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         filter: json!(arguments.filter),
         expect: arguments.expect,
     };
-    match arguments.place.clone().find()? {
-        Found::Server(server) => {
-            arguments.work.refuse_for(&server.client)?;
-            attend(Box::pin(arguments.on_server(&request, &server))).await
+    let target = arguments.place.find_for(&arguments.work, false)?;
+    if request.expect.is_none() {
+        return arguments.count(&request, &target).await;
+    }
+    let code = arguments.print_results(&apply(&request, &target).await?)?;
+    if target.is_local() && matches!(request.action, BulkAction::Cancel | BulkAction::Resume) {
+        output::note(&format!(
+            "to execute steps and undos that are due: crane run --resume{}",
+            target.option()
+        ));
+    }
+    Ok(code)
+}
+
+/// Applies the action, and returns the run that has done that when it has ended.
+async fn apply(request: &BulkRequest, target: &Target) -> Result<Run, Failure> {
+    let is_retry = request.action == BulkAction::Retry;
+    let access = if is_retry {
+        Access::Execute
+    } else {
+        Access::Save
+    };
+    let applied = target.open(access, async |connection| {
+        let id = connection.client.bulk(request, None).await?.run_id;
+        if connection.local.is_none() {
+            let option = &connection.option;
+            output::note(&format!(
+                "run {id} applies the action; to stop it: crane runs cancel {id}{option}"
+            ));
         }
-        Found::Data(data) => {
-            session::require_existing(&data)?;
-            let work = async |node: &Node| Box::pin(arguments.here(&request, node)).await;
-            match request.action {
-                BulkAction::Retry if request.expect.is_some() => {
-                    session::with_workers(&data, &arguments.work, async |node, _| work(node).await)
-                        .await
-                }
-                BulkAction::Cancel | BulkAction::Resume if request.expect.is_some() => {
-                    let code = session::to_save(&data, work).await?;
-                    output::note(&format!(
-                        "to execute steps and undos that are due: crane run --resume{}",
-                        data.option()
-                    ));
-                    Ok(code)
-                }
-                _ => session::to_save(&data, work).await,
+        let run = watch::to_the_end(&connection.client, Run::empty(id), None).await?;
+        // This process executes the retried runs, until they end or wait.
+        if let Some(local) = connection.local.filter(|_| is_retry) {
+            let report = run.result.as_ref().map(Json::to_value).unwrap_or_default();
+            let retried = results(&report).filter(|result| result["ok"] == true);
+            for id in retried.filter_map(|result| result["run_id"].as_str()?.parse().ok()) {
+                local.until_idle(id).await;
             }
         }
-    }
+        Ok(run)
+    });
+    applied.await
+}
+
+/// The entry of each run in the report of a bulk action.
+fn results(report: &Value) -> impl Iterator<Item = &Value> {
+    report["results"].as_array().into_iter().flatten()
 }
 
 impl Arguments {
-    async fn here(&self, request: &BulkRequest, node: &Node) -> Result<u8, Failure> {
-        let order = BulkOrder {
-            by: user(),
-            ..bulk_order(request).map_err(|error| Failure::usage(error.detail.clone()))?
-        };
-        let refused = |error: RouteError| match error.kind {
-            ErrorKind::Invalid => Failure::usage(error.message),
-            _ => Failure::failed(error.message),
-        };
-        let selected = node.router().select(&order).await.map_err(refused)?;
-        let Some(expect) = self.expect else {
-            let preview = bulk_preview(node.router(), &order, &selected).await;
-            let rows = examples::here(self.shown(&preview), node).await;
-            return self.print_count(&preview, rows);
-        };
-        let id = node
-            .router()
-            .bulk(order, expect, None)
-            .await
-            .map_err(refused)?
-            .id;
-        let run = node
-            .runtime()
-            .ended(id)
-            .await?
-            .ok_or_else(|| watch::not_found(id))?;
-        // This process executes the retried runs, until they end or wait.
-        for (id, seen) in selected
-            .into_iter()
-            .filter(|_| self.action == BulkAction::Retry)
-        {
-            while node
-                .runtime()
-                .summary(id)
-                .await?
-                .is_some_and(|run| run.seq > seen && run.status == RunStatus::Running)
-            {
-                tokio::time::sleep(crane_core::limits::LAZY_DELAY).await;
-            }
-        }
-        self.print_results(&watch::with_values(node, run).await?)
-    }
-
-    async fn on_server(&self, request: &BulkRequest, server: &Remote) -> Result<u8, Failure> {
-        if self.expect.is_none() {
-            let preview = server.client.preview_bulk(request).await?;
-            let rows = examples::on_server(self.shown(&preview), &server.client).await;
-            return self.print_count(&preview, rows);
-        }
-        let id = server.client.bulk(request, None).await?.run_id;
-        output::note(&format!(
-            "run {id} applies the action; to stop it: crane runs cancel {id}{}",
-            server.option
-        ));
-        self.print_results(&watch::remote_to_the_end(&server.client, id, Seq(0), None).await?)
-    }
-
-    /// The runs whose details are printed.
-    fn shown<'a>(&self, preview: &'a BulkPreview) -> &'a [RunId] {
-        match self.output {
-            Shape::Text if self.preview => &preview.examples,
-            Shape::Text | Shape::Json => &[],
-        }
-    }
-
-    fn print_count(&self, preview: &BulkPreview, rows: Vec<examples::Row>) -> Result<u8, Failure> {
+    /// Counts the runs that match. Without `--preview` that is an error, since nothing was done.
+    async fn count(&self, request: &BulkRequest, target: &Target) -> Result<u8, Failure> {
+        let counted_runs = target.call(Access::Save, async |client| {
+            let preview = client.preview_bulk(request).await?;
+            let examples = match self.output {
+                Shape::Text if self.preview => examples::table(&preview, client).await,
+                Shape::Text | Shape::Json => None,
+            };
+            Ok((preview, examples))
+        });
+        let (preview, examples) = counted_runs.await?;
         let (action, count) = (self.action.as_str(), preview.count);
         let matches = format!("the filter matches {}", counted(count, "run"));
         match self.output {
@@ -227,22 +187,19 @@ impl Arguments {
                     "{matches}, and nothing was done; to {action} them, add --expect {count}"
                 )));
             }
-            Shape::Json => output::print_json(preview)?,
-            Shape::Text => {
-                let lines = [
-                    Some(matches),
-                    wait_counts(preview),
-                    examples::table(rows, count),
-                ];
-                super::print_lines(lines.into_iter().flatten())?;
-            }
+            Shape::Json => output::print_json(&preview)?,
+            Shape::Text => print_lines(
+                [Some(matches), wait_counts(&preview), examples]
+                    .into_iter()
+                    .flatten(),
+            )?,
         }
         Ok(0)
     }
 
-    fn print_results(&self, run: &crane_core::Run) -> Result<u8, Failure> {
-        let Some(report) = run.result.as_ref().map(crane_core::Json::to_value) else {
-            return super::print_result(run.id, run.status(), None, run.error.as_deref());
+    fn print_results(&self, run: &Run) -> Result<u8, Failure> {
+        let Some(report) = run.result.as_ref().map(Json::to_value) else {
+            return print_result(run.id, run.status(), None, run.error.as_deref());
         };
         let failure = |result: &Value| {
             Some(format!(
@@ -251,11 +208,7 @@ impl Arguments {
                 watch::with_flags(&harmless(result["error"].as_str()?))
             ))
         };
-        let failures = report["results"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(failure);
+        let failures = results(&report).filter_map(failure);
         let counts = format!(
             "{}: {} succeeded, {} failed",
             self.action.as_str(),
@@ -264,7 +217,7 @@ impl Arguments {
         );
         match self.output {
             Shape::Json => output::print_json(&report)?,
-            Shape::Text => super::print_lines(failures.chain([counts]))?,
+            Shape::Text => print_lines(failures.chain([counts]))?,
         }
         Ok(if report["failed"] == 0 { 0 } else { FAILED })
     }

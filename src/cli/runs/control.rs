@@ -1,22 +1,20 @@
 //! `crane runs pause`, `resume`, `try-now`, `mark-checked`, `cancel` and `undo`.
 
 use clap::Args;
-use crane_api_types::NewOutcomeCheck;
-use crane_core::run::Control;
-use crane_core::run::view::run_view;
-use crane_core::{Address, Run};
+use crane_api_types::{ErrorType, NewOutcomeCheck};
+use crane_client::{Client, Error};
+use crane_core::{Run, RunId, RunStatus};
 
-use super::{One, local, remote, require_cancellable};
-use crate::cli::door::user;
+use super::read;
+use super::reference::One;
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
-use crate::cli::remote::{Found, attend};
 use crate::cli::screen::Screen;
+use crate::cli::session::Access;
 use crate::cli::supervised::WorkOptions;
-use crate::cli::{session, watch};
-use crate::config::LOCAL_NAME;
+use crate::cli::target::{Connection, Target};
+use crate::cli::watch;
 use crate::live::Live;
-use crate::node::Node;
 use crate::output;
 
 /// The arguments of a command that may execute undos.
@@ -39,38 +37,6 @@ pub(crate) struct TryNow {
     step: String,
 }
 
-impl TryNow {
-    pub(super) async fn send(self) -> Result<u8, Failure> {
-        let (One { id, output, place }, step) = (self.one, self.step);
-        let state = format!("due to try step {step} again");
-        match place.find()? {
-            Found::Data(data) => {
-                let run = session::to_save(&data, async |node| {
-                    let (id, step) = (local::find(node, &id).await?, Address::new(&*step));
-                    let changed = node.runtime().try_now(id, step, user()).await;
-                    watch::with_values(node, changed.map_err(local::refused)?).await
-                })
-                .await?;
-                print(run.id, &state, &run_view(&run, LOCAL_NAME), output)?;
-                let (id, option) = (run.id, data.option());
-                output::note(&format!(
-                    "to continue the run: crane run --resume {id}{option}"
-                ));
-            }
-            Found::Server(server) => {
-                let run = attend(async {
-                    let id = remote::find(&server.client, &id).await?;
-                    let changed = server.client.try_now(id, &step).await;
-                    changed.map_err(watch::about(id))
-                })
-                .await?;
-                print(run.run_id, &state, &run, output)?;
-            }
-        }
-        Ok(0)
-    }
-}
-
 #[derive(Debug, Args)]
 pub(crate) struct MarkChecked {
     #[command(flatten)]
@@ -85,220 +51,191 @@ pub(crate) struct MarkChecked {
     withdraw: bool,
 }
 
+/// What a command has done to a run.
+pub(super) struct Change {
+    pub(super) id: RunId,
+    /// For people.
+    pub(super) sentence: String,
+    /// Whether the run has steps to execute now.
+    pub(super) is_due: bool,
+    /// The exit code.
+    pub(super) code: u8,
+}
+
+impl Change {
+    /// The run is in this state now.
+    fn of(id: RunId, state: &str) -> Self {
+        Self {
+            id,
+            sentence: format!("run {id} is {state}"),
+            is_due: false,
+            code: 0,
+        }
+    }
+}
+
+/// Changes a run with `work`, and prints the change or the run.
+pub(super) async fn change(
+    target: &Target,
+    access: Access,
+    format: Format,
+    work: impl AsyncFnOnce(&Connection<'_>) -> Result<Change, Failure>,
+) -> Result<u8, Failure> {
+    let changed = target.open(access, async |connection| {
+        let change = Box::pin(work(connection)).await?;
+        let json = match format {
+            Format::Json => Some(read::as_json(&connection.client, change.id).await?),
+            Format::Table | Format::Ids => None,
+        };
+        Ok((change, json))
+    });
+    let (change @ Change { id, .. }, json) = changed.await?;
+    match format {
+        Format::Table => output::print(&change.sentence)?,
+        Format::Json => output::print_json(&json)?,
+        Format::Ids => output::print(&id.to_string())?,
+    }
+    if change.is_due && target.is_local() {
+        let option = target.option();
+        output::note(&format!(
+            "to continue the run: crane run --resume {id}{option}"
+        ));
+    }
+    Ok(change.code)
+}
+
+/// Sends a request that starts no step in a data directory, and prints that the run is in `state`.
+async fn save<T>(
+    one: &One,
+    state: &str,
+    is_due: bool,
+    request: impl AsyncFnOnce(&Client, RunId) -> Result<T, Error>,
+) -> Result<u8, Failure> {
+    let target = one.place.find()?;
+    let saved = change(&target, Access::Save, one.output, async |connection| {
+        let id = one.id.find(&connection.client).await?;
+        request(&connection.client, id).await?;
+        Ok(Change {
+            is_due,
+            ..Change::of(id, state)
+        })
+    });
+    saved.await
+}
+
+pub(super) async fn pause(one: One) -> Result<u8, Failure> {
+    save(&one, "paused", false, Client::pause).await
+}
+
+pub(super) async fn resume(one: One) -> Result<u8, Failure> {
+    save(&one, "resumed", true, Client::resume).await
+}
+
+impl TryNow {
+    pub(super) async fn send(self) -> Result<u8, Failure> {
+        let state = format!("due to try step {} again", self.step);
+        let request = async |client: &Client, id| client.try_now(id, &self.step).await;
+        save(&self.one, &state, true, request).await
+    }
+}
+
 impl MarkChecked {
     pub(super) async fn send(self) -> Result<u8, Failure> {
-        let (One { id, output, place }, comment) = (self.one, self.comment);
-        let withdraw = self.withdraw;
+        let Self {
+            one,
+            comment,
+            withdraw,
+        } = self;
         let state = match withdraw {
             true => "not checked, and is listed by --unknown-outcomes",
             false => "marked as checked",
         };
-        match place.find()? {
-            Found::Data(data) => {
-                let run = session::to_save(&data, async |node| {
-                    let id = local::find(node, &id).await?;
-                    let runtime = node.runtime();
-                    let marked =
-                        Box::pin(runtime.mark_checked(id, comment, withdraw, user())).await;
-                    watch::with_values(node, marked.map_err(local::refused)?).await
-                })
-                .await?;
-                print(run.id, state, &run_view(&run, LOCAL_NAME), output)?;
-            }
-            Found::Server(server) => {
-                let run = attend(async {
-                    let id = remote::find(&server.client, &id).await?;
-                    let check = NewOutcomeCheck { comment, withdraw };
-                    let marked = server.client.mark_checked(id, &check).await;
-                    marked.map_err(watch::about(id))
-                })
-                .await?;
-                print(run.run_id, state, &run, output)?;
-            }
-        }
-        Ok(0)
+        let check = NewOutcomeCheck { comment, withdraw };
+        let request = async |client: &Client, id| client.mark_checked(id, &check).await;
+        save(&one, state, false, request).await
     }
-}
-
-pub(super) async fn set_paused(
-    One { id, output, place }: One,
-    is_paused: bool,
-) -> Result<u8, Failure> {
-    let (control, state) = if is_paused {
-        (Control::Pause, "paused")
-    } else {
-        (Control::Resume, "resumed")
-    };
-    match place.find()? {
-        Found::Data(data) => {
-            let run = session::to_save(&data, async |node| {
-                let changed = node
-                    .runtime()
-                    .control(local::find(node, &id).await?, control, user())
-                    .await;
-                watch::with_values(node, changed.map_err(local::refused)?).await
-            })
-            .await?;
-            print(run.id, state, &run_view(&run, LOCAL_NAME), output)?;
-            if !is_paused {
-                output::note(&format!(
-                    "to continue the run: crane run --resume {}{}",
-                    run.id,
-                    data.option()
-                ));
-            }
-        }
-        Found::Server(server) => {
-            let run = attend(async {
-                let id = remote::find(&server.client, &id).await?;
-                let changed = if is_paused {
-                    server.client.pause(id).await
-                } else {
-                    server.client.resume(id).await
-                };
-                changed.map_err(watch::about(id))
-            })
-            .await?;
-            print(run.run_id, state, &run, output)?;
-        }
-    }
-    Ok(0)
 }
 
 impl Ending {
-    fn find(&self) -> Result<Found, Failure> {
-        let found = self.one.place.clone().find()?;
-        match &found {
-            Found::Data(data) => session::require_existing(data)?,
-            Found::Server(server) => self.work.refuse_for(&server.client)?,
-        }
-        Ok(found)
-    }
-
     pub(super) async fn cancel(self) -> Result<u8, Failure> {
-        let data = match self.find()? {
-            Found::Data(data) => data,
-            Found::Server(server) => {
-                return remote::cancel(&self.one.id, self.one.output, &server.client).await;
-            }
-        };
-        let Run {
-            id, seq, ref plan, ..
-        } = local::load(&data, &self.one.id).await?;
-        let cancel = async |node: &Node| {
-            require_cancellable(id, local::loaded(node, id).await?.status())?;
-            node.runtime()
-                .cancel_by(id, user())
-                .await
-                .map_err(local::refused)
-        };
-        // Only undos need workers and MCP servers.
-        let run = if plan
-            .as_ref()
-            .is_some_and(|plan| plan.steps().any(|step| step.undo.is_some()))
-        {
-            session::with_workers(&data, &self.work, async |node, _| {
-                cancel(node).await?;
-                let screen = Screen::new(Live::of_one());
-                Box::pin(screen.attend(node, &data, watch::to_the_end(node, id, seq, &screen)))
-                    .await
-            })
-            .await?
+        let target = self.one.place.find_for(&self.work, false)?;
+        let before = self.one.id.read(&target, Client::folded).await?;
+        let (id, plan) = (before.id, before.plan.as_ref());
+        require_cancellable(id, before.status())?;
+        // Only undos need workers, MCP servers and a live view.
+        let has_undos = plan.is_some_and(|plan| plan.steps().any(|step| step.undo.is_some()));
+        let access = if has_undos {
+            Access::Execute
         } else {
-            session::with_existing(&data, async |node| {
-                cancel(node).await?;
-                watch::with_values(
-                    node,
-                    node.runtime()
-                        .ended(id)
-                        .await?
-                        .ok_or_else(|| watch::not_found(id))?,
-                )
-                .await
-            })
-            .await?
+            Access::Read
         };
-        print(
-            id,
-            &watch::state(&run),
-            &run_view(&run, LOCAL_NAME),
-            self.one.output,
-        )?;
-        Ok(0)
+        let cancelled = change(&target, access, self.one.output, async |connection| {
+            let client = &connection.client;
+            match client.cancel(id).await {
+                // The run has ended meanwhile, perhaps by an earlier attempt whose response was lost.
+                Err(error) if error.is(ErrorType::Conflict) => {
+                    let status = client.summary(id).await?.status;
+                    if status != RunStatus::Cancelled {
+                        require_cancellable(id, status)?;
+                        return Err(error.into());
+                    }
+                }
+                cancelled => cancelled?,
+            }
+            let run = match has_undos {
+                true => follow_undos(connection, before).await?,
+                false => watch::to_the_end(client, before, None).await?,
+            };
+            Ok(Change::of(id, &watch::state(&run)))
+        });
+        cancelled.await
     }
 
     pub(super) async fn undo(self) -> Result<u8, Failure> {
-        let (found, screen) = (self.find()?, Screen::new(Live::of_one()));
-        let (run, node) = match found {
-            Found::Data(data) => {
-                session::with_workers(&data, &self.work, async |node, _| {
-                    let before =
-                        local::loaded(node, local::find(node, &self.one.id).await?).await?;
-                    // The order would wake an unfinished run.
-                    require_failed_undos(&before)?;
-                    node.runtime()
-                        .control(before.id, Control::Undo, user())
-                        .await
-                        .map_err(local::refused)?;
-                    let following = watch::to_the_end(node, before.id, before.seq, &screen);
-                    Ok((
-                        Box::pin(screen.attend(node, &data, following)).await?,
-                        LOCAL_NAME.to_owned(),
-                    ))
-                })
-                .await?
-            }
-            Found::Server(server) => {
-                attend(Box::pin(async {
-                    let id = remote::find(&server.client, &self.one.id).await?;
-                    let before = server.client.folded(id).await.map_err(watch::about(id))?;
-                    require_failed_undos(&before)?;
-                    let node = server.client.undo(id).await?.node;
-                    Ok((
-                        watch::remote_to_the_end(&server.client, id, before.seq, Some(&screen))
-                            .await?,
-                        node,
-                    ))
-                }))
-                .await?
-            }
-        };
-        drop(screen);
-        print(
-            run.id,
-            &watch::state(&run),
-            &run_view(&run, &node),
+        let target = self.one.place.find_for(&self.work, false)?;
+        let undone = change(
+            &target,
+            Access::Execute,
             self.one.output,
-        )?;
-        Ok(if watch::has_failed_undos(&run) {
-            FAILED
-        } else {
-            0
-        })
+            async |connection| {
+                let id = self.one.id.find(&connection.client).await?;
+                let before = connection.client.folded(id).await?;
+                // The request would wake an unfinished run.
+                if !watch::has_failed_undos(&before) {
+                    let state = watch::state(&before);
+                    return Err(Failure::failed(format!(
+                        "run {id} is {state}; there is no failed undo to repeat"
+                    )));
+                }
+                connection.client.undo(id).await?;
+                let run = follow_undos(connection, before).await?;
+                let code = if watch::has_failed_undos(&run) {
+                    FAILED
+                } else {
+                    0
+                };
+                Ok(Change {
+                    code,
+                    ..Change::of(id, &watch::state(&run))
+                })
+            },
+        );
+        undone.await
     }
 }
 
-fn require_failed_undos(run: &Run) -> Result<(), Failure> {
-    match watch::has_failed_undos(run) {
-        true => Ok(()),
-        false => Err(Failure::failed(format!(
-            "run {} is {}; there is no failed undo to repeat",
-            run.id,
-            watch::state(run)
+async fn follow_undos(connection: &Connection<'_>, run: Run) -> Result<Run, Failure> {
+    let screen = Screen::new(Live::of_one());
+    let following = Box::pin(watch::to_the_end(&connection.client, run, Some(&screen)));
+    screen.attend(connection, following).await
+}
+
+fn require_cancellable(id: RunId, status: RunStatus) -> Result<(), Failure> {
+    match status.is_ended() {
+        true => Err(Failure::failed(format!(
+            "run {id} is {}; there is nothing to cancel",
+            status.as_str()
         ))),
+        false => Ok(()),
     }
-}
-
-fn print(
-    id: crane_core::RunId,
-    state: &str,
-    run: &impl serde::Serialize,
-    format: Format,
-) -> Result<(), Failure> {
-    match format {
-        Format::Table => output::print(&format!("run {id} is {state}"))?,
-        Format::Json => output::print_json(run)?,
-        Format::Ids => output::print(&id.to_string())?,
-    }
-    Ok(())
 }

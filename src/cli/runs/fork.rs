@@ -5,26 +5,21 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
-use crane_actors::submit::SubmitError;
-use crane_api_types::{ErrorType, ForkPreview, ForkRequest, OneOrMany};
-use crane_core::{Run, RunId, RunStatus, Seq};
+use crane_api_types::{ErrorType, ForkPreview, ForkRequest, OneOrMany, Run};
+use crane_client::{Client, Error};
+use crane_core::RunId;
 use serde_json::Value;
 
 use super::fork_key::default_key;
 use super::reference::Reference;
-use super::{local, remote};
-use crate::api::fork_request;
-use crate::cli::door::user;
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
-use crate::cli::place::Data;
-use crate::cli::remote::{Found, Place, Remote, attend};
-use crate::cli::resuming::existing;
-use crate::cli::screen::Screen;
+use crate::cli::launch::{Launch, Started};
+use crate::cli::session::Access;
 use crate::cli::supervised::WorkOptions;
-use crate::cli::{request, session, watch};
-use crate::config::LOCAL_NAME;
-use crate::live::{Live, harmless};
+use crate::cli::target::{Place, Target};
+use crate::cli::{request, watch};
+use crate::live::harmless;
 use crate::output::{self, counted};
 use crate::plan_file::Document;
 
@@ -86,11 +81,9 @@ pub(crate) struct Arguments {
 /// The command while it runs.
 struct Forking {
     arguments: Arguments,
+    /// Without the options of the guard, which an older server would refuse in a preview as well.
     edits: ForkRequest,
     plan: Option<Document>,
-    accepted: Cell<Option<RunId>>,
-    /// The source, if it has ended with unknown outcomes that nobody has marked as checked.
-    unchecked: Cell<Option<RunId>>,
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
@@ -112,229 +105,166 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         labels: Some(request::labels(&arguments.labels)?),
         ..ForkRequest::default()
     };
-    let found = arguments.place.clone().find()?;
+    let target = arguments
+        .place
+        .find_for(&arguments.work, arguments.detach)?;
     let forking = Forking {
         arguments,
         edits,
         plan,
-        accepted: Cell::new(None),
-        unchecked: Cell::new(None),
     };
-    let outcome = match &found {
-        Found::Data(data) => Box::pin(forking.here(data)).await,
-        Found::Server(server) => attend(Box::pin(forking.on_server(server))).await,
-    };
-    let is_followed = forking.accepted.get().is_some() && !forking.arguments.detach;
-    if let (Ok(0), Some(source)) = (&outcome, forking.unchecked.get())
-        && is_followed
-    {
-        output::note(&format!(
-            "The source is still listed with an unknown outcome. To mark it: {}",
-            watch::mark_command(source, &found.option())
-        ));
+    match forking.arguments.preview {
+        true => forking.preview(&target).await,
+        false => forking.start(&target).await,
     }
-    if let (Err(Failure::Interrupted), Some(id)) = (&outcome, forking.accepted.get()) {
-        match found {
-            Found::Data(data) => output::note(&format!(
-                "to resume: crane run --resume {id}{}{}",
-                data.option(),
-                forking.arguments.work.option()
-            )),
-            Found::Server(server) => server.note_continues(id),
-        }
-    }
-    outcome
 }
 
 impl Forking {
-    /// A preview costs as much as the start of a fork, so most forks go without one.
-    fn needs_preview(&self, has_unknown_outcomes: bool) -> bool {
-        self.arguments.preview || has_unknown_outcomes || !self.arguments.repeat.is_empty()
+    async fn preview(&self, target: &Target) -> Result<u8, Failure> {
+        let preview = target.open(Access::Execute, async |connection| {
+            let source = self.arguments.id.find(&connection.client).await?;
+            let preview = connection.client.preview_fork(source, &self.edits).await;
+            preview.map_err(|error| self.refused(error))
+        });
+        print_preview(&preview.await?, &self.arguments)?;
+        Ok(0)
     }
 
-    /// `--key`, or else a key that keeps a repeated command from making the calls of `--repeat` once more.
-    fn key(&self, source: &Run) -> Option<String> {
-        let Arguments { key, repeat, .. } = &self.arguments;
-        if key.is_some() || repeat.is_empty() {
-            return key.clone();
-        }
-        Some(default_key(source, repeat))
-    }
-
-    /// Keeps the id of the source for the reminder to mark it, if `--repeat` calls for one.
-    fn remember_unchecked(&self, source: &Run) {
-        let is_unchecked = source.status().is_ended() && source.unchecked_calls().next().is_some();
-        if is_unchecked && !self.arguments.repeat.is_empty() {
-            self.unchecked.set(Some(source.id));
-        }
-    }
-
-    /// The failure when the run `id` has the key of this fork, and was made by another request.
-    fn key_reused(&self, id: RunId) -> Failure {
-        Failure::failed(match self.arguments.key {
-            Some(_) => {
-                format!("run {id} already has this key, with another request; use a new --key")
-            }
-            None => format!(
-                "fork {id} has already been made to repeat {}, with other edits; no new run was started\n\
-                 To make the calls once more, add --key with a new key.",
-                self.arguments.repeat.join(", ")
-            ),
-        })
-    }
-
-    /// Refuses the fork unless `--repeat` names exactly the `unknown` calls that it may make again.
-    fn require_named(&self, unknown: &[String]) -> Result<(), Failure> {
-        let named = &self.arguments.repeat;
-        if unknown.iter().any(|step| !named.contains(step)) {
-            return Err(Failure::failed(repeat_warning(unknown)));
-        }
-        match named.iter().find(|step| !unknown.contains(step)) {
-            Some(step) => Err(Failure::usage(format!(
-                "invalid --repeat {step}: the fork repeats no call with an unknown outcome there; to run a \
-                 step again that it would keep, use --from STEP"
-            ))),
-            None => Ok(()),
-        }
-    }
-
-    async fn here(&self, data: &Data) -> Result<u8, Failure> {
+    async fn start(&self, target: &Target) -> Result<u8, Failure> {
         let Arguments {
-            id, work, output, ..
+            id, repeat, detach, ..
         } = &self.arguments;
-        if self.arguments.detach {
-            return Err(Failure::usage(
-                "--detach requires --server URL (or CRANE_SERVER)",
+        let launch = Launch {
+            shape: self.arguments.output,
+            detach: *detach,
+            is_verbose: false,
+        };
+        // The source, if it has ended with unknown outcomes that nobody has marked as checked.
+        let unchecked = Cell::new(None);
+        let launched = launch.run(target, Access::Execute, async |connection| {
+            let client = &connection.client;
+            let (source, mut key) = (id.find(client).await?, self.arguments.key.clone());
+            if !repeat.is_empty() {
+                let run = Box::pin(client.folded(source)).await?;
+                // This key keeps a repeated command from making the calls once more.
+                key.get_or_insert_with(|| default_key(&run, repeat));
+                let is_unchecked = run.status().is_ended() && run.unchecked_calls().next().is_some();
+                unchecked.set(is_unchecked.then_some(source));
+            }
+            let (fork, exists) = Box::pin(self.fork(client, source, key.as_deref())).await?;
+            // With a random key, the earlier request was this command's own.
+            let is_existing = exists && key.is_some();
+            if is_existing {
+                let (id, status) = (fork.run_id, fork.status.as_str());
+                output::note(&format!(
+                    "fork {id} has already been made, and is {status}; no new run was started. To make another one, \
+                     add --key with a new key"
+                ));
+            }
+            Ok(Started::new(fork, is_existing))
+        });
+        let code = launched.await?;
+        if let Some(source) = unchecked.get().filter(|_| code == 0 && !detach) {
+            output::note(&format!(
+                "The source is still listed with an unknown outcome. To mark it: {}",
+                watch::mark_command(source, target)
             ));
         }
-        session::require_existing(data)?;
-        let refused = |error| request::refused(error, self.plan.as_ref());
-        let ended = session::with_workers(data, work, async |node, _| {
-            let source = local::find(node, id).await?;
-            let mut request = fork_request(source, self.edits.clone());
-            request.by = user();
-            node.runtime().complete(&mut request).await?;
-            let run = Box::pin(local::loaded(node, source)).await?;
-            let has_unknown = run.unknown_calls().next().is_some();
-            request.key = self.key(&run);
-            self.remember_unchecked(&run);
-            drop(run);
-            if self.needs_preview(has_unknown) {
-                let preview = node.runtime().preview(&request).await.map_err(refused)?;
-                if self.arguments.preview {
-                    print_preview(&preview.into(), &self.arguments.repeat, *output)?;
-                    return Ok(None);
-                }
-                self.require_named(&preview.unknown_outcomes)?;
-            }
-            let submitted = match node.runtime().submit(request, false).await {
-                Err(SubmitError::KeyReused(id)) => return Err(self.key_reused(id)),
-                submitted => submitted.map_err(refused)?,
-            };
-            let id = submitted.run.id;
-            self.accepted.set(Some(id));
-            let screen = Screen::new(Live::of_one());
-            if !submitted.created {
-                note_existing(id, submitted.run.status());
-                let ended = Box::pin(existing(node, submitted.run, &screen, data)).await;
-                return ended.map(Some);
-            }
-            Box::pin(screen.attend(node, data, watch::to_the_end(node, id, Seq(0), &screen)))
-                .await
-                .map(Some)
-        });
-        ended.await?.map_or(Ok(0), |run| {
-            watch::report(&run, LOCAL_NAME, *output, &(data.option() + &work.option()))
-        })
+        Ok(code)
     }
 
-    async fn on_server(&self, server: &Remote) -> Result<u8, Failure> {
-        let (client, shape) = (&server.client, self.arguments.output);
-        self.arguments.work.refuse_for(client)?;
-        let source = remote::find(client, &self.arguments.id).await?;
-        let refused = |error| match &self.plan {
-            Some(document) => request::refused_by_server(error, document),
-            None => watch::about(source)(error),
+    /// Forks the source, unless `--repeat` fails to name exactly the calls with an unknown outcome that the fork may
+    /// make again.
+    async fn fork(
+        &self,
+        client: &Client,
+        source: RunId,
+        key: Option<&str>,
+    ) -> Result<(Run, bool), Failure> {
+        let repeat = &self.arguments.repeat;
+        let guarded = ForkRequest {
+            refuse_unknown_outcomes: true,
+            repeat: repeat.clone(),
+            ..self.edits.clone()
         };
-        let run = Box::pin(client.run(source)).await;
-        let unknown = run.map_err(watch::about(source))?.unknown_outcomes;
-        if self.needs_preview(!unknown.is_empty()) {
-            let preview = client.preview_fork(source, &self.edits).await;
-            let preview = preview.map_err(refused)?;
-            if self.arguments.preview {
-                print_preview(&preview, &self.arguments.repeat, shape)?;
-                return Ok(0);
+        let refused = |error| self.refused(error);
+        match client.fork(source, &guarded, key).await {
+            // An older server refuses the whole body, since it has no guard. Its preview lists the calls.
+            Err(Error::Refused(refusal))
+                if refusal.findings.iter().any(|found| found.path.is_empty()) =>
+            {
+                let preview = client.preview_fork(source, &self.edits).await;
+                let unknown = preview.map_err(refused)?.unknown_outcomes;
+                if let Some(warning) = repeat_warning(&unknown, repeat) {
+                    return Err(Failure::failed(warning));
+                }
+                if let Some(step) = repeat.iter().find(|step| !unknown.contains(step)) {
+                    return Err(nothing_to_repeat(step));
+                }
+                client.fork(source, &self.edits, key).await.map_err(refused)
             }
-            self.require_named(&preview.unknown_outcomes)?;
+            forked => forked.map_err(refused),
         }
-        let mut key = self.arguments.key.clone();
-        if !self.arguments.repeat.is_empty() {
-            // Only the events have the round.
-            let folded = Box::pin(client.folded(source)).await;
-            let folded = folded.map_err(watch::about(source))?;
-            key = self.key(&folded);
-            self.remember_unchecked(&folded);
+    }
+
+    /// The failure of a refused request, in the words of the command line.
+    fn refused(&self, error: Error) -> Failure {
+        let Arguments { repeat, key, .. } = &self.arguments;
+        let unknown: Vec<String> = error.detail("unknown_outcomes").unwrap_or_default();
+        if let Some(warning) = repeat_warning(&unknown, repeat) {
+            return Failure::failed(warning);
         }
-        let forked = Box::pin(client.fork(source, &self.edits, key.as_deref())).await;
-        if let (Err(error), Some(key)) = (&forked, &key)
-            && error.is(ErrorType::Conflict)
-        {
-            // A conflict can have other causes, such as a concurrency key.
-            let id = RunId::from_key("", key);
-            if Box::pin(client.run(id)).await.is_ok() {
-                return Err(self.key_reused(id));
+        if let Error::Refused(refusal) = &error {
+            let is_refused = |at| {
+                refusal
+                    .findings
+                    .iter()
+                    .any(|found| found.path == format!("repeat[{at}]"))
+            };
+            if let Some(at) = (0..repeat.len()).find(|at| is_refused(*at)) {
+                return nothing_to_repeat(&repeat[at]);
             }
         }
-        let (fork, exists) = forked.map_err(refused)?;
-        let id = fork.run_id;
-        self.accepted.set(Some(id));
-        // With a random key, the earlier request was this command's own.
-        let is_repeat = exists && key.is_some();
-        if is_repeat {
-            note_existing(id, fork.status);
+        let holder = error
+            .detail::<RunId>("run_id")
+            .filter(|_| error.is(ErrorType::Conflict));
+        match (holder, key) {
+            (Some(id), Some(_)) => Failure::failed(format!(
+                "run {id} already has this key, with another request; use a new --key"
+            )),
+            (Some(id), None) if !repeat.is_empty() => Failure::failed(format!(
+                "fork {id} has already been made to repeat {}, with other edits; no new run was started\n\
+                 To make the calls once more, add --key with a new key.",
+                repeat.join(", ")
+            )),
+            _ => request::refused(error, self.plan.as_ref()),
         }
-        if self.arguments.detach {
-            match shape {
-                Shape::Text => output::print(&id.to_string())?,
-                Shape::Json => output::print_json(&fork)?,
-            }
-            return Ok(0);
-        }
-        let screen = Screen::new(Live::of_one());
-        let following = Box::pin(async {
-            match is_repeat {
-                true => Box::pin(watch::join(client, id, &screen)).await,
-                false => watch::remote_to_the_end(client, id, Seq(0), Some(&screen)).await,
-            }
-        });
-        let run = screen.attend_server(server, following).await?;
-        drop(screen);
-        watch::report(&run, &fork.node, shape, &server.option)
     }
 }
 
-fn note_existing(id: RunId, status: RunStatus) {
-    output::note(&format!(
-        "fork {id} has already been made, and is {}; no new run was started. To make another one, add \
-         --key with a new key",
-        status.as_str()
-    ));
+fn nothing_to_repeat(step: &str) -> Failure {
+    Failure::usage(format!(
+        "invalid --repeat {step}: the fork repeats no call with an unknown outcome there; to run a step again that \
+         it would keep, use --from STEP"
+    ))
 }
 
-fn repeat_warning(unknown: &[String]) -> String {
-    format!(
-        "the fork may repeat calls whose outcome is unknown: {}\n\
+/// What to check and to add, unless all `unknown` calls are `named` by `--repeat`.
+fn repeat_warning(unknown: &[String], named: &[String]) -> Option<String> {
+    unknown.iter().any(|step| !named.contains(step)).then(|| {
+        format!(
+            "the fork may repeat calls whose outcome is unknown: {}\n\
          Check whether they had their effect. If not, add --repeat {}\n\
          If a call had its effect, leave it out with --plan or --input.",
-        unknown.join(", "),
-        unknown.join(" --repeat ")
-    )
+            unknown.join(", "),
+            unknown.join(" --repeat ")
+        )
+    })
 }
 
-/// `named` are the steps of `--repeat`.
-fn print_preview(preview: &ForkPreview, named: &[String], shape: Shape) -> Result<(), Failure> {
-    if matches!(shape, Shape::Json) {
-        return Ok(output::print_json(preview)?);
+fn print_preview(preview: &ForkPreview, arguments: &Arguments) -> std::io::Result<()> {
+    if arguments.output == Shape::Json {
+        return output::print_json(preview);
     }
     let uncertain = BTreeSet::from_iter(&preview.uncertain);
     let mut lines = vec![format!(
@@ -342,24 +272,17 @@ fn print_preview(preview: &ForkPreview, named: &[String], shape: Shape) -> Resul
         counted(preview.kept.len(), "step"),
         preview.called.len()
     )];
-    lines.extend(
-        preview
-            .called
-            .iter()
-            .map(|step| match uncertain.contains(step) {
-                true => format!("  {step} (may be kept)"),
-                false => format!("  {step}"),
-            }),
-    );
-    lines.extend(
-        preview
-            .error
-            .iter()
-            .map(|error| format!("it would fail: {}", harmless(error))),
-    );
-    let unknown = &preview.unknown_outcomes;
-    if unknown.iter().any(|step| !named.contains(step)) {
-        lines.push(format!("warning: {}", repeat_warning(unknown)));
+    for step in &preview.called {
+        let remark = if uncertain.contains(step) {
+            " (may be kept)"
+        } else {
+            ""
+        };
+        lines.push(format!("  {step}{remark}"));
     }
-    Ok(output::print(&lines.join("\n"))?)
+    let error = preview.error.as_deref().map(harmless);
+    lines.extend(error.map(|error| format!("it would fail: {error}")));
+    let warning = repeat_warning(&preview.unknown_outcomes, &arguments.repeat);
+    lines.extend(warning.map(|warning| format!("warning: {warning}")));
+    output::print(&lines.join("\n"))
 }

@@ -20,7 +20,8 @@ pub(super) fn default_key(source: &Run, steps: &[String]) -> String {
     format!("fork-{}", hash.to_hex())
 }
 
-/// The id that a fork with the default key has if it repeats all unknown calls of an ended run. Lists cannot select forks.
+/// The id that a fork with the default key has if it repeats all unknown calls of an ended run.
+/// The list of the run's forks would not show which of them repeats the calls.
 pub(super) fn default_id(source: &Run) -> Option<RunId> {
     source
         .has_ended_with_unknown_calls()

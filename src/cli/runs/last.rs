@@ -6,18 +6,12 @@
 //! | one | that run; refused while a newer run could be meant that has not asked yet |
 //! | several | refused |
 
-use crane_client::{Client, OpenWait, RunQuery, WaitPage, WaitQuery};
+use crane_client::{Client, OpenWait, RunQuery, WaitQuery};
 use crane_core::event::WaitKind;
 use crane_core::limits::PAGE_RUNS;
-use crane_core::run::view::Lineage;
 use crane_core::{RunId, RunStatus};
-use crane_store::{Filter, Page};
 
-use super::send::Sending;
-use super::{local, remote};
 use crate::cli::failure::Failure;
-use crate::cli::waits::{local_page, local_query};
-use crate::node::Node;
 use crate::output::one_line;
 
 /// Runs that are named when several wait.
@@ -28,37 +22,13 @@ const QUESTION_CHARS: usize = 100;
 /// The statuses of runs that the user may mean before they ask.
 const MAY_ASK: [RunStatus; 3] = [RunStatus::Pending, RunStatus::Running, RunStatus::Waiting];
 
-/// The run of a data directory that gets the message.
-pub(super) async fn in_data(node: &Node, sending: &Sending) -> Result<RunId, Failure> {
-    let Some(kind) = sending.kind_for_last() else {
-        return local::find(node, &sending.run).await;
-    };
-    let page = async |query: WaitQuery| local_page(node, local_query(query)?).await;
-    let waits = fitting_waits(kind, sending, page).await?;
-    let filter = Filter {
-        statuses: MAY_ASK.to_vec(),
-        lineage: Lineage::TopLevel,
-        ..Filter::default()
-    };
-    let active = node.runtime().list(filter, Page::new(0, 1)).await?;
-    let mut newer = None;
-    if let ([only], Some((id, run))) = (waits.as_slice(), active.runs.first()) {
-        let asking = local::loaded(node, only.run_id).await?;
-        newer = (*id != asking.id && run.created_at >= asking.created_at).then_some(*id);
-    }
-    match choose(&waits, newer)? {
-        Some(id) => Ok(id),
-        None => local::find(node, &sending.run).await,
-    }
-}
-
-/// The run of a server that gets the message.
-pub(super) async fn at_server(client: &Client, sending: &Sending) -> Result<RunId, Failure> {
-    let Some(kind) = sending.kind_for_last() else {
-        return remote::find(client, &sending.run).await;
-    };
-    let page = async |query: WaitQuery| client.waits(&query).await.map_err(Failure::from);
-    let waits = fitting_waits(kind, sending, page).await?;
+/// The run with a wait of this kind that `fits` the message; `None` if no run has one.
+pub(super) async fn waiting_run(
+    client: &Client,
+    kind: WaitKind,
+    fits: impl Fn(&OpenWait) -> bool,
+) -> Result<Option<RunId>, Failure> {
+    let waits = fitting_waits(client, kind, fits).await?;
     let query = RunQuery {
         statuses: MAY_ASK.to_vec(),
         limit: 1,
@@ -67,20 +37,17 @@ pub(super) async fn at_server(client: &Client, sending: &Sending) -> Result<RunI
     let active = client.summaries(&query).await?;
     let mut newer = None;
     if let ([only], Some(run)) = (waits.as_slice(), active.runs.first()) {
-        let (id, asking) = (run.run_id, client.run(only.run_id).await?);
+        let (id, asking) = (run.run_id, client.summary(only.run_id).await?);
         newer = (id != asking.run_id && run.created_at >= asking.created_at).then_some(id);
     }
-    match choose(&waits, newer)? {
-        Some(id) => Ok(id),
-        None => remote::find(client, &sending.run).await,
-    }
+    choose(&waits, newer)
 }
 
-/// The first wait of each run that the message fits, until there are more than [`NAMED`]. `page` reads the list.
+/// The first wait of each run that the message fits, until there are more than [`NAMED`].
 async fn fitting_waits(
+    client: &Client,
     kind: WaitKind,
-    sending: &Sending,
-    page: impl AsyncFn(WaitQuery) -> Result<WaitPage, Failure>,
+    fits: impl Fn(&OpenWait) -> bool,
 ) -> Result<Vec<OpenWait>, Failure> {
     let mut query = WaitQuery {
         kinds: vec![kind],
@@ -89,8 +56,8 @@ async fn fitting_waits(
     };
     let mut waits: Vec<OpenWait> = Vec::new();
     loop {
-        let read = page(query.clone()).await?;
-        waits.extend(read.waits.into_iter().filter(|wait| sending.fits(wait)));
+        let read = client.waits(&query).await?;
+        waits.extend(read.waits.into_iter().filter(&fits));
         // The waits of a run are listed together.
         waits.dedup_by_key(|wait| wait.run_id);
         query.before = read.next;

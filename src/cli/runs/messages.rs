@@ -4,11 +4,9 @@ use clap::Args;
 use crane_api_types::Message;
 
 use super::reference::Reference;
-use super::{local, remote};
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
-use crate::cli::remote::{Found, Place, attend};
-use crate::cli::{session, watch};
+use crate::cli::target::Place;
 use crate::live::harmless;
 use crate::output::{self, COLORS};
 
@@ -31,36 +29,12 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn print(arguments: Arguments) -> Result<u8, Failure> {
-    let Arguments {
-        id,
-        step,
-        output,
-        place,
-    } = arguments;
-    let messages: Vec<Message> = match place.find()? {
-        Found::Data(data) => {
-            let found = session::with_existing(&data, async |node| {
-                let found = node
-                    .router()
-                    .conversation(local::find(node, &id).await?, step)
-                    .await;
-                found.map_err(|error| Failure::failed(error.message))
-            });
-            serde_json::from_value(found.await?.into_json()).map_err(std::io::Error::from)?
-        }
-        Found::Server(server) => {
-            attend(async {
-                let id = remote::find(&server.client, &id).await?;
-                server
-                    .client
-                    .messages(id, &step)
-                    .await
-                    .map_err(watch::about(id))
-            })
-            .await?
-        }
-    };
-    match output {
+    let (target, step) = (arguments.place.find()?, &arguments.step);
+    let read = arguments
+        .id
+        .read(&target, async |client, id| client.messages(id, step).await);
+    let messages = read.await?;
+    match arguments.output {
         Shape::Json => output::print_json(&messages)?,
         Shape::Text if messages.is_empty() => output::note("no messages yet"),
         Shape::Text => output::print(&messages.iter().map(text).collect::<Vec<_>>().join("\n"))?,

@@ -2,14 +2,36 @@
 
 use std::str::FromStr;
 
+use clap::Args;
+use crane_client::{Client, Error, RunQuery, StatusCode};
 use crane_core::RunId;
+use crane_core::limits::PAGE_RUNS;
 
 use crate::cli::failure::Failure;
+use crate::cli::format::Format;
+use crate::cli::session::Access;
+use crate::cli::target::{Place, Target};
 
 /// Fewest characters of an id that name a run.
 const FEWEST: usize = 4;
 /// Runs that are named when several start with the same characters.
 const NAMED: usize = 5;
+/// The newest runs among which a prefix is looked up on a server that cannot filter by it.
+const LOOKED_UP: usize = 1_000;
+
+#[derive(Debug, Args)]
+pub(crate) struct One {
+    /// The run
+    #[arg(value_name = "ID")]
+    pub(super) id: Reference,
+
+    /// How to print it
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    pub(super) output: Format,
+
+    #[command(flatten)]
+    pub(super) place: Place,
+}
 
 /// A run as the user names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,23 +65,94 @@ impl FromStr for Reference {
     }
 }
 
-/// The only one of `ids` that starts with `prefix`.
-pub(super) fn only(prefix: &str, ids: impl Iterator<Item = RunId>) -> Result<RunId, Failure> {
-    let fitting: Vec<RunId> = ids
-        .filter(|id| id.to_string().starts_with(prefix))
-        .collect();
-    match fitting.as_slice() {
+impl Reference {
+    /// The id of the run that the user means.
+    pub(in crate::cli) async fn find(&self, client: &Client) -> Result<RunId, Failure> {
+        let (id_prefix, limit) = match self {
+            Self::Id(id) => return Ok(*id),
+            Self::Last => (None, 1),
+            Self::Prefix(prefix) => (Some(prefix.clone()), NAMED),
+        };
+        let query = RunQuery {
+            id_prefix,
+            limit,
+            ..RunQuery::default()
+        };
+        let page = client.summaries(&query).await;
+        let Some(prefix) = &query.id_prefix else {
+            let last = page?.runs.first().map(|run| run.run_id);
+            return last.ok_or_else(|| Failure::failed("no runs found"));
+        };
+        match page {
+            Ok(page) if page.runs.iter().all(|run| starts_with(run.run_id, prefix)) => only(
+                prefix,
+                &Vec::from_iter(page.runs.iter().map(|run| run.run_id)),
+                page.total,
+            ),
+            // An older server ignores the filter, or refuses it.
+            Ok(_) => among_newest(client, prefix).await,
+            Err(Error::Refused(refusal)) if refusal.status == StatusCode::BAD_REQUEST => {
+                among_newest(client, prefix).await
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Opens the target to read, and sends requests about this run.
+    pub(super) async fn read<T>(
+        &self,
+        target: &Target,
+        requests: impl AsyncFnOnce(&Client, RunId) -> Result<T, Error>,
+    ) -> Result<T, Failure> {
+        let read = target.open(Access::Read, async |connection| {
+            let id = self.find(&connection.client).await?;
+            Ok(Box::pin(requests(&connection.client, id)).await?)
+        });
+        read.await
+    }
+}
+
+fn starts_with(id: RunId, prefix: &str) -> bool {
+    id.to_string().starts_with(prefix)
+}
+
+/// Looks a prefix up among the newest [`LOOKED_UP`] runs.
+async fn among_newest(client: &Client, prefix: &str) -> Result<RunId, Failure> {
+    let (mut ids, mut total) = (Vec::new(), 0);
+    for offset in (0..LOOKED_UP).step_by(PAGE_RUNS) {
+        let query = RunQuery {
+            limit: PAGE_RUNS,
+            offset,
+            ..RunQuery::default()
+        };
+        let page = client.summaries(&query).await?;
+        let listed = page.runs.iter().map(|run| run.run_id);
+        ids.extend(listed.filter(|id| starts_with(*id, prefix)));
+        total = page.total;
+        if page.runs.len() < PAGE_RUNS {
+            break;
+        }
+    }
+    match ids.is_empty() && total > LOOKED_UP {
+        true => Err(Failure::failed(format!(
+            "none of the newest {LOOKED_UP} runs starts with {prefix}; use the whole id"
+        ))),
+        false => only(prefix, &ids, ids.len()),
+    }
+}
+
+/// The only run that starts with `prefix`. There are `total` such runs, and `ids` are the newest.
+fn only(prefix: &str, ids: &[RunId], total: usize) -> Result<RunId, Failure> {
+    match ids {
         [] => Err(Failure::failed(format!(
             "run not found: no id starts with {prefix}; `crane runs list` shows the ids"
         ))),
-        [id] => Ok(*id),
+        [id] if total == 1 => Ok(*id),
         several => {
-            let named = several.iter().take(NAMED).map(RunId::to_string);
-            let named: Vec<String> = named.collect();
-            let more = if several.len() > NAMED { ", ..." } else { "" };
+            let named = Vec::from_iter(several.iter().take(NAMED).map(RunId::to_string));
+            let more = if total > NAMED { ", ..." } else { "" };
             Err(Failure::failed(format!(
-                "{} runs start with {prefix}: {}{more}; give more characters",
-                several.len(),
+                "{total} runs start with {prefix}: {}{more}; give more characters",
                 named.join(", ")
             )))
         }
@@ -86,12 +179,15 @@ mod tests {
 
     #[test]
     fn a_beginning_must_fit_exactly_one_run() {
-        let ids = || [ONE, OTHER].into_iter().map(|id| id.parse().unwrap());
-        assert_eq!(only("0199d3a0-1f2e", ids()).unwrap().to_string(), ONE);
-        let several = only("0199", ids()).unwrap_err().message().unwrap();
+        let ids = [ONE, OTHER].map(|id| id.parse().unwrap());
+        assert_eq!(
+            only("0199d3a0-1f2e", &ids[..1], 1).unwrap().to_string(),
+            ONE
+        );
+        let several = only("0199", &ids, 2).unwrap_err().message().unwrap();
         assert!(several.contains("2 runs start with 0199"), "{several}");
         assert!(several.contains(OTHER), "{several}");
-        let none = only("0200", ids()).unwrap_err().message().unwrap();
+        let none = only("0200", &[], 0).unwrap_err().message().unwrap();
         assert!(none.contains("no id starts with 0200"), "{none}");
     }
 }

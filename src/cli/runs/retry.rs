@@ -1,23 +1,27 @@
-//! The arguments of `crane runs retry`.
+//! `crane runs retry`: continues a failed or cancelled run, and follows it.
 
 use clap::Args;
+use crane_api_types::ErrorType;
+use crane_client::Error;
 use crane_core::budget::Budget;
 use crane_core::run::RetryOptions;
-use crane_core::{Json, Run};
+use crane_core::{Json, Run, RunStatus};
 use serde_json::Value;
 
 use super::reference::Reference;
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
-use crate::cli::remote::Place;
+use crate::cli::launch::{Beginning, Launch, Started};
+use crate::cli::session::Access;
 use crate::cli::supervised::WorkOptions;
+use crate::cli::target::{Place, Target};
 use crate::cli::{request, watch};
 
 #[derive(Debug, Args)]
 pub(crate) struct Retry {
     /// The run
     #[arg(value_name = "ID")]
-    pub(super) id: Reference,
+    id: Reference,
 
     /// Treat this step as done, with this output (JSON if it parses, else a string)
     #[arg(long, value_name = "STEP=OUTPUT", value_parser = request::named_value)]
@@ -33,22 +37,27 @@ pub(crate) struct Retry {
 
     /// Print the id of the run and exit (requires a server)
     #[arg(long)]
-    pub(super) detach: bool,
+    detach: bool,
 
     #[command(flatten)]
-    pub(super) work: WorkOptions,
+    work: WorkOptions,
 
     /// `json` prints the whole run instead of its result
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
-    pub(super) output: Shape,
+    output: Shape,
 
     #[command(flatten)]
-    pub(super) place: Place,
+    place: Place,
 }
 
 impl Retry {
-    /// What the user knows about steps of `run`; those of unknown outcome must be named.
-    pub(super) fn options(&self, run: &Run, place: &str) -> Result<Box<RetryOptions>, Failure> {
+    pub(super) async fn run(self) -> Result<u8, Failure> {
+        let target = self.place.find_for(&self.work, self.detach)?;
+        let launch = Launch {
+            shape: self.output,
+            detach: self.detach,
+            is_verbose: false,
+        };
         let assume = self.assume.iter();
         let options = RetryOptions {
             budget: self
@@ -61,22 +70,52 @@ impl Retry {
                 .collect(),
             repeat: self.repeat.iter().cloned().collect(),
         };
-        let is_named =
-            |step: &str| options.assume.contains_key(step) || options.repeat.contains(step);
-        let unnamed = run.unknown_outcomes().find(|step| !is_named(step.as_str()));
-        match unnamed.and_then(|_| watch::unknown_outcomes(run, place)) {
-            Some(advice) => Err(Failure::failed(advice)),
-            None => Ok(Box::new(options)),
-        }
+        let launched = launch.run(&target, Access::Execute, async |connection| {
+            let client = &connection.client;
+            let before = Box::new(client.folded(self.id.find(client).await?).await?);
+            require_retryable(&before, &target)?;
+            let retried = client.retry(before.id, before.seq, &options).await;
+            retried.map_err(|error| refused(error, &before, &target))?;
+            Ok(Started {
+                run: client.run(before.id).await?,
+                from: Beginning::Retried(before),
+            })
+        });
+        launched.await
     }
 }
 
+/// Explains what to do with a run that has not failed. The node would refuse the retry as well, but the request would
+/// wake an unfinished run of a data directory, and its steps would start.
+fn require_retryable(run: &Run, target: &Target) -> Result<(), Failure> {
+    let (id, option) = (run.id, target.option_with_workers());
+    let advice = match run.status() {
+        RunStatus::Failed | RunStatus::Cancelled => return Ok(()),
+        RunStatus::Completed => {
+            match watch::repeat_command(id, &option, &watch::unknown_steps(run)) {
+                Some(fork) => format!(
+                    "there is nothing to retry\nIf its calls with an unknown outcome had no effect, make them again in a \
+                 fork: {fork}"
+                ),
+                None => "there is nothing to retry".to_owned(),
+            }
+        }
+        _ if target.is_local() => format!("to resume it: crane run --resume {id}{option}"),
+        _ => "it continues automatically".to_owned(),
+    };
+    let status = run.status().as_str();
+    Err(Failure::failed(format!("run {id} is {status}; {advice}")))
+}
+
 /// The failure of a retry that the node has refused, in the words of the command line.
-pub(super) fn refused(failure: Failure) -> Failure {
-    match failure {
-        Failure::Failed(message) => Failure::Failed(watch::with_flags(&message)),
-        Failure::Usage(message) => Failure::Usage(watch::with_flags(&message)),
-        other => other,
+fn refused(error: Error, run: &Run, target: &Target) -> Failure {
+    let must_name_steps = error.is(ErrorType::Conflict) && error.detail::<Value>("steps").is_some();
+    let advice = watch::unknown_outcomes(run, &target.option_with_workers());
+    match (advice.filter(|_| must_name_steps), error.into()) {
+        (Some(advice), _) => Failure::Failed(advice),
+        (None, Failure::Failed(message)) => Failure::Failed(watch::with_flags(&message)),
+        (None, Failure::Usage(message)) => Failure::Usage(watch::with_flags(&message)),
+        (None, other) => other,
     }
 }
 

@@ -1,17 +1,20 @@
 //! `crane runs approve`, `reject`, `answer` and `signal`: what people send to runs that wait.
 
 use clap::Args;
-use crane_client::OpenWait;
+use crane_client::{Asker, Client, OpenWait, RunSummary};
 use crane_core::event::WaitKind;
-use crane_core::run::{Hold, Signal, SignalKind, SignalTo};
-use crane_core::{Address, Json, Run, RunId, StepStatus, Timestamp, number};
+use crane_core::run::Hold;
+use crane_core::{Address, Run, RunId, RunStatus, StepStatus, Timestamp, number};
 use serde_json::{Value, json};
 
+use super::control::{Change, change};
+use super::last;
 use super::reference::Reference;
-use crate::cli::door;
 use crate::cli::failure::Failure;
 use crate::cli::format::Format;
-use crate::cli::remote::{Place, SenderPlace};
+use crate::cli::request;
+use crate::cli::session::Access;
+use crate::cli::target::{Place, SenderPlace, Target};
 use crate::output::one_line;
 
 /// Steps that are named when several wait.
@@ -34,7 +37,7 @@ pub(crate) struct Decide {
     comment: Option<String>,
 
     /// Decide only the question that was asked at this time: the `since` in `crane waits -o json`
-    #[arg(long, value_name = "TIME", value_parser = super::time)]
+    #[arg(long, value_name = "TIME", value_parser = request::time)]
     since: Option<Timestamp>,
 
     /// How to print the run
@@ -42,7 +45,7 @@ pub(crate) struct Decide {
     output: Format,
 
     #[command(flatten)]
-    pub(super) place: Place,
+    place: Place,
 }
 
 #[derive(Debug, Args)]
@@ -74,7 +77,7 @@ pub(crate) struct Answer {
     output: Format,
 
     #[command(flatten)]
-    pub(super) place: SenderPlace,
+    place: SenderPlace,
 }
 
 #[derive(Debug, Args)]
@@ -96,7 +99,7 @@ pub(crate) struct SendSignal {
     output: Format,
 
     #[command(flatten)]
-    pub(super) place: SenderPlace,
+    place: SenderPlace,
 }
 
 /// JSON in which a number that would lose digits stays a string.
@@ -118,26 +121,22 @@ fn json_object(text: &str) -> Result<Value, &'static str> {
 
 /// A message on its way to a run.
 #[derive(Debug)]
-pub(super) struct Sending {
-    pub(super) run: Reference,
+struct Sending {
+    run: Reference,
     /// The step, or the name of the signal; `None` means the only step that waits for such a message.
-    pub(super) to: Option<String>,
+    to: Option<String>,
     /// When the question was asked, if the user has named it.
     since: Option<Timestamp>,
-    pub(super) message: Message,
-    /// How the run is printed.
-    pub(super) output: Format,
+    message: Message,
 }
 
 /// What is sent to a run.
 #[derive(Debug)]
-pub(super) enum Message {
-    /// Yes or no, to a step that waits for it.
-    Decision {
-        is_approved: bool,
-        comment: Option<String>,
-        input: Option<Value>,
-    },
+enum Message {
+    /// A yes with its comment, and with the input that it changes.
+    Approval(Option<String>, Option<Value>),
+    /// A no with its comment.
+    Rejection(Option<String>),
     /// An answer to the question of a step.
     Answer(Value),
     /// A signal.
@@ -145,75 +144,95 @@ pub(super) enum Message {
 }
 
 impl Decide {
-    pub(super) fn sending(&self, is_approved: bool, input: Option<Value>) -> Sending {
-        let comment = self.comment.clone();
-        Sending {
-            run: self.id.clone(),
-            output: self.output,
-            to: self.step.clone(),
+    pub(super) async fn send(self, is_approved: bool, input: Option<Value>) -> Result<u8, Failure> {
+        let sending = Sending {
+            run: self.id,
+            to: self.step,
             since: self.since,
-            message: Message::Decision {
-                is_approved,
-                comment,
-                input,
+            message: match is_approved {
+                true => Message::Approval(self.comment, input),
+                false => Message::Rejection(self.comment),
             },
-        }
+        };
+        sending.send(&self.place.find()?, self.output).await
     }
 }
 
 impl Answer {
-    pub(super) fn sending(&self) -> Sending {
-        Sending {
-            run: self.id.clone(),
-            output: self.output,
-            to: self.step.clone(),
+    pub(super) async fn send(self) -> Result<u8, Failure> {
+        let sending = Sending {
+            run: self.id,
+            to: self.step,
             since: None,
-            message: Message::Answer(self.data.clone()),
-        }
+            message: Message::Answer(self.data),
+        };
+        sending.send(&self.place.find()?, self.output).await
     }
 }
 
 impl SendSignal {
-    pub(super) fn sending(&self) -> Sending {
-        let data = self.data.clone();
-        Sending {
-            run: self.id.clone(),
-            output: self.output,
-            to: Some(self.name.clone()),
+    pub(super) async fn send(self) -> Result<u8, Failure> {
+        let sending = Sending {
+            run: self.id,
+            to: Some(self.name),
             since: None,
-            message: Message::Signal(data.unwrap_or_else(|| json!({}))),
-        }
+            message: Message::Signal(self.data.unwrap_or_else(|| json!({}))),
+        };
+        sending.send(&self.place.find()?, self.output).await
     }
 }
 
 impl Sending {
-    /// The kind of wait by which the run is chosen, for an approval or an answer to `last`.
-    pub(super) fn kind_for_last(&self) -> Option<WaitKind> {
-        let kind = match self.message {
-            Message::Decision { .. } => WaitKind::Approval,
-            Message::Answer(_) => WaitKind::Ask,
-            Message::Signal(_) => return None,
+    async fn send(&self, target: &Target, format: Format) -> Result<u8, Failure> {
+        let sent = change(target, Access::Save, format, async |connection| {
+            let client = &connection.client;
+            let id = self.find(client).await?;
+            let (step, since) = Box::pin(self.receiver(client, id)).await?;
+            let (run, verb) = self
+                .message
+                .send(client, id, Asker { step: &step, since })
+                .await?;
+            Ok(Change {
+                id,
+                is_due: matches!(run.status, RunStatus::Pending | RunStatus::Running),
+                sentence: match self.message {
+                    Message::Signal(_) => format!("{verb} signal {step} to run {id}"),
+                    _ => format!("{verb} step {step} of run {id}"),
+                },
+                code: 0,
+            })
+        });
+        sent.await
+    }
+
+    /// The run that gets the message. For an approval or an answer, `last` is the run that waits for it.
+    async fn find(&self, client: &Client) -> Result<RunId, Failure> {
+        let fits = |wait: &OpenWait| {
+            self.to.as_deref().is_none_or(|to| to == wait.step.as_str())
+                && self.since.is_none_or(|since| since == wait.since)
         };
-        (self.run == Reference::Last).then_some(kind)
+        let kind = self.message.kind();
+        if self.run == Reference::Last
+            && kind != WaitKind::Signal
+            && let Some(id) = last::waiting_run(client, kind, fits).await?
+        {
+            return Ok(id);
+        }
+        self.run.find(client).await
     }
 
-    /// Whether a wait has the step and the time that the user has named, if any.
-    pub(super) fn fits(&self, wait: &OpenWait) -> bool {
-        self.to.as_deref().is_none_or(|to| to == wait.step.as_str())
-            && self.since.is_none_or(|since| since == wait.since)
-    }
-
-    /// The step or signal, and the time of the question that the message is for. `load` reads the run if necessary.
-    pub(super) async fn receiver(
+    /// The step or signal, and the time of the question that the message is for.
+    async fn receiver(
         &self,
-        load: impl Future<Output = Result<Run, Failure>>,
+        client: &Client,
+        id: RunId,
     ) -> Result<(String, Option<Timestamp>), Failure> {
         if let Some(to) = &self.to
             && (self.since.is_some() || matches!(self.message, Message::Signal(_)))
         {
             return Ok((to.clone(), self.since));
         }
-        let run = load.await?;
+        let run = client.folded(id).await?;
         let to = match &self.to {
             Some(to) => to.clone(),
             None => self.message.only_step(&run)?,
@@ -227,6 +246,41 @@ impl Sending {
 }
 
 impl Message {
+    /// The kind of wait that it ends.
+    fn kind(&self) -> WaitKind {
+        match self {
+            Self::Approval(..) | Self::Rejection(_) => WaitKind::Approval,
+            Self::Answer(_) => WaitKind::Ask,
+            Self::Signal(_) => WaitKind::Signal,
+        }
+    }
+
+    /// Sends it. Returns the run, and the verb for what has happened.
+    async fn send(
+        &self,
+        client: &Client,
+        id: RunId,
+        to: Asker<'_>,
+    ) -> Result<(RunSummary, &'static str), Failure> {
+        Ok(match self {
+            Self::Approval(comment, Some(input)) => (
+                client
+                    .approve_with(id, to, input, comment.as_deref())
+                    .await?,
+                "approved",
+            ),
+            Self::Approval(comment, None) => (
+                client.approve(id, to, comment.as_deref()).await?,
+                "approved",
+            ),
+            Self::Rejection(comment) => {
+                (client.reject(id, to, comment.as_deref()).await?, "rejected")
+            }
+            Self::Answer(data) => (client.answer(id, to, data).await?, "answered"),
+            Self::Signal(data) => (client.signal(id, to.step, data, None).await?, "sent"),
+        })
+    }
+
     /// When the step has asked; `None` for an answer that comes before its question.
     fn question_time(&self, run: &Run, to: &str) -> Result<Option<Timestamp>, Failure> {
         let Some((step, state)) = run.find(to).and_then(|step| Some((step, run.step(step)?)))
@@ -237,13 +291,7 @@ impl Message {
         // The approval of the call, typed a second time, must not raise a budget.
         if is_approved
             && matches!(run.hold(step), Some(Hold::Raise(..)))
-            && matches!(
-                self,
-                Self::Decision {
-                    is_approved: true,
-                    ..
-                }
-            )
+            && matches!(self, Self::Approval(..))
         {
             let question = one_line(
                 state.question.as_deref().unwrap_or_default(),
@@ -260,11 +308,12 @@ impl Message {
     /// The address of the only step that waits for a message like this one.
     fn only_step(&self, run: &Run) -> Result<String, Failure> {
         let id = run.id;
-        let what = match self {
-            Self::Decision { .. } => "an approval",
-            Self::Answer(_) | Self::Signal(_) => "an answer",
+        let what = match self.kind() {
+            WaitKind::Approval => "an approval",
+            _ => "an answer",
         };
-        match self.open_steps(run).as_slice() {
+        let open = run.open_waits().filter(|(_, kind)| *kind == self.kind());
+        match Vec::from_iter(open.filter_map(|(step, _)| run.address(step))).as_slice() {
             [only] => Ok(only.to_string()),
             [] => {
                 let status = run.status().as_str();
@@ -280,62 +329,6 @@ impl Message {
                     named.join(", ")
                 )))
             }
-        }
-    }
-
-    fn open_steps(&self, run: &Run) -> Vec<Address> {
-        let wanted = match self {
-            Self::Decision { .. } => WaitKind::Approval,
-            Self::Answer(_) | Self::Signal(_) => WaitKind::Ask,
-        };
-        let open = run.open_waits().filter(|(_, kind)| *kind == wanted);
-        open.filter_map(|(step, _)| run.address(step)).collect()
-    }
-
-    /// What a run of this process receives.
-    pub(super) fn signal(&self, to: &str, since: Option<Timestamp>) -> Signal {
-        let step = || match since {
-            Some(since) => SignalTo::Question(Address::new(to), since),
-            None => SignalTo::Step(Address::new(to)),
-        };
-        let (to, data, kind) = match self {
-            Self::Decision {
-                is_approved,
-                comment,
-                input,
-            } => {
-                let mut data = Signal::decision(*is_approved, comment.as_deref()).to_value();
-                if let Some(input) = input {
-                    data["input"] = input.clone();
-                }
-                (step(), Json::from_value(&data), SignalKind::Decision)
-            }
-            Self::Answer(data) => (step(), Json::from_value(data), SignalKind::Any),
-            Self::Signal(data) => {
-                let name = SignalTo::Name(to.into());
-                (name, Json::from_value(data), SignalKind::Any)
-            }
-        };
-        Signal {
-            to,
-            data,
-            by: door::user(),
-            key: None,
-            kind,
-        }
-    }
-
-    /// What has happened, for people.
-    pub(super) fn sentence(&self, to: &str, run: RunId) -> String {
-        match self {
-            Self::Decision {
-                is_approved: true, ..
-            } => format!("approved step {to} of run {run}"),
-            Self::Decision {
-                is_approved: false, ..
-            } => format!("rejected step {to} of run {run}"),
-            Self::Answer(_) => format!("answered step {to} of run {run}"),
-            Self::Signal(_) => format!("sent signal {to} to run {run}"),
         }
     }
 }

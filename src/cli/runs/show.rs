@@ -9,14 +9,14 @@ use crane_api_types as api;
 use crane_core::plan::Step;
 use crane_core::run::StepState;
 use crane_core::run::view::{self, LoopProgress};
-use crane_core::{Json, Run, RunId, RunStatus, StepIndex, StepStatus, Timestamp};
+use crane_core::{Json, Run, StepIndex, StepStatus, Timestamp};
 use serde_json::Value;
 
 use super::waiting;
 use crate::cli::{waits, watch};
 use crate::output::{COLORS, Table, duration, fitted, one_line, seconds, spending};
 
-pub(super) use events::{EventPrinter, events, seq};
+pub(super) use events::{EventPrinter, print_events};
 pub(super) use step::print_step;
 
 /// Longest goal or payload, and longest error in a table, in characters.
@@ -24,65 +24,6 @@ const CELL_CHARS: usize = 100;
 
 /// Steps inside of one group or loop that a table shows.
 const INNER_STEPS: usize = 20;
-
-/// A run as a row of a list.
-#[derive(Debug)]
-pub(super) struct Row {
-    pub(super) id: RunId,
-    status: RunStatus,
-    /// Steps that are completed or skipped, and steps in all.
-    steps: (usize, usize),
-    /// Calls whose outcome is unknown.
-    unknown: usize,
-    created_at: Timestamp,
-    completed_at: Option<Timestamp>,
-    waiting_for: Option<api::Waiting>,
-    goal: String,
-}
-
-impl Row {
-    /// The row of a run of this process.
-    pub(super) fn of(run: &Run, status: RunStatus) -> Self {
-        let is_done = |status| matches!(status, StepStatus::Completed | StepStatus::Skipped);
-        let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
-        let done = run
-            .steps
-            .iter()
-            .take(own)
-            .filter(|step| is_done(step.status));
-        let wait = serde_json::to_value(view::run_waits_for(run, status)).unwrap_or_default();
-        Self {
-            id: run.id,
-            status,
-            steps: (done.count(), own),
-            unknown: run.unchecked_calls().count(),
-            created_at: run.created_at,
-            completed_at: run.completed_at,
-            waiting_for: serde_json::from_value(wait).ok(),
-            goal: goal(run),
-        }
-    }
-}
-
-impl From<api::RunSummary> for Row {
-    /// The row of a run in a server's list.
-    fn from(run: api::RunSummary) -> Self {
-        let steps = run.steps;
-        let done = steps.completed + steps.skipped;
-        let ended = done + steps.failed + steps.cancelled;
-        let all = ended + steps.pending + steps.running + steps.waiting;
-        Self {
-            id: run.run_id,
-            status: run.status,
-            steps: (done, all),
-            unknown: run.unknown_outcome_count.unwrap_or_default(),
-            created_at: run.created_at,
-            completed_at: run.completed_at,
-            waiting_for: run.waiting_for,
-            goal: goal_or_error(&run.goal, run.error.as_deref()),
-        }
-    }
-}
 
 /// What a run is for. A stored run that cannot be read has only an error.
 fn goal_or_error(goal: &str, error: Option<&str>) -> String {
@@ -93,7 +34,7 @@ fn goal_or_error(goal: &str, error: Option<&str>) -> String {
 }
 
 /// Several runs, a line each.
-pub(super) fn list(rows: &[Row]) -> String {
+pub(super) fn list(runs: &[api::RunSummary]) -> String {
     let columns = [
         "RUN",
         "STATUS",
@@ -104,17 +45,20 @@ pub(super) fn list(rows: &[Row]) -> String {
         "GOAL",
     ];
     let mut table = Table::new(columns).optional(&["TOOK", "CREATED"]);
-    for row in rows {
-        let (done, all) = row.steps;
-        let wait = row.waiting_for.as_ref().map(waits::reason);
+    for run in runs {
+        let steps = run.steps;
+        let done = steps.completed + steps.skipped;
+        let all =
+            done + steps.failed + steps.cancelled + steps.pending + steps.running + steps.waiting;
+        let wait = run.waiting_for.as_ref().map(waits::reason);
         table.row([
-            row.id.to_string(),
-            COLORS.run(row.status) + &unknown_outcomes(row.unknown),
+            run.run_id.to_string(),
+            COLORS.run(run.status) + &unknown_outcomes(run.unknown_outcome_count.unwrap_or(0)),
             format!("{done}/{all}"),
-            seconds(row.created_at),
-            took(row.created_at, row.completed_at),
+            seconds(run.created_at),
+            took(run.created_at, run.completed_at),
             one_line(&wait.unwrap_or_default(), waits::REASON_CHARS),
-            one_line(&row.goal, CELL_CHARS),
+            one_line(&goal_or_error(&run.goal, run.error.as_deref()), CELL_CHARS),
         ]);
     }
     table.remove_if_empty("WAITS FOR");

@@ -12,10 +12,8 @@ use crane_core::run::StepState;
 use crane_core::run::view::http_origin;
 use crane_core::{Run, RunId, RunStatus, StepIndex, StepStatus};
 
-use crate::cli::models::pause_hint;
-use crate::cli::place::quoted_word;
-use crate::cli::remote::Remote;
-use crate::cli::watch;
+use crate::cli::tools::reset::pause_hint;
+use crate::cli::{models, watch};
 use crate::live::callee;
 use crate::output::{self, one_line};
 
@@ -153,13 +151,18 @@ pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
     errors.take(WHOLE_ERRORS).collect()
 }
 
-/// Prints the last errors behind the breakers that calls of the run wait for. Their steps have no such error.
-async fn print_breaker_errors(run: &Run, client: &Client) {
-    let tools: BTreeSet<&str> = watch::steps(run)
-        .filter(|step| run.step(*step).and_then(|state| state.held_up) == Some(WaitKind::Breaker))
+/// The tools whose calls in this run wait for this reason.
+fn held_up_tools(run: &Run, kind: WaitKind) -> BTreeSet<&str> {
+    watch::steps(run)
+        .filter(|step| run.step(*step).and_then(|state| state.held_up) == Some(kind))
         .filter_map(|step| Some(run.tool(step)?.as_str()))
-        .collect();
-    for name in tools {
+        .collect()
+}
+
+/// The last errors behind the breakers that calls of the run wait for. Their steps have no such error.
+async fn breaker_errors(run: &Run, client: &Client) -> Vec<String> {
+    let mut hints = Vec::new();
+    for name in held_up_tools(run, WaitKind::Breaker) {
         let Ok(tool) = client.tool(name).await else {
             continue;
         };
@@ -172,13 +175,14 @@ async fn print_breaker_errors(run: &Run, client: &Client) {
             .filter_map(|(_, error)| error.as_ref());
         for error in errors.take(WHOLE_ERRORS) {
             let message = one_line(&error.message, usize::MAX);
-            output::note(&format!("hint: the last error of {name}: {message}"));
+            hints.push(format!("hint: the last error of {name}: {message}"));
         }
     }
+    hints
 }
 
-/// Prints whether calls of the run wait for a pause after a 429 or for a configured rate limit.
-async fn print_rate_causes(run: &Run, remote: &Remote) {
+/// Whether calls of the run wait for a pause after a 429 or for a configured rate limit.
+async fn rate_causes(run: &Run, client: &Client, option: &str) -> BTreeSet<String> {
     let calls = watch::steps(run).filter_map(|step| {
         let state = run.step(step)?;
         let is_rate = state.held_up == Some(WaitKind::Rate);
@@ -189,9 +193,8 @@ async fn print_rate_causes(run: &Run, remote: &Remote) {
     });
     let calls: BTreeSet<_> = calls.collect();
     if calls.is_empty() {
-        return;
+        return BTreeSet::new();
     }
-    let (client, option) = (&remote.client, &remote.option);
     let models = client.models().await.unwrap_or_default();
     let tools = client.tools().await.unwrap_or_default();
     let limit = |name: &str| {
@@ -203,7 +206,7 @@ async fn print_rate_causes(run: &Run, remote: &Remote) {
             let model = models.iter().find(|model| model.name == name)?;
             let rate = model.requests_per_minute.or(model.tokens_per_minute);
             let limited = (is_rate && rate.is_some()).then(|| limit(&format!("model {name}")));
-            return pause_hint(model, option).or(limited);
+            return models::pause_hint(model, option).or(limited);
         }
         let found = tools.iter().find(|found| found.name == tool)?;
         let mut hosts = found.origins.iter();
@@ -211,27 +214,19 @@ async fn print_rate_causes(run: &Run, remote: &Remote) {
             Some(origin) => hosts.find(|host| host.origin == *origin)?.paused_until,
             None => found.paused_until,
         };
-        let Some(until) = until.map(output::seconds) else {
+        let Some(until) = until else {
             return (is_rate && found.rate_limit.is_some()).then(|| limit(tool));
         };
         let name = origin.as_deref().unwrap_or(tool);
-        Some(format!(
-            "hint: {name} is paused until {until} after a 429, and steps then continue spread over time; to end the pause: crane tools reset {}{option}",
- quoted_word(tool)
-        ))
+        Some(pause_hint(name, until, ("tools", tool), option))
     });
-    for hint in hints.collect::<BTreeSet<String>>() {
-        output::note(&hint);
-    }
+    hints.collect()
 }
 
-/// Prints where to look next. A request that fails only makes a hint less exact.
-pub(super) async fn print_hints(run: &Run, remote: &Remote) {
-    let (client, option) = (&remote.client, &remote.option);
-    let unserved: BTreeSet<&str> = watch::steps(run)
-        .filter(|step| run.step(*step).and_then(|state| state.held_up) == Some(WaitKind::NoWorker))
-        .filter_map(|step| Some(run.tool(step)?.as_str()))
-        .collect();
+/// Where to look next. A request that fails only makes a hint less exact.
+pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<String> {
+    let mut hints = Vec::new();
+    let unserved = held_up_tools(run, WaitKind::NoWorker);
     if !unserved.is_empty() {
         let workers = client.workers().await.unwrap_or_default();
         for tool in unserved {
@@ -240,26 +235,22 @@ pub(super) async fn print_hints(run: &Run, remote: &Remote) {
                 tool,
                 served.map(String::as_str).filter(|name| *name != tool),
             );
-            output::note(&format!(
+            hints.push(format!(
                 "hint: no worker serves {tool:?}{similar}\nto list the workers and their tools: crane workers{option}"
             ));
         }
     }
-    print_breaker_errors(run, client).await;
-    print_rate_causes(run, remote).await;
+    hints.extend(breaker_errors(run, client).await);
+    hints.extend(rate_causes(run, client, option).await);
     if run.is_queued() {
-        output::note(&match holder(run, client).await {
+        hints.push(match holder(run, client).await {
             Some(id) => format!("hint: run {id} holds the key: crane runs show {id}{option}"),
-            None => how_to_find_holder(option),
+            None => format!(
+                "hint: an unfinished run holds the key, also while it waits: crane runs list --status running,waiting{option}"
+            ),
         });
     }
-}
-
-/// The hint for a queued run if the holder of its key is unknown.
-pub(super) fn how_to_find_holder(option: &str) -> String {
-    format!(
-        "hint: an unfinished run holds the key, also while it waits: crane runs list --status running,waiting{option}"
-    )
+    hints
 }
 
 /// A run that holds the key which `run` waits for. Lists do not have keys, so the events of a few runs are read.

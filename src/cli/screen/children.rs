@@ -8,7 +8,6 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
 use super::Screen;
-use crate::node::Node;
 
 /// A plan without these strings asks nothing, so its children, which may be large, are not followed.
 const ASKING: [&str; 3] = ["\"wait\"", "\"agent\"", "\"ask\""];
@@ -47,23 +46,19 @@ impl Screen {
         }
     }
 
-    /// Calls `follow` for each open child, and again after a pause: it may not have been created or retried yet.
-    pub(super) async fn follow_children(
-        &self,
-        follow: impl AsyncFn(RunId) -> Option<()>,
-    ) -> Infallible {
+    /// Follows each open child, and again after a pause: it may not have been created or retried yet.
+    pub(super) async fn follow_children(&self, client: &Client) -> Infallible {
         let (mut changes, mut following, mut ids) = (
             self.children.subscribe(),
             FuturesUnordered::new(),
             Vec::new(),
         );
-        let follow = &follow;
         loop {
             for id in changes.borrow_and_update().iter().copied() {
                 if ids.len() < FOLLOWED && !ids.contains(&id) {
                     ids.push(id);
                     following.push(async move {
-                        follow(id).await;
+                        Box::pin(self.follow_child(client, id)).await;
                         tokio::time::sleep(super::unserved::LOOK).await;
                         id
                     });
@@ -76,24 +71,12 @@ impl Screen {
         }
     }
 
-    pub(super) async fn follow_here(&self, node: &Node, id: RunId) -> Option<()> {
-        let run = node.runtime().load(id).await.ok()??;
-        self.note_loaded(&run);
-        let mut follower = node.runtime().follow(id, run.seq).await.ok()??;
+    async fn follow_child(&self, client: &Client, id: RunId) -> Option<()> {
+        let mut follower = client.follow_from(client.folded(id).await.ok()?);
+        self.note_loaded(follower.run());
         loop {
             let record = follower.next().await.ok()??;
             self.note_event(follower.run(), &record);
-        }
-    }
-
-    pub(super) async fn follow_on_server(&self, client: &Client, id: RunId) -> Option<()> {
-        let (run, mut follower) = (client.folded(id).await.ok()?, client.follow(id));
-        self.note_loaded(&run);
-        loop {
-            let record = follower.next().await.ok()??;
-            if record.seq > run.seq {
-                self.note_event(follower.run(), &record);
-            }
         }
     }
 }

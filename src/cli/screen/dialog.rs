@@ -2,27 +2,17 @@
 
 use std::convert::Infallible;
 
-use crane_actors::runtime::ChangeError;
 use crane_api_types::{ErrorType, Role};
 use crane_client::{Asker, Client, Error};
-use crane_core::Json;
 use crane_core::plan::Finding;
-use crane_core::run::{Signal, SignalKind, SignalTo};
 use serde_json::Value;
 
 use super::Screen;
 use super::questions::Question;
 use super::terminal::Terminal;
-use crate::cli::door;
-use crate::node::Node;
+use crate::cli::session::LocalNode;
+use crate::cli::target::Connection;
 use crate::output;
-
-/// Where answers are sent.
-#[derive(Clone, Copy)]
-pub(super) enum Recipient<'a> {
-    Node(&'a Node),
-    Server(&'a Client),
-}
 
 /// Why an answer was not recorded, for the person who typed it.
 enum NotRecorded {
@@ -32,68 +22,32 @@ enum NotRecorded {
     Forbidden(String),
 }
 
-impl Recipient<'_> {
-    /// Whether this user may approve. If that is unknown, the server decides when it gets the answer.
-    async fn may_approve(self) -> bool {
-        let Self::Server(client) = self else {
-            return true;
-        };
-        let role = Box::pin(client.me()).await.map(|identity| identity.role);
-        !matches!(role, Ok(Role::Read | Role::Submit))
-    }
-
-    /// Records an answer.
-    async fn send(self, question: &Question, data: &Value) -> Result<(), NotRecorded> {
-        let lines = |findings: &[Finding]| {
-            let lines: Vec<String> = findings.iter().map(Finding::to_string).collect();
-            NotRecorded::Again(lines.join("\n"))
-        };
-        match self {
-            Self::Node(node) => {
-                let signal = Signal {
-                    to: SignalTo::Question(question.step.clone(), question.since),
-                    data: Json::from_value(data),
-                    by: door::user(),
-                    key: None,
-                    kind: SignalKind::Any,
-                };
-                match node.runtime().signal(question.run, signal).await {
-                    Ok(_) => Ok(()),
-                    Err(ChangeError::Invalid(findings)) => Err(lines(&findings)),
-                    Err(error) => Err(NotRecorded::Again(format!(
-                        "the answer was not recorded: {error}"
-                    ))),
-                }
-            }
-            Self::Server(client) => {
-                let asker = Asker {
-                    step: question.step.as_str(),
-                    since: Some(question.since),
-                };
-                match client.answer(question.run, asker, data).await {
-                    Ok(_) => Ok(()),
-                    Err(Error::Refused(refusal)) if !refusal.findings.is_empty() => {
-                        Err(lines(&refusal.findings))
-                    }
-                    Err(Error::Refused(refusal)) if refusal.error_type == ErrorType::Forbidden => {
-                        Err(NotRecorded::Forbidden(refusal.detail))
-                    }
-                    // The response may have been lost after the server recorded it.
-                    Err(error) => Err(NotRecorded::Again(format!(
-                        "the answer was not confirmed: {error}"
-                    ))),
-                }
-            }
+/// Records an answer.
+async fn send(client: &Client, question: &Question, data: &Value) -> Result<(), NotRecorded> {
+    let asker = Asker {
+        step: question.step.as_str(),
+        since: Some(question.since),
+    };
+    match client.answer(question.run, asker, data).await {
+        Ok(_) => Ok(()),
+        Err(Error::Refused(refusal)) if !refusal.findings.is_empty() => {
+            let lines = Vec::from_iter(refusal.findings.iter().map(Finding::to_string));
+            Err(NotRecorded::Again(lines.join("\n")))
         }
+        Err(Error::Refused(refusal)) if refusal.error_type == ErrorType::Forbidden => {
+            Err(NotRecorded::Forbidden(refusal.detail))
+        }
+        // The response may have been lost after the node recorded it.
+        Err(error) => Err(NotRecorded::Again(format!(
+            "the answer was not confirmed: {error}"
+        ))),
     }
 }
 
 /// The questions of a screen and the person who answers them.
 pub(super) struct Dialog<'a> {
     screen: &'a Screen,
-    recipient: Recipient<'a>,
-    /// What another command needs to reach the same runs.
-    option: String,
+    connection: &'a Connection<'a>,
     terminal: Option<Terminal>,
     /// `None` before the first approval.
     may_approve: Option<bool>,
@@ -103,15 +57,13 @@ impl<'a> Dialog<'a> {
     /// Without a terminal, it prints the commands that answer.
     pub(super) fn new(
         screen: &'a Screen,
-        recipient: Recipient<'a>,
-        option: String,
+        connection: &'a Connection<'a>,
         terminal: Option<Terminal>,
     ) -> Self {
         screen.live().set_asks(terminal.is_some());
         Self {
             screen,
-            recipient,
-            option,
+            connection,
             terminal,
             may_approve: None,
         }
@@ -121,12 +73,14 @@ impl<'a> Dialog<'a> {
     pub(super) async fn ask_all(mut self) -> Infallible {
         loop {
             let question = self.screen.questions.next().await;
+            // Somebody else may answer it.
+            self.connection.local.and_then(LocalNode::listen);
             self.ask(&question).await;
         }
     }
 
     /// Asks on the terminal if it can, and otherwise prints the command that answers.
-    pub(super) async fn ask(&mut self, question: &Question) {
+    async fn ask(&mut self, question: &Question) {
         if self.terminal.is_some() && question.is_approval() && !self.may_approve().await {
             // With a terminal, the live view leaves questions out.
             output::note(&question.text(self.screen.live().is_of_several()));
@@ -140,12 +94,14 @@ impl<'a> Dialog<'a> {
             }
             self.screen.live().set_asks(false);
         }
-        output::note(&question.how_to_answer(&self.option));
+        output::note(&question.how_to_answer(&self.connection.option));
     }
 
+    /// Whether this user may approve. If that is unknown, the node decides when it gets the answer.
     async fn may_approve(&mut self) -> bool {
         if self.may_approve.is_none() {
-            self.may_approve = Some(self.recipient.may_approve().await);
+            let role = self.connection.client.me().await.map(|me| me.role);
+            self.may_approve = Some(!matches!(role, Ok(Role::Read | Role::Submit)));
         }
         self.may_approve == Some(true)
     }
@@ -177,7 +133,7 @@ impl<'a> Dialog<'a> {
     async fn read_answer(&self, question: &Question, terminal: &mut Terminal) {
         while let Some(line) = terminal.line(&question.prompt()).await {
             let sent = match question.read(&line) {
-                Ok(data) => Box::pin(self.recipient.send(question, &data)).await,
+                Ok(data) => Box::pin(send(&self.connection.client, question, &data)).await,
                 Err(problem) => Err(NotRecorded::Again(problem.to_owned())),
             };
             match sent {

@@ -1,25 +1,23 @@
 //! Prints how to connect a worker when steps of this process wait for one.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::cli::place::quoted_word;
-use crate::node::Node;
-use crate::{output, tool_view};
+use crate::cli::target::Connection;
+use crate::output;
 
 /// How often the tools are checked. Events would not do: a resumed step has begun to wait long ago.
 pub(super) const LOOK: Duration = Duration::from_millis(500);
 
-/// Prints once for each tool; `url` is where the node listens, and `option` leads a command there.
-pub(super) async fn report(node: &Node, url: Option<String>, option: &str) -> Infallible {
-    let (Some(url), Some(data)) = (url, node.data()) else {
-        return std::future::pending().await;
-    };
+/// Prints once for each tool, and never returns. `url` is where the node on the directory `data` listens.
+pub(super) async fn report(connection: &Connection<'_>, url: &str, data: &Path) {
+    let option = &connection.option;
     let mut looks: HashMap<String, u64> = HashMap::new();
     loop {
         tokio::time::sleep(LOOK).await;
-        for tool in node.runtime().tools().iter().map(tool_view::tool) {
+        for tool in connection.client.tools().await.unwrap_or_default() {
             if tool.workers != Some(0) || tool.waiting == 0 {
                 continue;
             }

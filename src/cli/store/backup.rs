@@ -13,8 +13,9 @@ use super::{config_of_files, require_stopped};
 use crate::backup::check_target;
 use crate::cli::failure::Failure;
 use crate::cli::place::{Data, quoted};
-use crate::cli::remote::{Found, Place, Remote, attend};
-use crate::cli::session;
+use crate::cli::remote::{Remote, attend};
+use crate::cli::session::{self, Access, LocalNode};
+use crate::cli::target::{Place, Target};
 use crate::node::store_options;
 use crate::output::{self, counted};
 
@@ -63,8 +64,8 @@ pub(super) async fn backup(Backup { target, place }: Backup) -> Result<u8, Failu
     let unusable = |error| Failure::usage(format!("{}: {error}", target.display()));
     let target = std::path::absolute(&target).map_err(unusable)?;
     let summary = match place.find()? {
-        Found::Server(server) => attend(of_node(&server, &target)).await?,
-        Found::Data(data) => of_directory(&data, &target).await?,
+        Target::Server(server) => attend(of_node(&server, &target)).await?,
+        Target::Data(data, _) => of_directory(&data, &target).await?,
     };
     output::print(&format!(
         "{summary}\nto restore it: crane store restore {} --data NEW_DIR",
@@ -88,7 +89,8 @@ async fn of_directory(data: &Data, target: &Path) -> Result<String, Failure> {
         let written = spawn_blocking(move || replicated::backup(options, to)).await;
         written.map_err(|error| Failure::failed(error.to_string()))??
     } else {
-        session::with_existing(data, async |node| Ok(node.store().backup(to).await?)).await?
+        let write = async |local: &LocalNode| Ok(local.node.store().backup(to).await?);
+        session::with_node(data, Access::Read, &Default::default(), write).await?
     };
     let size = size(written.files, written.bytes);
     Ok(format!("backup written to {}: {size}", target.display()))

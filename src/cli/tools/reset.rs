@@ -1,9 +1,12 @@
-//! Reports what `crane tools reset` and `crane models reset` have changed.
+//! When to use `crane tools reset` and `crane models reset`, and what they have changed.
 
 use crane_api_types::{Breaker, LanguageModel, Tool};
+use crane_core::Timestamp;
 use crane_core::breaker::{Mode, State};
 
-use crate::cli::remote::Found;
+use crate::cli::format::host_of;
+use crate::cli::place::quoted_word;
+use crate::cli::target::Target;
 use crate::output;
 
 /// The breakers that a reset changes and the pauses that it ends, by the names of their tools, hosts or models.
@@ -24,9 +27,11 @@ impl ResetEffect {
             }
         } else {
             for host in &tool.origins {
-                let origin = host.origin.as_str();
-                let name = origin.split_once("://").map_or(origin, |(_, name)| name);
-                effect.add(name, &host.breaker, host.paused_until.is_some());
+                effect.add(
+                    host_of(&host.origin),
+                    &host.breaker,
+                    host.paused_until.is_some(),
+                );
             }
         }
         // A tool repeats the state of its hosts, unless it is forced as a whole.
@@ -61,13 +66,10 @@ impl ResetEffect {
     }
 
     /// Prints the effect of the reset of `name`, and a hint if steps may still sleep.
-    pub(in crate::cli) fn print(&self, name: &str, found: &Found) -> std::io::Result<()> {
-        let (wakes, steps) = match found {
-            Found::Data(_) => (false, "steps that sleep keep their times"),
-            Found::Server(_) => (
-                !self.pauses.is_empty(),
-                "steps that slept through it continue",
-            ),
+    pub(in crate::cli) fn print(&self, name: &str, target: &Target) -> std::io::Result<()> {
+        let steps = match target.is_local() {
+            true => "steps that sleep keep their times",
+            false => "steps that slept through it continue",
         };
         for name in &self.pauses {
             output::print(&format!("ended the pause of {name}; {steps}"))?;
@@ -78,14 +80,28 @@ impl ResetEffect {
         if self.pauses.is_empty() && self.breakers.is_empty() {
             output::print(&format!("{name} had no open breaker and no pause"))?;
         }
-        if !wakes {
-            let option = found.option();
+        if target.is_local() || self.pauses.is_empty() {
+            let option = target.option();
             output::note(&format!(
                 "hint: to start a sleeping step now: crane runs try-now ID STEP{option}"
             ));
         }
         Ok(())
     }
+}
+
+/// Why `subject` is paused, and the command that ends the pause: the reset of `name` among the `tools` or `models`.
+pub(in crate::cli) fn pause_hint(
+    subject: &str,
+    until: Timestamp,
+    (group, name): (&str, &str),
+    option: &str,
+) -> String {
+    let (until, name) = (output::seconds(until), quoted_word(name));
+    format!(
+        "hint: {subject} is paused until {until} after a 429, and steps then continue spread over time; to end the \
+         pause: crane {group} reset {name}{option}"
+    )
 }
 
 /// Whether a reset changes the state or the mode of this breaker.

@@ -7,97 +7,57 @@ use std::time::Duration;
 use crane_client::{Client, OpenWait, RunQuery};
 use crane_core::concurrency::Claim;
 use crane_core::limits::PAGE_RUNS;
-use crane_core::{Run, RunId, RunStatus};
-use crane_store::{Filter, Page};
-
-use crate::node::Node;
+use crane_core::{RunId, RunStatus};
 
 /// How long runs are read for the notes; the list of waits does not depend on them.
 const READING: Duration = Duration::from_secs(2);
 
 /// A key, and whether it is the name of a schedule. All plans share concurrency keys, but a schedule with the same
-/// name has a line of its own.
+/// name has a queue of its own.
 type Key = (String, bool);
 
 fn key_of(claim: &Claim) -> Key {
     (claim.key.to_string(), claim.of_schedule)
 }
 
-/// Where runs are read.
-#[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
-    Server(&'a Client),
-    Data(&'a Node),
-}
-
-impl Source<'_> {
-    async fn run(self, id: RunId) -> Option<Run> {
-        match self {
-            Self::Server(client) => Box::pin(client.folded(id)).await.ok(),
-            Self::Data(node) => Box::pin(node.runtime().load(id)).await.ok().flatten(),
+/// The key of each queued run among the newest pending ones, and whether there are more pending runs.
+async fn queued(client: &Client) -> Option<(Vec<Key>, bool)> {
+    let query = RunQuery {
+        statuses: vec![RunStatus::Pending],
+        limit: PAGE_RUNS,
+        ..RunQuery::default()
+    };
+    let page = client.summaries(&query).await.ok()?;
+    let mut keys = Vec::new();
+    for run in page.runs {
+        let wait = run.waiting_for.filter(|wait| wait.kind == "concurrency");
+        let Some(key) = wait.and_then(|wait| wait.text) else {
+            continue;
+        };
+        // A summary does not show which of its two queues a scheduled run is in.
+        if run.scheduled_at.is_none() {
+            keys.push((key, false));
+        } else if let Ok(run) = Box::pin(client.folded(run.run_id)).await {
+            keys.extend(run.queued_for().map(key_of));
         }
     }
-
-    async fn queued_for(self, id: RunId) -> Option<Key> {
-        self.run(id).await?.queued_for().map(key_of)
-    }
-
-    /// The key of each queued run among the newest pending ones, and whether there are more pending runs.
-    async fn queued(self) -> Option<(Vec<Key>, bool)> {
-        let statuses = vec![RunStatus::Pending];
-        match self {
-            Self::Server(client) => {
-                let query = RunQuery {
-                    statuses,
-                    limit: PAGE_RUNS,
-                    ..RunQuery::default()
-                };
-                let page = client.summaries(&query).await.ok()?;
-                let mut keys = Vec::new();
-                for run in page.runs {
-                    let wait = run.waiting_for.filter(|wait| wait.kind == "concurrency");
-                    let Some(key) = wait.and_then(|wait| wait.text) else {
-                        continue;
-                    };
-                    // A summary does not show which of its two lines a scheduled run is in.
-                    keys.extend(match run.scheduled_at {
-                        Some(_) => self.queued_for(run.run_id).await,
-                        None => Some((key, false)),
-                    });
-                }
-                Some((keys, page.total > PAGE_RUNS))
-            }
-            Self::Data(node) => {
-                let filter = Filter {
-                    statuses,
-                    ..Filter::default()
-                };
-                let page = node.runtime().list(filter, Page::new(0, PAGE_RUNS));
-                let page = page.await.ok()?;
-                let mut keys = Vec::new();
-                for (id, _) in &page.runs {
-                    keys.extend(self.queued_for(*id).await);
-                }
-                Some((keys, page.total > PAGE_RUNS))
-            }
-        }
-    }
+    Some((keys, page.total > PAGE_RUNS))
 }
 
 /// Lines for people about the runs that these waits block. `option` names the place for other commands.
-pub(super) async fn notes(waits: &[OpenWait], source: Source<'_>, option: &str) -> Vec<String> {
+pub(super) async fn notes(waits: &[OpenWait], client: &Client, option: &str) -> Vec<String> {
     let (mut lines, mut has_pending) = (Vec::new(), false);
     if waits.is_empty() {
         return lines;
     }
     let reading = Box::pin(async {
-        let (keys, has_more) = source.queued().await.unwrap_or_default();
+        let (keys, has_more) = queued(client).await.unwrap_or_default();
         has_pending = has_more || !keys.is_empty();
         let mut seen = BTreeSet::new();
         for wait in waits {
             let mut next = Some(wait.run_id);
             while let Some(id) = next.filter(|id| seen.insert(*id))
-                && let Some(run) = source.run(id).await
+                && let Ok(run) = Box::pin(client.folded(id)).await
             {
                 lines.extend(queued_behind(id, run.claims(run.round), &keys, has_more));
                 next = run.parent().map(|order| order.parent);

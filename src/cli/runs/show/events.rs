@@ -1,11 +1,11 @@
-//! Events as text for people, made from their JSON: all at once, or one by one as they happen.
+//! Events as text for people: all at once, or one by one as they happen.
 
-use serde_json::Value;
-use serde_json::value::RawValue;
+use std::io;
+
+use crane_api_types::Event;
 
 use super::CELL_CHARS;
-use crate::cli::failure::Failure;
-use crate::cli::format::Format;
+use crate::cli::format::{Format, print_lines};
 use crate::output::{self, Table, fitted, indented, one_line};
 
 const HEADERS: [&str; 6] = ["SEQ", "AT", "TYPE", "STEP", "ATTEMPT", "DATA"];
@@ -13,41 +13,34 @@ const HEADERS: [&str; 6] = ["SEQ", "AT", "TYPE", "STEP", "ATTEMPT", "DATA"];
 const WIDTHS: [usize; 5] = [4, 27, 20, 16, 7];
 
 /// The cells of an event.
-fn cells(event: &str) -> Result<[String; 6], Failure> {
-    let view: Value = serde_json::from_str(event)
-        .map_err(|error| Failure::failed(format!("invalid event: {error}")))?;
-    let text = |name: &str| match &view[name] {
-        Value::Null => String::new(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    let data = match text("data") {
-        empty if empty == "{}" => String::new(),
-        data => one_line(&data, CELL_CHARS),
-    };
-    Ok([
-        text("seq"),
-        text("at"),
-        text("type"),
-        text("step"),
-        text("attempt"),
-        data,
-    ])
+fn cells(event: &Event) -> [String; 6] {
+    [
+        event.seq.to_string(),
+        event.at.to_string(),
+        event.kind.clone(),
+        event.step.clone().unwrap_or_default(),
+        event
+            .attempt
+            .map(|attempt| attempt.to_string())
+            .unwrap_or_default(),
+        match event.data.to_value().to_string() {
+            empty if empty == "{}" => String::new(),
+            data => one_line(&data, CELL_CHARS),
+        },
+    ]
 }
 
-/// The sequence number of an event.
-pub(in super::super) fn seq(event: &str) -> Result<String, Failure> {
-    let [seq, ..] = cells(event)?;
-    Ok(seq)
-}
-
-/// The events of a run, a line each.
-pub(in super::super) fn events(events: &[Box<RawValue>]) -> Result<String, Failure> {
-    let mut table = Table::new(HEADERS).optional(&["ATTEMPT", "AT"]);
-    for event in events {
-        table.row(cells(event.get())?);
+/// Prints the events of a run.
+pub(in super::super) fn print_events(events: &[Event], format: Format) -> io::Result<()> {
+    match format {
+        Format::Table => {
+            let mut table = Table::new(HEADERS).optional(&["ATTEMPT", "AT"]);
+            events.iter().for_each(|event| table.row(cells(event)));
+            output::print(&table.render())
+        }
+        Format::Json => output::print_json(events),
+        Format::Ids => print_lines(events.iter().map(|event| event.seq.to_string())),
     }
-    Ok(table.render())
 }
 
 /// Prints events one by one; in the JSON format all of them together are one array.
@@ -64,7 +57,7 @@ impl EventPrinter {
     }
 
     /// Prints the next event.
-    pub(in super::super) fn print(&mut self, event: &str) -> Result<(), Failure> {
+    pub(in super::super) fn print(&mut self, event: &Event) -> io::Result<()> {
         let is_first = self.printed == 0;
         self.printed += 1;
         match self.format {
@@ -72,20 +65,20 @@ impl EventPrinter {
                 if is_first {
                     output::print(&fitted(&line(&HEADERS.map(str::to_owned))))?;
                 }
-                output::print(&fitted(&line(&cells(event)?)))?;
+                output::print(&fitted(&line(&cells(event))))?;
             }
             Format::Json => {
-                let event = indented(event).replace('\n', "\n  ");
+                let event = indented(&serde_json::to_string(event)?).replace('\n', "\n  ");
                 let before = if is_first { "[" } else { "," };
                 output::print_part(&format!("{before}\n  {event}"))?;
             }
-            Format::Ids => output::print(&seq(event)?)?,
+            Format::Ids => output::print(&event.seq.to_string())?,
         }
         Ok(())
     }
 
     /// Ends the output after the last event.
-    pub(in super::super) fn finish(self) -> Result<(), Failure> {
+    pub(in super::super) fn finish(self) -> io::Result<()> {
         match (self.format, self.printed) {
             (Format::Json, 0) => output::print("[]")?,
             (Format::Json, _) => output::print("\n]")?,
@@ -110,16 +103,17 @@ mod tests {
 
     #[test]
     fn an_event_becomes_a_line_with_its_cells_in_columns() {
-        let event = r#"{"seq":3,"at":"2026-01-02T03:04:05.000006Z","type":"step_started",
-            "step":"a","attempt":1,"data":{"input":{"v":"x\ny"}}}"#;
+        let line = |members: &str| {
+            let run = r#""run_id":"0199d3a0-1f2e-7c3b-9a4d-5e6f708192a3","round":1"#;
+            let event =
+                format!(r#"{{"seq":3,"at":"2026-01-02T03:04:05.000006Z",{run},{members}}}"#);
+            line(&cells(&serde_json::from_str(&event).unwrap()))
+        };
         assert_eq!(
-            line(&cells(event).unwrap()),
+            line(r#""type":"step_started","step":"a","attempt":1,"data":{"input":{"v":"x\ny"}}"#),
             "3     2026-01-02T03:04:05.000006Z  step_started          a                 1        \
              {\"input\":{\"v\":\"x\\ny\"}}"
         );
-        assert_eq!(seq(event).unwrap(), "3");
-        let bare = r#"{"seq":9,"type":"run_cancelled","step":null,"data":{}}"#;
-        assert!(line(&cells(bare).unwrap()).ends_with("run_cancelled"));
-        assert!(cells("{").is_err());
+        assert!(line(r#""type":"run_cancelled","step":null,"data":{}"#).ends_with("run_cancelled"));
     }
 }

@@ -15,16 +15,16 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use crane_store::embedded;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::api::{self, Api, Parts};
-use crate::config::Config;
+use crate::config::{ApiConfig, Config};
 use crate::life::{Life, Phase};
 use crate::node::Node;
 use crate::output;
@@ -100,15 +100,15 @@ impl Drop for NodeFile {
     }
 }
 
-/// The way for other commands to the node of this process.
-pub(super) struct Door {
+/// Where other commands reach the node of this process.
+pub(super) struct LocalEndpoint {
     file: NodeFile,
     life: Life,
     /// What answers on a port of its own, if it has one.
     serving: JoinSet<()>,
 }
 
-impl Door {
+impl LocalEndpoint {
     /// The URL of the node.
     pub(super) fn url(&self) -> &str {
         &self.file.address
@@ -122,7 +122,7 @@ impl Door {
             .ok()
     }
 
-    /// The way to a server that listens at `address` and accepts `tokens`, and from now on one more. With
+    /// The endpoint of a server that listens at `address` and accepts `tokens`, and from now on one more. With
     /// TLS it is a port of its own, since the certificate names another host.
     pub(super) fn of_server(
         node: &Node,
@@ -164,14 +164,8 @@ impl Door {
         let address = bound.address()?;
         fs::write(data.join(PORT_FILE), address.port().to_string())?;
         let listener = bound.listen()?;
-        let api = Api::new(Parts {
-            node: node.clone(),
-            name: config.node.name.clone(),
-            limits: config.limits.clone(),
-            config: access.clone(),
-            life: life.clone(),
-        });
-        let server = Server::new(api::router(api), &access, None, life.clone());
+        let routes = routes(node, config, &access, &life);
+        let server = Server::new(routes, &access, None, life.clone());
         let file = NodeFile::write(data, access.url(address), token)?;
         let mut serving = JoinSet::new();
         serving.spawn(server.run(listener));
@@ -202,6 +196,17 @@ impl Door {
     }
 }
 
+/// The HTTP API of a node, with the tokens and settings of `access`.
+pub(super) fn routes(node: &Node, config: &Config, access: &ApiConfig, life: &Life) -> Router {
+    api::router(Api::new(Parts {
+        node: node.clone(),
+        name: config.node.name.clone(),
+        limits: config.limits.clone(),
+        config: access.clone(),
+        life: life.clone(),
+    }))
+}
+
 /// Runs that the node executes, or is about to.
 fn runs(node: &Node) -> usize {
     let tree = node.runtime().supervision();
@@ -209,7 +214,7 @@ fn runs(node: &Node) -> usize {
     shards.map(|shard| shard.runs + shard.waiting).sum()
 }
 
-/// Logs why there is no door; the node works without one, too.
+/// Logs why there is no endpoint; the node works without one, too.
 fn warn(error: &io::Error) {
     tracing::warn!(%error, "other commands cannot reach this node through its data directory");
 }
@@ -218,23 +223,18 @@ pub(super) fn new_token() -> io::Result<String> {
     token::generate().map_err(|error| io::Error::other(error.to_string()))
 }
 
-/// The user who has started this process, and who alone can read the token.
-fn owner() -> Caller {
+/// The user who has started this process, and who alone can read the token. Events show this name.
+pub(super) fn owner() -> Caller {
+    let name = std::env::var_os("USER").or_else(|| std::env::var_os("LOGNAME"));
+    let name = name.and_then(|name| name.into_string().ok());
     Caller {
-        name: user(),
+        name: name.filter(|name| !name.is_empty()).map(Into::into),
         ..Caller::admin()
     }
 }
 
-/// The name of the user of this process, as events show who has answered.
-pub(super) fn user() -> Option<Arc<str>> {
-    let name = std::env::var_os("USER").or_else(|| std::env::var_os("LOGNAME"))?;
-    let name = name.into_string().ok()?;
-    (!name.is_empty()).then(|| name.into())
-}
-
 /// An address at which this machine reaches a listener.
-fn reachable(mut address: SocketAddr) -> SocketAddr {
+pub(super) fn reachable(mut address: SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
         IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),

@@ -1,0 +1,90 @@
+//! The routes that the command line calls on a node in its own process.
+//!
+//! They are the handlers of the HTTP API without what protects a node from a network: there is no token, no time
+//! limit and no limit to the size of a request. The caller can read the node's files, so an error includes its cause.
+
+use std::io;
+
+use axum::body::Body;
+use axum::http::{Request, Response};
+use axum::response::IntoResponse;
+use axum::{Json, Router};
+use bytes::Bytes;
+use crane_api_types::ErrorType;
+use crane_client::{BodyStream, Routes};
+use crane_core::Limits;
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, TryStreamExt};
+use tower::ServiceExt;
+
+use super::error::{ApiError, Failure};
+use super::state::{Api, Parts};
+use super::{
+    cluster, events, fallback, identity, language_models, plans, runs, schedules, tools, waits,
+    work,
+};
+use crate::config::Config;
+use crate::life::Life;
+use crate::node::Node;
+use crate::token::Caller;
+
+/// The routes that commands need, for one caller.
+#[derive(Debug)]
+pub(crate) struct InProcess {
+    routes: Router,
+    caller: Caller,
+}
+
+impl InProcess {
+    /// The routes of a node that was opened with this configuration.
+    pub(crate) fn new(node: &Node, config: &Config, caller: Caller) -> Self {
+        let api = Api::new(Parts {
+            node: node.clone(),
+            name: config.node.name.clone(),
+            // The limit applies to each file that the command reads, and a request may hold several.
+            limits: Limits {
+                request_bytes: usize::MAX,
+                ..config.limits.clone()
+            },
+            config: config.api.clone(),
+            life: Life::default(),
+        });
+        let groups = [
+            runs::routes(),
+            events::routes(),
+            waits::routes(),
+            plans::routes(),
+            schedules::routes(),
+            language_models::routes(),
+            tools::routes(),
+            work::routes(),
+            cluster::routes(),
+            identity::routes(),
+        ];
+        let routes = groups.into_iter().fold(Router::new(), Router::merge);
+        let routes = routes.fallback(fallback::not_found).with_state(api);
+        Self { routes, caller }
+    }
+}
+
+impl Routes for InProcess {
+    fn call(&self, mut request: Request<Bytes>) -> BoxFuture<'static, Response<BodyStream>> {
+        request.extensions_mut().insert(self.caller.clone());
+        let response = self.routes.clone().oneshot(request.map(Body::from));
+        Box::pin(async move {
+            let Ok(response) = response.await;
+            with_cause(response)
+                .map(|body| body.into_data_stream().map_err(io::Error::other).boxed())
+        })
+    }
+}
+
+/// Replaces the message of a failure by its cause, which a server writes only to its log.
+fn with_cause(response: Response<Body>) -> Response<Body> {
+    let failure = response.extensions().get::<Failure>();
+    let Some(cause) = failure.and_then(|failure| failure.cause.clone()) else {
+        return response;
+    };
+    let error = ApiError::new(ErrorType::Internal, cause);
+    (response.status(), Json(&*error)).into_response()
+}

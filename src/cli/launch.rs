@@ -1,0 +1,134 @@
+//! What all commands do that start a run or continue one: follow it on the screen, and report its end.
+
+use std::cell::Cell;
+
+use crane_api_types as api;
+use crane_core::{Run, RunId};
+
+use super::failure::Failure;
+use super::format::Shape;
+use super::screen::Screen;
+use super::session::Access;
+use super::target::{Connection, Target};
+use super::watch;
+use crate::live::Live;
+use crate::output;
+
+/// How a command shows the run that it has started.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Launch {
+    pub(super) shape: Shape,
+    /// Print the run at once, and do not follow it.
+    pub(super) detach: bool,
+    /// Show each step inside of loops.
+    pub(super) is_verbose: bool,
+}
+
+/// A run that a node has accepted, and where its live view begins.
+pub(super) struct Started {
+    pub(super) run: api::Run,
+    pub(super) from: Beginning,
+}
+
+/// Where the live view of a run begins.
+pub(super) enum Beginning {
+    /// At its first event.
+    New,
+    /// At its present state: an earlier command with the same key has created it.
+    Existing,
+    /// After the end of this round.
+    Retried(Box<Run>),
+}
+
+impl Started {
+    /// The response to a request that creates a run, unless `is_existing`.
+    pub(super) fn new(run: api::Run, is_existing: bool) -> Self {
+        let from = match is_existing {
+            true => Beginning::Existing,
+            false => Beginning::New,
+        };
+        Self { run, from }
+    }
+}
+
+impl Launch {
+    /// Starts a run with `start`, follows it to its end, and returns its exit code.
+    pub(super) async fn run(
+        self,
+        target: &Target,
+        access: Access,
+        start: impl AsyncFnOnce(&Connection<'_>) -> Result<Started, Failure>,
+    ) -> Result<u8, Failure> {
+        let accepted = Cell::new(None);
+        let work = target.open(access, async |connection| {
+            let Started { run, from } = Box::pin(start(connection)).await?;
+            accepted.set(Some(run.run_id));
+            let ended = match self.detach {
+                true => None,
+                false => Some(Box::pin(self.follow(connection, run.run_id, from)).await?),
+            };
+            Ok((run, ended))
+        });
+        match (work.await, self.shape) {
+            (Ok((run, Some(ended))), shape) => {
+                return watch::report(&ended, &run.node, shape, target);
+            }
+            (Ok((run, None)), Shape::Text) => output::print(&run.run_id.to_string())?,
+            (Ok((run, None)), Shape::Json) => output::print_json(&run)?,
+            (Err(Failure::Interrupted), _) => {
+                note_interrupted(target, accepted.get());
+                return Err(Failure::Interrupted);
+            }
+            (Err(failure), _) => return Err(failure),
+        }
+        Ok(0)
+    }
+
+    async fn follow(
+        self,
+        connection: &Connection<'_>,
+        id: RunId,
+        from: Beginning,
+    ) -> Result<Run, Failure> {
+        let client = &connection.client;
+        let screen = Screen::new(Live::of_one().verbose(self.is_verbose));
+        let following = async {
+            match from {
+                Beginning::New => watch::to_the_end(client, Run::empty(id), Some(&screen)).await,
+                Beginning::Retried(run) => watch::to_the_end(client, *run, Some(&screen)).await,
+                Beginning::Existing => match (client.folded(id).await?, connection.local) {
+                    (run, Some(_)) if run.is_paused() => Err(Failure::failed(
+                        watch::how_to_end_pause(id, &connection.option),
+                    )),
+                    (run, Some(local)) if !run.status().is_ended() => {
+                        screen.resumes(&run);
+                        local.resume(id);
+                        watch::to_the_end(client, run, Some(&screen)).await
+                    }
+                    (run, _) => watch::join(client, run, &screen).await,
+                },
+            }
+        };
+        screen.attend(connection, Box::pin(following)).await
+    }
+}
+
+/// Prints what has become of the run after Ctrl-C, and how to continue.
+fn note_interrupted(target: &Target, accepted: Option<RunId>) {
+    let option = target.option_with_workers();
+    output::note(&match (target, accepted) {
+        (Target::Data(..), None) => return,
+        (Target::Data(..), Some(id)) => {
+            format!("run {id} is saved; to resume: crane run --resume {id}{option}")
+        }
+        (Target::Server(_), None) => format!(
+            "interrupted before the server responded; to see whether it accepted the run: crane runs list{option}"
+        ),
+        (Target::Server(server), Some(id)) => format!(
+            "interrupted; run {id} continues on {}\n\
+             to follow it: crane runs events {id} --follow{option}\n\
+             to cancel it: crane runs cancel {id}{option}",
+            server.client.server()
+        ),
+    });
+}

@@ -1,0 +1,244 @@
+//! `crane runs show`, `events`, `watch` and `result`: the commands that read one run.
+
+use clap::Args;
+use crane_client::{Client, Error};
+use crane_core::payload::is_left_out;
+use crane_core::{Json, Run, RunId, RunStatus, StepStatus};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::reference::{One, Reference};
+use super::{fork_key, show, waiting};
+use crate::cli::failure::{FAILED, Failure};
+use crate::cli::format::{Format, Shape};
+use crate::cli::screen::Screen;
+use crate::cli::session::Access;
+use crate::cli::target::Place;
+use crate::cli::watch;
+use crate::live::Live;
+use crate::output;
+
+#[derive(Debug, Args)]
+pub(crate) struct Show {
+    #[command(flatten)]
+    one: One,
+
+    /// Print the output of this step instead
+    #[arg(long, value_name = "ID")]
+    step: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Events {
+    #[command(flatten)]
+    one: One,
+
+    /// Print new events until the run ends (requires a server)
+    #[arg(long)]
+    follow: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Outcome {
+    /// The run
+    #[arg(value_name = "ID")]
+    id: Reference,
+
+    /// Has no effect: the result is always JSON
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Shape,
+
+    #[command(flatten)]
+    place: Place,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Watch {
+    /// The run
+    #[arg(value_name = "ID")]
+    id: Reference,
+
+    /// `json` prints the whole run instead of its result
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Shape,
+
+    #[command(flatten)]
+    place: Place,
+}
+
+pub(super) async fn show(Show { one, step }: Show) -> Result<u8, Failure> {
+    let target = one.place.find()?;
+    match (step, one.output) {
+        (Some(step), format) => {
+            let run = one.id.read(&target, async |client, id| {
+                with_step(client, id, &step, format).await
+            });
+            return show::print_step(&run.await?, &step, format);
+        }
+        (None, Format::Json) => output::print_json(&one.id.read(&target, as_json).await?)?,
+        (None, Format::Ids) => {
+            let run = one.id.read(&target, Client::summary).await?;
+            output::print(&run.run_id.to_string())?;
+        }
+        (None, Format::Table) => {
+            let read = one.id.read(&target, async |client, id| {
+                let mut run = client.folded(id).await?;
+                Box::pin(waiting::add(&mut run, client)).await?;
+                let fork = repeating_fork(client, &run).await;
+                let hints = Box::pin(waiting::hints(&run, client, &target.option())).await;
+                Ok((run, fork, hints))
+            });
+            let (run, fork, hints) = read.await?;
+            output::print(&show::run(&run))?;
+            watch::advise(&run, &target, fork);
+            hints.iter().for_each(|hint| output::note(hint));
+        }
+    }
+    Ok(0)
+}
+
+/// A run as its node shows it, with its whole result.
+pub(super) async fn as_json(client: &Client, id: RunId) -> Result<Json, Error> {
+    #[derive(Deserialize)]
+    struct Shown {
+        result: Option<Json>,
+    }
+    let run = client.run_json(id).await?;
+    let result = serde_json::from_str(run.as_str())
+        .ok()
+        .and_then(|shown: Shown| shown.result);
+    if !result.as_ref().is_some_and(is_left_out) {
+        return Ok(run);
+    }
+    let mut run = run.to_value();
+    run["result"] = client.result(id).await?.to_value();
+    Ok(Json::from_value(&run))
+}
+
+/// The fork that repeats the unknown calls of a run, if it exists and the request succeeds.
+async fn repeating_fork(client: &Client, run: &Run) -> Option<(RunId, RunStatus)> {
+    let id = fork_key::default_id(run)?;
+    Some((id, client.summary(id).await.ok()?.status))
+}
+
+/// The run, with the whole input and output of one step.
+async fn with_step(
+    client: &Client,
+    id: RunId,
+    address: &str,
+    format: Format,
+) -> Result<Run, Error> {
+    let mut run = client.folded(id).await?;
+    if let Some(state) = run
+        .find(address)
+        .and_then(|step| run.steps.get_mut(step.position()))
+    {
+        if state.input.as_ref().is_some_and(is_left_out) {
+            state.input = Some(client.step_input(id, address).await?);
+        }
+        // That of a loop may have items that were left out.
+        if state.status == StepStatus::Completed {
+            state.output = Some(client.step_output(id, address).await?);
+        }
+    }
+    if format == Format::Table {
+        Box::pin(waiting::add(&mut run, client)).await?;
+    }
+    Ok(run)
+}
+
+pub(super) async fn events(Events { one, follow }: Events) -> Result<u8, Failure> {
+    let target = one.place.find()?;
+    if follow && !target.is_local() {
+        let mut printer = show::EventPrinter::new(one.output);
+        let followed = target.open(Access::Read, async |connection| {
+            let mut events = connection
+                .client
+                .events(one.id.find(&connection.client).await?);
+            while let Some(event) = events.next().await? {
+                printer.print(&event)?;
+            }
+            Ok(0)
+        });
+        let followed = followed.await;
+        printer.finish()?;
+        return followed;
+    }
+    let read = one.id.read(&target, async |client, id| {
+        let events = client.events_so_far(id).await?;
+        Ok((
+            events,
+            if follow {
+                Some(client.summary(id).await?)
+            } else {
+                None
+            },
+        ))
+    });
+    let (events, run) = read.await?;
+    show::print_events(&events, one.output)?;
+    if let Some(run) = run.filter(|run| !run.status.is_ended()) {
+        let (id, status, option) = (run.run_id, run.status.as_str(), target.option());
+        output::note(&format!(
+            "the run is {status} and no process executes it, so there will be no new events; to resume \
+             it: crane run --resume {id}{option}"
+        ));
+    }
+    Ok(0)
+}
+
+pub(super) async fn watch(Watch { id, output, place }: Watch) -> Result<u8, Failure> {
+    let target = place.find()?;
+    let watched = target.open(Access::Read, async |connection| {
+        let (client, screen) = (&connection.client, Screen::new(Live::of_one()));
+        let id = id.find(client).await?;
+        let (node, run) = (client.summary(id).await?.node, client.folded(id).await?);
+        if target.is_local() && !run.status().is_ended() {
+            screen.joins(&run);
+            return Err(Failure::failed(format!(
+                "no process executes the run; to resume it: crane run --resume {id}{}",
+                connection.option
+            )));
+        }
+        let following = Box::pin(watch::join(client, run, &screen));
+        Ok((screen.watch(connection, following).await?, node))
+    });
+    let (run, node) = watched.await?;
+    watch::report(&run, &node, output, &target)
+}
+
+pub(super) async fn result(Outcome { id, place, .. }: Outcome) -> Result<u8, Failure> {
+    let target = place.find()?;
+    let read = id.read(&target, async |client, id| {
+        let run = client.summary(id).await?;
+        if run.unknown_outcome_count.is_some() {
+            watch::print_unknown_calls(&Box::pin(client.folded(id)).await?, false);
+        }
+        let result = match run.status {
+            RunStatus::Completed => Some(client.result(id).await?.to_value()),
+            _ => None,
+        };
+        Ok((run, result))
+    });
+    let (run, result) = read.await?;
+    print_result(run.run_id, run.status, result, run.error.as_deref())
+}
+
+/// Prints the result of a run, or why it has none.
+pub(super) fn print_result(
+    id: RunId,
+    status: RunStatus,
+    result: Option<Value>,
+    error: Option<&str>,
+) -> Result<u8, Failure> {
+    if let Some(result) = result {
+        output::print_json(&result)?;
+        return Ok(0);
+    }
+    let status = status.as_str();
+    let why = error.map(|error| format!(": {error}")).unwrap_or_default();
+    output::note(&format!(
+        "error: run {id} has no result, its status is {status}{why}"
+    ));
+    Ok(FAILED)
+}
