@@ -64,7 +64,6 @@ use utoipa_axum::router::OpenApiRouter;
 pub use error::ApiError;
 pub(crate) use in_process::InProcess;
 use middleware::Middleware;
-pub(crate) use runs::{bulk_order, bulk_preview, fork_request};
 pub use state::{Api, Parts};
 
 /// Everything that the node answers over HTTP.

@@ -18,8 +18,6 @@ use utoipa_axum::routes;
 
 use super::openapi::under_base;
 use super::state::Api;
-pub(crate) use bulk::{bulk_order, bulk_preview};
-pub(crate) use fork::fork_request;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()

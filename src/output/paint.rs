@@ -3,8 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use crane_core::tool::OUTCOME_UNKNOWN;
-use crane_core::{Run, RunStatus, StepIndex, StepStatus, Timestamp};
+use crane_core::{Cause, Run, RunStatus, StepIndex, StepStatus, Timestamp};
 use owo_colors::Style;
 
 use super::foreign::{escaped, own_style};
@@ -84,11 +83,12 @@ impl Paint {
     /// The status of a failed step, `detail`, and the message of its error without a repeat of that status.
     pub fn failure(self, run: &Run, step: StepIndex, detail: &str, message: &str) -> String {
         let status = self.failed_step(run, step);
-        let cause = message.strip_prefix(OUTCOME_UNKNOWN);
-        let cause = cause.filter(|_| run.is_outcome_unknown(step));
-        match message.strip_prefix("rejected") {
-            Some(rest) if run.is_rejected(step) => format!("{status}{rest}"),
-            _ => format!("{status}{detail}: {}", cause.unwrap_or(message)),
+        match Cause::of(message) {
+            Cause::Rejected { detail: rest } if run.is_rejected(step) => format!("{status}{rest}"),
+            Cause::OutcomeUnknown { detail: cause, .. } if run.is_outcome_unknown(step) => {
+                format!("{status}{detail}: {cause}")
+            }
+            _ => format!("{status}{detail}: {message}"),
         }
     }
 

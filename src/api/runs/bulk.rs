@@ -110,11 +110,7 @@ pub(super) async fn post_bulk(
 }
 
 /// The preview of these selected runs.
-pub(crate) async fn bulk_preview(
-    router: &Router,
-    order: &BulkOrder,
-    runs: &[(RunId, Seq)],
-) -> BulkPreview {
+async fn bulk_preview(router: &Router, order: &BulkOrder, runs: &[(RunId, Seq)]) -> BulkPreview {
     let (waiting_for, unread) = Box::pin(router.count_waits(order, runs)).await;
     BulkPreview {
         count: runs.len(),
@@ -129,7 +125,7 @@ pub(crate) async fn bulk_preview(
 }
 
 /// Reads the filter as `GET /runs` reads its query, so that both select the same runs.
-pub(crate) fn bulk_order(asked: &BulkRequest) -> Result<BulkOrder, ApiError> {
+fn bulk_order(asked: &BulkRequest) -> Result<BulkOrder, ApiError> {
     let pairs = match &asked.filter {
         Value::String(text) => query::pairs(text)?
             .into_iter()

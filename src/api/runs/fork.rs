@@ -90,7 +90,7 @@ pub(super) async fn post_fork(
 }
 
 /// The run message for a fork of `source`.
-pub(crate) fn fork_request(source: RunId, edits: ForkRequest) -> submit::Request {
+fn fork_request(source: RunId, edits: ForkRequest) -> submit::Request {
     let from = match edits.from {
         None => Vec::new(),
         Some(OneOrMany::One(step)) => vec![step],

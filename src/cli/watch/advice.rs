@@ -1,12 +1,12 @@
 //! How to continue a run that has failed or was cancelled, and which calls have an unknown outcome. All of it goes
 //! to standard error.
 
-use crane_core::budget::{BudgetKind, DAILY_BUDGET};
+use crane_core::budget::BudgetKind;
 use crane_core::event::FailureReason;
 use crane_core::plan::{OnError, WaitFor};
 use crane_core::run::view::input_for_logs;
 use crane_core::tool::ErrorKind;
-use crane_core::{Address, Run, StepIndex, StepStatus};
+use crane_core::{Address, Cause, Run, StepIndex, StepStatus};
 
 use super::{has_failed_undos, repeats};
 use crate::cli::place::quoted_word;
@@ -71,18 +71,10 @@ fn input_line(run: &Run, step: StepIndex) -> Option<String> {
     Some(format!("\nThe input of {}: {input}", run.address(step)?))
 }
 
-/// The step whose rejection has failed the run.
-fn rejected_step(run: &Run) -> Option<Address> {
-    let (failed, _) = run.error.as_deref()?.split_once(": ")?;
-    let step = run.find(failed).filter(|step| run.is_rejected(*step))?;
-    run.address(step)
-}
-
 /// The command that suits the cause of the failure.
 fn next_command(run: &Run, option: &str) -> String {
     let retry = format!("crane runs retry {}{option}", run.id);
-    let error = run.error.as_deref().unwrap_or_default();
-    if error.contains(DAILY_BUDGET) {
+    if run.failure_cause() == Some(Cause::DailyBudget) {
         return format!("Completed steps are saved. When the daily budget has room again: {retry}");
     }
     if run.failure == Some(FailureReason::Budget) {
@@ -91,7 +83,7 @@ fn next_command(run: &Run, option: &str) -> String {
             same_budget(run)
         );
     }
-    if let Some(step) = rejected_step(run) {
+    if let Some(step) = run.rejected_step().and_then(|step| run.address(step)) {
         let again = match run.undo_counts() {
             Some(_) => "run the undone steps and ask again",
             None => "ask again",
@@ -170,12 +162,7 @@ fn same_budget(run: &Run) -> String {
 
 /// How to continue after calls whose outcome is unknown, if a retry would repeat any.
 pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String> {
-    let is_unknown = |step| run.is_outcome_unknown(step);
-    let steps: Vec<String> = run
-        .unanswered()
-        .filter(|step| run.find(step.as_str()).is_some_and(is_unknown))
-        .map(|step| step.to_string())
-        .collect();
+    let steps = Vec::from_iter(run.unknown_outcomes().map(|step| step.to_string()));
     let (id, step) = (run.id, quoted_word(steps.first()?));
     let inputs: String = steps
         .iter()

@@ -9,8 +9,8 @@ use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 
 use crane_client::{Json, Task, TaskError, TaskErrorKind};
-use crane_core::limits;
 use crane_core::tool::{INVALID_OUTPUT, OUTCOME_UNKNOWN};
+use crane_core::{Cause, limits};
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -122,10 +122,10 @@ impl Script {
             Some(_) | None => TaskErrorKind::Transient,
         };
         let is_cut_off = status.code().is_none_or(|code| CUT_OFF.contains(&code));
-        let (prefix, cause) = match last_line.strip_prefix(OUTCOME_UNKNOWN) {
-            Some(cause) => (OUTCOME_UNKNOWN, cause.to_owned()),
-            None if is_cut_off => (self.unanswered(), tail.trace().unwrap_or(last_line)),
-            None => ("", tail.trace().unwrap_or(last_line)),
+        let (prefix, cause) = match Cause::of(&last_line) {
+            Cause::OutcomeUnknown { detail, .. } => (OUTCOME_UNKNOWN, detail.to_owned()),
+            _ if is_cut_off => (self.unanswered(), tail.trace().unwrap_or(last_line)),
+            _ => ("", tail.trace().unwrap_or(last_line)),
         };
         let colon = if cause.is_empty() { "" } else { ": " };
         let problem = format!("{}{colon}{cause}", process::ending(status));
