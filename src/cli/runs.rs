@@ -15,6 +15,7 @@ mod show;
 mod waiting;
 
 use clap::Subcommand;
+use crane_core::RunCommand;
 
 use super::failure::Failure;
 use list::List;
@@ -111,8 +112,8 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
         Command::Retry(arguments) => arguments.run().await,
         Command::Cancel(arguments) => arguments.cancel().await,
         Command::Undo(arguments) => arguments.undo().await,
-        Command::Pause(one) => control::pause(one).await,
-        Command::Resume(one) => control::resume(one).await,
+        Command::Pause(one) => control::send(one, RunCommand::Pause, "paused").await,
+        Command::Resume(one) => control::send(one, RunCommand::Resume, "resumed").await,
         Command::TryNow(arguments) => arguments.send().await,
         Command::MarkChecked(arguments) => arguments.send().await,
         Command::Approve(Approve { input, decide }) => decide.send(true, input).await,

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use crane_api_types::{ErrorType, NewOutcomeCheck};
-use crane_client::{Client, Error};
-use crane_core::{Run, RunId, RunStatus};
+use crane_client::Client;
+use crane_core::{Address, Json, Run, RunCommand, RunId, RunStatus};
 
 use super::read;
 use super::reference::One;
@@ -56,6 +56,8 @@ pub(super) struct Change {
     pub(super) id: RunId,
     /// For people.
     pub(super) sentence: String,
+    /// The run in the response; without it the run is read if it has to be printed.
+    pub(super) run: Option<Json>,
     /// Whether the run has steps to execute now.
     pub(super) is_due: bool,
     /// The exit code.
@@ -65,9 +67,15 @@ pub(super) struct Change {
 impl Change {
     /// The run is in this state now.
     fn of(id: RunId, state: &str) -> Self {
+        Self::new(id, format!("run {id} is {state}"))
+    }
+
+    /// A change that has succeeded, and after which no step is due.
+    pub(super) fn new(id: RunId, sentence: String) -> Self {
         Self {
             id,
-            sentence: format!("run {id} is {state}"),
+            sentence,
+            run: None,
             is_due: false,
             code: 0,
         }
@@ -82,17 +90,16 @@ pub(super) async fn change(
     work: impl AsyncFnOnce(&Connection<'_>) -> Result<Change, Failure>,
 ) -> Result<u8, Failure> {
     let changed = target.open(access, async |connection| {
-        let change = Box::pin(work(connection)).await?;
-        let json = match format {
-            Format::Json => Some(read::as_json(&connection.client, change.id).await?),
-            Format::Table | Format::Ids => None,
-        };
-        Ok((change, json))
+        let mut change = Box::pin(work(connection)).await?;
+        if format == Format::Json && change.run.is_none() {
+            change.run = Some(read::as_json(&connection.client, change.id).await?);
+        }
+        Ok(change)
     });
-    let (change @ Change { id, .. }, json) = changed.await?;
+    let change @ Change { id, .. } = changed.await?;
     match format {
         Format::Table => output::print(&change.sentence)?,
-        Format::Json => output::print_json(&json)?,
+        Format::Json => output::print_json(&change.run)?,
         Format::Ids => output::print(&id.to_string())?,
     }
     if change.is_due && target.is_local() {
@@ -104,38 +111,29 @@ pub(super) async fn change(
     Ok(change.code)
 }
 
-/// Sends a request that starts no step in a data directory, and prints that the run is in `state`.
-async fn save<T>(
-    one: &One,
-    state: &str,
-    is_due: bool,
-    request: impl AsyncFnOnce(&Client, RunId) -> Result<T, Error>,
-) -> Result<u8, Failure> {
+/// Sends a command that starts no step in a data directory, and prints that the run is in `state`.
+pub(super) async fn send(one: One, command: RunCommand, state: &str) -> Result<u8, Failure> {
     let target = one.place.find()?;
     let saved = change(&target, Access::Save, one.output, async |connection| {
         let id = one.id.find(&connection.client).await?;
-        request(&connection.client, id).await?;
         Ok(Change {
-            is_due,
+            run: Some(connection.client.command_json(id, &command).await?),
+            is_due: command != RunCommand::Pause,
             ..Change::of(id, state)
         })
     });
     saved.await
 }
 
-pub(super) async fn pause(one: One) -> Result<u8, Failure> {
-    save(&one, "paused", false, Client::pause).await
-}
-
-pub(super) async fn resume(one: One) -> Result<u8, Failure> {
-    save(&one, "resumed", true, Client::resume).await
-}
-
 impl TryNow {
     pub(super) async fn send(self) -> Result<u8, Failure> {
         let state = format!("due to try step {} again", self.step);
-        let request = async |client: &Client, id| client.try_now(id, &self.step).await;
-        save(&self.one, &state, true, request).await
+        send(
+            self.one,
+            RunCommand::TryNow(Address::new(self.step)),
+            &state,
+        )
+        .await
     }
 }
 
@@ -150,9 +148,13 @@ impl MarkChecked {
             true => "not checked, and is listed by --unknown-outcomes",
             false => "marked as checked",
         };
-        let check = NewOutcomeCheck { comment, withdraw };
-        let request = async |client: &Client, id| client.mark_checked(id, &check).await;
-        save(&one, state, false, request).await
+        let (target, check) = (one.place.find()?, NewOutcomeCheck { comment, withdraw });
+        let marked = change(&target, Access::Save, one.output, async |connection| {
+            let id = one.id.find(&connection.client).await?;
+            connection.client.mark_checked(id, &check).await?;
+            Ok(Change::of(id, state))
+        });
+        marked.await
     }
 }
 

@@ -192,14 +192,13 @@ impl Sending {
                 .message
                 .send(client, id, Asker { step: &step, since })
                 .await?;
+            let sentence = match self.message {
+                Message::Signal(_) => format!("{verb} signal {step} to run {id}"),
+                _ => format!("{verb} step {step} of run {id}"),
+            };
             Ok(Change {
-                id,
                 is_due: matches!(run.status, RunStatus::Pending | RunStatus::Running),
-                sentence: match self.message {
-                    Message::Signal(_) => format!("{verb} signal {step} to run {id}"),
-                    _ => format!("{verb} step {step} of run {id}"),
-                },
-                code: 0,
+                ..Change::new(id, sentence)
             })
         });
         sent.await
