@@ -9,6 +9,7 @@
 mod check;
 mod control;
 mod forks;
+mod older;
 mod outages;
 mod payloads;
 mod plans;

@@ -10,6 +10,7 @@ pub(crate) mod browser;
 pub(crate) mod panics;
 pub(crate) mod process;
 pub(crate) mod serving;
+pub(crate) mod targets;
 pub(crate) mod terminal;
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -30,6 +31,8 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 /// A directory for one test, and the program working in it.
 pub(crate) struct Home {
     directory: TempDir,
+    /// The URL that its commands get as `CRANE_SERVER`.
+    server: Option<String>,
 }
 
 /// How a command ended.
@@ -44,6 +47,7 @@ impl Home {
     pub(crate) fn new() -> Self {
         Self {
             directory: TempDir::new().unwrap(),
+            server: None,
         }
     }
 
@@ -71,6 +75,7 @@ impl Home {
         command
             .args(arguments)
             .env("CRANE__TOOLS__HTTP__ALLOW_PRIVATE", "true")
+            .envs(self.server.iter().map(|url| ("CRANE_SERVER", url)))
             .env_remove("USER")
             .env_remove("LOGNAME")
             .current_dir(self.directory.path())

@@ -3,6 +3,7 @@
 
 mod addresses;
 mod calls;
+mod in_process;
 mod server;
 mod streams;
 mod tls;

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::program::process::eventually;
 use crate::program::serving::Serving;
+use crate::program::targets::on_both;
 use crate::program::{Ended, Home};
 
 #[track_caller]
@@ -74,14 +75,9 @@ const PAYMENT: &str = "steps: [{id: pay, tool: sleep, input: {milliseconds: 6000
 
 #[test]
 fn forks_an_unknown_outcome_only_when_it_is_named() {
-    let home = Home::new();
-    home.file("p.yaml", PAYMENT);
-    let node = Serving::start(&home);
-    for place in [
-        "--data here".to_owned(),
-        format!("--server http://{}", node.address),
-    ] {
-        let crane = |line: &str| home.crane(&format!("{line} {place}"));
+    on_both(|home| {
+        home.file("p.yaml", PAYMENT);
+        let crane = |line: &str| home.crane(line);
         assert_notes(&crane("run p.yaml"), 0, "step pay is unknown");
         assert_notes(&crane("runs retry last --repeat pay"), 1, "crane runs fork");
         let preview = crane("runs fork last --preview");
@@ -96,19 +92,14 @@ fn forks_an_unknown_outcome_only_when_it_is_named() {
         assert_notes(&stray, 2, "invalid --repeat mail");
         assert_eq!(crane("runs list -o ids").stdout.lines().count(), 1);
         assert_notes(&crane(&repeat), 0, "step pay is unknown");
-    }
+    });
 }
 
 #[test]
 fn repeats_a_call_in_a_second_fork_only_with_a_new_key() {
-    let home = Home::new();
-    home.file("p.yaml", PAYMENT);
-    let node = Serving::start(&home);
-    for place in [
-        "--data here".to_owned(),
-        format!("--server http://{}", node.address),
-    ] {
-        let crane = |line: &str| home.crane(&format!("{line} {place}"));
+    on_both(|home| {
+        home.file("p.yaml", PAYMENT);
+        let crane = |line: &str| home.crane(line);
         let ids = || crane("runs list -o ids").stdout;
         assert_notes(&crane("run p.yaml"), 0, "repeated it: crane runs fork");
         let source = ids().trim().to_owned();
@@ -130,20 +121,15 @@ fn repeats_a_call_in_a_second_fork_only_with_a_new_key() {
         assert_notes(&fork(" --key second"), 0, "step pay is unknown");
         assert_notes(&fork(" --key second"), 0, "has already been made");
         assert_eq!(ids().lines().count(), 3);
-    }
+    });
 }
 
 #[test]
 fn stops_listing_an_unknown_outcome_when_it_is_checked() {
-    let home = Home::new();
-    home.file("p.yaml", PAYMENT);
-    let node = Serving::start(&home);
-    // On a data directory, each command is a restart.
-    for place in [
-        "--data here".to_owned(),
-        format!("--server http://{}", node.address),
-    ] {
-        let crane = |line: &str| home.crane(&format!("{line} {place}"));
+    on_both(|home| {
+        home.file("p.yaml", PAYMENT);
+        // On a data directory, each command is a restart.
+        let crane = |line: &str| home.crane(line);
         assert_notes(&crane("run p.yaml"), 0, "crane runs mark-checked");
         assert_ne!(crane("runs list --unknown-outcomes -o ids").stdout, "");
         let marked = crane("runs mark-checked last --comment unpaid");
@@ -162,105 +148,90 @@ fn stops_listing_an_unknown_outcome_when_it_is_checked() {
         assert!(shown.stdout.contains("\nwithdrawn  "), "{shown:?}");
         crane("runs mark-checked last");
         assert_eq!(crane("runs list --unknown-outcomes -o ids").stdout, "");
-    }
+    });
 }
 
 #[test]
 fn offers_to_ask_again_when_a_step_was_rejected() {
-    let home = Home::new();
-    let node = Serving::start(&home);
-    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
-    let id = node.submit(&json!({"plan": {"steps": [{"id": "ok", "wait": {"approval": "Pay?"}}]}}));
-    eventually("the rejection", || {
-        crane("runs reject last").code == Some(0)
+    on_both(|home| {
+        home.file("p.yaml", "steps: [{id: ok, wait: {approval: 'Pay?'}}]");
+        let mut running = home.start("run p.yaml");
+        running.wait_for("to answer ok");
+        assert_eq!(home.crane("runs reject last").code, Some(0));
+        for ended in [running.end(), home.crane("runs watch last")] {
+            assert_notes(&ended, 1, "step ok was rejected. To ask again");
+        }
     });
-    let ended = crane(&format!("runs watch {id}"));
-    assert_notes(&ended, 1, "step ok was rejected. To ask again");
 }
 
 #[test]
 fn prints_a_question_whole_when_the_table_cuts_it() {
-    let home = Home::new();
-    let node = Serving::start(&home);
-    let text = format!("Pay {}to ada?", "a lot ".repeat(80));
-    node.submit(&json!({"plan": {"steps": [{"id": "ok", "wait": {"approval": text}}]}}));
-    for command in ["waits", "runs show last"] {
-        eventually("the whole question", || {
-            let shown = home.crane(&format!("{command} --server http://{}", node.address));
-            shown.stdout.contains(&format!("ok asks: {text}"))
-        });
-    }
-    let plan = json!({"steps": [{"id": "ok", "wait": {"approval": text}}]});
-    home.file("p.json", plan.to_string());
-    let line = home.start("run p.json").wait_for("for a yes or no");
-    assert!(line.contains(&text), "{line}");
+    on_both(|home| {
+        let text = format!("Pay {}to ada?", "a lot ".repeat(80));
+        let plan = json!({"steps": [{"id": "ok", "wait": {"approval": text}}]});
+        home.file("p.json", plan.to_string());
+        let line = home.run_until("run p.json", "for a yes or no");
+        assert!(line.contains(&text), "{line}");
+        let whole = format!("ok asks: {text}");
+        home.check(&[("waits", 0, &whole), ("runs show last", 0, &whole)]);
+    });
 }
 
 #[test]
 fn warns_of_a_retry_when_an_at_most_once_step_failed() {
-    let home = Home::new();
-    let plan = |rule: &str| {
-        format!("steps: [{{id: pay, tool: fail, input: {{kind: transient}}, {rule}}}]")
-    };
-    home.file("p.yaml", plan("delivery: at_most_once"));
-    assert_notes(
-        &home.crane("run p.yaml"),
-        1,
-        "at_most_once steps: pay. Check first",
-    );
-    let both = home.crane("runs retry last --assume pay=1 --repeat pay");
-    assert_notes(&both, 1, "both --assume and --repeat");
-    assert_eq!(home.crane("runs retry last --assume pay=1").code, Some(0));
-    home.file("p.yaml", plan("retry: {max_attempts: 1}"));
-    assert!(!home.crane("run p.yaml").stderr.contains("warning"));
+    on_both(|home| {
+        let plan = |rule: &str| {
+            format!("steps: [{{id: pay, tool: fail, input: {{kind: transient}}, {rule}}}]")
+        };
+        home.file("p.yaml", plan("delivery: at_most_once"));
+        assert_notes(
+            &home.crane("run p.yaml"),
+            1,
+            "at_most_once steps: pay. Check first",
+        );
+        let both = home.crane("runs retry last --assume pay=1 --repeat pay");
+        assert_notes(&both, 2, "both --assume and --repeat");
+        assert_eq!(home.crane("runs retry last --assume pay=1").code, Some(0));
+        home.file("p.yaml", plan("retry: {max_attempts: 1}"));
+        assert!(!home.crane("run p.yaml").stderr.contains("warning"));
+    });
 }
 
 #[test]
 fn names_undone_steps_and_the_effects_behind_them() {
-    let home = Home::new();
-    home.file(
-        "p.yaml",
-        "steps:
+    on_both(|home| {
+        home.file(
+            "p.yaml",
+            "steps:
   - {id: before, tool: todo_store, input: {action: add, text: a}}
   - {id: book, tool: echo, undo: {tool: echo}, depends_on: [before]}
   - {id: text, tool: echo, depends_on: [book]}
   - {id: mail, tool: todo_store, input: {action: add, text: b}, depends_on: [text]}
   - {id: pay, tool: fail, input: {kind: permanent}, depends_on: [mail]}
 ",
-    );
-    let node = Serving::start(&home);
-    for place in [
-        "--data here".to_owned(),
-        format!("--server http://{}", node.address),
-    ] {
-        assert_notes(
-            &home.crane(&format!("run p.yaml {place}")),
-            1,
-            "change their input: mail\n",
         );
-        let shown = home.crane(&format!("runs show last {place}"));
+        assert_notes(&home.crane("run p.yaml"), 1, "change their input: mail\n");
+        let shown = home.crane("runs show last");
         assert!(shown.stdout.contains("undone     book\n"), "{shown:?}");
         assert_notes(&shown, 0, "change their input: mail\n");
-    }
+    });
 }
 
 #[test]
 fn mentions_approvals_when_a_fork_would_keep_one() {
-    let home = Home::new();
-    let node = Serving::start(&home);
-    let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
-    let id = node.submit(&json!({"plan": {"steps": [
-        {"id": "ok", "wait": {"approval": "Pay?"}},
-        {"id": "pay", "tool": "fail", "input": {"kind": "invalid_input"}, "depends_on": ["ok"]},
-    ]}}));
-    eventually("the approval", || {
-        crane("runs approve last").code == Some(0)
+    on_both(|home| {
+        let steps = json!([
+            {"id": "ok", "wait": {"approval": "Pay?"}},
+            {"id": "pay", "tool": "fail", "input": {"kind": "invalid_input"}, "depends_on": ["ok"]},
+        ]);
+        home.file("p.json", json!({"steps": steps}).to_string());
+        let mut running = home.start("run p.json");
+        running.wait_for("to answer ok");
+        assert_eq!(home.crane("runs approve last").code, Some(0));
+        for ended in [running.end(), home.crane("runs watch last")] {
+            assert_notes(&ended, 1, "A fork keeps an approval");
+        }
     });
-    assert_notes(
-        &crane(&format!("runs watch {id}")),
-        1,
-        "A fork keeps an approval",
-    );
 }
 
 #[test]
@@ -278,8 +249,6 @@ fn detaches_from_a_retry_only_on_a_server() {
     let node = Serving::start(&home);
     let crane = |line: &str| home.crane(&format!("{line} --server http://{}", node.address));
     assert_eq!(crane("run p.yaml").code, Some(1));
-    let both = crane("runs retry last --assume a=1 --repeat a");
-    assert_notes(&both, 2, "both --assume and --repeat");
     let retried = crane("runs retry last --detach");
     assert_eq!(
         (retried.code, retried.stdout),
@@ -290,18 +259,13 @@ fn detaches_from_a_retry_only_on_a_server() {
 
 #[test]
 fn lists_runs_by_tool_and_by_text() {
-    let home = Home::new();
-    home.file("a.yaml", "name: apple\nsteps: [{id: a, tool: echo}]");
-    home.file(
-        "b.yaml",
-        "name: berry\nsteps: [{id: a, tool: calculator, input: {expression: 1+1}}]",
-    );
-    let node = Serving::start(&home);
-    for place in [
-        "--data here".to_owned(),
-        format!("--server http://{}", node.address),
-    ] {
-        let crane = |line: &str| home.crane(&format!("{line} {place}")).stdout;
+    on_both(|home| {
+        home.file("a.yaml", "name: apple\nsteps: [{id: a, tool: echo}]");
+        home.file(
+            "b.yaml",
+            "name: berry\nsteps: [{id: a, tool: calculator, input: {expression: 1+1}}]",
+        );
+        let crane = |line: &str| home.crane(line).stdout;
         crane("run a.yaml");
         crane("run b.yaml");
         for (filter, listed, other) in [
@@ -311,10 +275,10 @@ fn lists_runs_by_tool_and_by_text() {
             let list = crane(&format!("runs list {filter}"));
             assert!(
                 list.contains(listed) && !list.contains(other),
-                "{filter} {place}: {list}"
+                "{filter}: {list}"
             );
         }
-    }
+    });
 }
 
 #[test]

@@ -5,37 +5,35 @@ use crane_models::testing::{FakeProvider, Scripted};
 use serde_json::json;
 
 use crate::program::Home;
-use crate::program::serving::Serving;
+use crate::program::targets::on_both_with;
 use crate::program::terminal::Terminal;
 
-/// An agent that needs one approval and two answers, with a budget for one answer.
-fn agent(on_exhausted: &str) -> (Home, FakeProvider) {
+/// A model for an agent that needs one approval and two answers, and the configuration with it.
+fn model() -> (FakeProvider, String) {
     let provider = FakeProvider::start(|asked| match asked.turn() {
         0 => Scripted::call("echo", json!({ "cents": 900 })).tokens(100, 10),
         _ => Scripted::text("Refunded.").tokens(100, 10),
     });
-    let home = Home::new();
-    home.file(
-        "crane.toml",
-        provider.toml("m", Wire::OpenAi) + "price = { input = 1000, output = 1000 }",
-    );
+    let config = provider.toml("m", Wire::OpenAi) + "price = { input = 1000, output = 1000 }";
+    (provider, config)
+}
+
+/// Writes the plan of that agent, with a budget for one answer.
+fn write_plan(home: &Home, on_exhausted: &str) {
     let input = json!({ "model": "m", "prompt": "Refund.", "tools": [{ "name": "echo", "approve": "always" }] });
     let budget = json!({ "model_calls": 1, "on_exhausted": on_exhausted });
-    home.file(
-        "plan.json",
-        json!({ "budget": budget, "steps": [{ "id": "a", "tool": "agent", "input": input }] })
-            .to_string(),
-    );
-    (home, provider)
+    let plan =
+        json!({ "budget": budget, "steps": [{ "id": "a", "tool": "agent", "input": input }] });
+    home.file("plan.json", plan.to_string());
 }
 
 #[test]
 fn commands_change_a_call_add_to_the_budget_and_show_both() {
-    let (home, _provider) = agent("fail");
-    let node = Serving::start(&home);
-    for place in [String::new(), format!("--server http://{}", node.address)] {
+    let (_provider, config) = model();
+    on_both_with(&config, |home| {
+        write_plan(home, "fail");
         let crane = |line: &str| {
-            let ended = home.crane(&format!("{line} {place}"));
+            let ended = home.crane(line);
             assert_eq!(ended.code, Some(0), "{line}: {ended:?}");
             ended
                 .stdout
@@ -43,7 +41,7 @@ fn commands_change_a_call_add_to_the_budget_and_show_both() {
                 .collect::<Vec<_>>()
                 .join(" ")
         };
-        let mut running = home.start(&format!("run plan.json {place}"));
+        let mut running = home.start("run plan.json");
         running.wait_for("to answer a.1.1: crane runs approve");
         crane(r#"runs approve last --input {"cents":5}"#);
         running.wait_for(r#"a.1.1: calls echo {"cents":5}"#);
@@ -68,58 +66,61 @@ fn commands_change_a_call_add_to_the_budget_and_show_both() {
             messages.contains(r#"result of call_1_1 {"cents":5}"#),
             "{messages}"
         );
-    }
+    });
 }
 
 #[test]
 fn approving_a_call_twice_does_not_raise_its_budget() {
-    let (home, _provider) = agent("ask");
-    let input = json!({ "model": "m", "prompt": "Refund.", "tools": [{ "name": "echo", "approve": "always" }] });
-    let plan = json!({ "budget": { "tool_calls": 1, "on_exhausted": "ask" }, "steps": [
+    let (_provider, config) = model();
+    on_both_with(&config, |home| {
+        let input = json!({ "model": "m", "prompt": "Refund.", "tools": [{ "name": "echo", "approve": "always" }] });
+        let plan = json!({ "budget": { "tool_calls": 1, "on_exhausted": "ask" }, "steps": [
         { "id": "first", "tool": "echo" },
         { "id": "a", "tool": "agent", "input": input, "depends_on": ["first"] },
     ] });
-    home.file("plan.json", plan.to_string());
-    let node = Serving::start(&home);
-    let place = format!("--server http://{}", node.address);
-    let approve = |options: &str| home.crane(&format!("runs approve last a.1.1 {options} {place}"));
-    let mut running = home.start(&format!("run plan.json {place}"));
-    running.wait_for("to answer a.1.1");
-    let first = home.json(&format!("waits -o json {place}"))[0]["since"].take();
-    assert_eq!(approve("").code, Some(0));
-    running.wait_for("budget exhausted");
+        home.file("plan.json", plan.to_string());
+        let approve = |options: &str| home.crane(&format!("runs approve last a.1.1 {options}"));
+        let mut running = home.start("run plan.json");
+        running.wait_for("to answer a.1.1");
+        let first = home.json("waits -o json")[0]["since"].take();
+        assert_eq!(approve("").code, Some(0));
+        running.wait_for("budget exhausted");
 
-    let (late, again) = (
-        approve(&format!("--since {}", first.as_str().unwrap())),
-        approve(""),
-    );
-    for refused in [&late, &again] {
-        assert!(
-            refused.code == Some(1) && refused.stderr.contains("a new question"),
-            "{refused:?}"
+        let (late, again) = (
+            approve(&format!("--since {}", first.as_str().unwrap())),
+            approve(""),
         );
-    }
-    let (_, option) = again.stderr.rsplit_once("add ").unwrap();
-    assert_eq!(approve(option.trim()).code, Some(0));
-    assert_eq!(running.end().code, Some(0));
+        for refused in [&late, &again] {
+            assert!(
+                refused.code == Some(1) && refused.stderr.contains("a new question"),
+                "{refused:?}"
+            );
+        }
+        let (_, option) = again.stderr.rsplit_once("add ").unwrap();
+        assert_eq!(approve(option.trim()).code, Some(0));
+        assert_eq!(running.end().code, Some(0));
+    });
 }
 
 #[test]
 fn a_terminal_asks_for_a_call_and_for_more_budget() {
-    let (home, _provider) = agent("ask");
-    let (mut terminal, child) = Terminal::start(home.command(["run", "plan.json"]));
-    terminal.wait_for(r#"{"cents":900}"#);
-    for line in ["y {cents: 5}", r#"y {"cents": 5}"#] {
-        terminal.wait_for("with other arguments: ");
-        terminal.enter(line);
-    }
-    terminal.wait_for("to the budget: ");
-    terminal.enter("y");
-    assert!(child.wait_with_output().unwrap().status.success());
-    assert_eq!(
-        home.json("runs show last --step a.1.1"),
-        json!({ "cents": 5 })
-    );
-    let shown = home.crane("runs show last").stdout;
-    assert!(shown.contains("s incl. approval"), "{shown}");
+    let (_provider, config) = model();
+    on_both_with(&config, |home| {
+        write_plan(home, "ask");
+        let (mut terminal, child) = Terminal::start(home.command(["run", "plan.json"]));
+        terminal.wait_for(r#"{"cents":900}"#);
+        for line in ["y {cents: 5}", r#"y {"cents": 5}"#] {
+            terminal.wait_for("with other arguments: ");
+            terminal.enter(line);
+        }
+        terminal.wait_for("to the budget: ");
+        terminal.enter("y");
+        assert!(child.wait_with_output().unwrap().status.success());
+        assert_eq!(
+            home.json("runs show last --step a.1.1"),
+            json!({ "cents": 5 })
+        );
+        let shown = home.crane("runs show last").stdout;
+        assert!(shown.contains("s incl. approval"), "{shown}");
+    });
 }

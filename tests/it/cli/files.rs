@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::program::serving::Serving;
+use crate::program::targets::on_both;
 use crate::program::{Home, Server, end};
 
 /// What `>` of Windows PowerShell makes of a text.
@@ -32,13 +33,14 @@ fn reads_plans_inputs_and_the_configuration_in_utf16() {
 
 #[test]
 fn reads_half_an_emoji_in_an_input() {
-    let home = Home::new();
-    home.file("p.yaml", ECHO);
-    home.file("in.json", r#"{"n": "ok\ud83d"}"#);
-    for input in ["--input-file in.json", r#"--input n="ok\ud83d""#] {
-        let run = home.json(&format!("run p.yaml {input} -o json"));
-        assert_eq!(run["result"], json!({ "n": "ok\u{fffd}" }));
-    }
+    on_both(|home| {
+        home.file("p.yaml", ECHO);
+        home.file("in.json", r#"{"n": "ok\ud83d"}"#);
+        for input in ["--input-file in.json", r#"--input n="ok\ud83d""#] {
+            let run = home.json(&format!("run p.yaml {input} -o json"));
+            assert_eq!(run["result"], json!({ "n": "ok\u{fffd}" }));
+        }
+    });
 }
 
 #[test]
@@ -128,20 +130,21 @@ fn names_a_secret_whose_file_cannot_be_used() {
 
 #[test]
 fn warns_of_a_cron_step_beyond_its_field_and_stores_the_plan() {
-    let home = Home::new();
-    home.file(
-        "p.yaml",
-        format!("schedule:\n  cron: '*/90 * * * *'\n{ECHO}"),
-    );
-    for line in [
-        "plan check p.yaml",
-        "plans put p p.yaml",
-        "schedules show p",
-    ] {
-        let ended = home.crane(line);
-        assert_eq!(ended.code, Some(0), "{ended:?}");
-        assert!(ended.stderr.contains("write every: 90m"), "{ended:?}");
-    }
+    on_both(|home| {
+        home.file(
+            "p.yaml",
+            format!("schedule:\n  cron: '*/90 * * * *'\n{ECHO}"),
+        );
+        for line in [
+            "plan check p.yaml",
+            "plans put p p.yaml",
+            "schedules show p",
+        ] {
+            let ended = home.crane(line);
+            assert_eq!(ended.code, Some(0), "{ended:?}");
+            assert!(ended.stderr.contains("write every: 90m"), "{ended:?}");
+        }
+    });
 }
 
 #[test]

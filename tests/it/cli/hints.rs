@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use crate::program::process::Process;
+use crate::program::serving::Serving;
+use crate::program::targets::{on_both, on_server_then_its_data};
 use crate::program::{Home, end};
 
 #[test]
@@ -59,14 +60,16 @@ fn reading_creates_no_data_in_another_directory() {
 
 #[test]
 fn refuses_input_that_the_plan_does_not_know() {
-    let home = Home::new();
-    let plan = "input: {price: 2}\nsteps: [{id: a, tool: echo, input: {v: \"${input.price}\"}}]\n";
-    home.file("p.yaml", plan);
-    let ended = home.crane("run p.yaml --input prise=3");
-    assert_eq!(ended.code, Some(2), "{ended:?}");
-    let finding = "input.prise: unknown input \"prise\"; did you mean \"price\"?";
-    assert!(ended.stderr.contains(finding), "{ended:?}");
-    assert_eq!(home.crane("run p.yaml --input price=3").code, Some(0));
+    on_both(|home| {
+        let plan =
+            "input: {price: 2}\nsteps: [{id: a, tool: echo, input: {v: \"${input.price}\"}}]\n";
+        home.file("p.yaml", plan);
+        let ended = home.crane("run p.yaml --input prise=3");
+        assert_eq!(ended.code, Some(2), "{ended:?}");
+        let finding = "input.prise: unknown input \"prise\"; did you mean \"price\"?";
+        assert!(ended.stderr.contains(finding), "{ended:?}");
+        assert_eq!(home.crane("run p.yaml --input price=3").code, Some(0));
+    });
 }
 
 #[test]
@@ -91,24 +94,25 @@ fn plan_check_hints_at_a_wait_behind_a_skipped_message() {
 
 #[test]
 fn suggests_a_retry_only_where_it_can_help() {
-    let home = Home::new();
-    let ended = home.crane("run --prompt gibberish");
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(!ended.stderr.contains("retry"), "{ended:?}");
-    for (kind, advice) in [
-        ("transient", "To run the others again: crane runs retry"),
-        (
-            "permanent",
-            "When the tool or its service is fixed: crane runs retry",
-        ),
-        ("invalid_input", "Correct the plan or its input"),
-    ] {
-        let step = format!("id: a, tool: fail, input: {{kind: {kind}}}");
-        let plan = format!("steps: [{{{step}, retry: {{max_attempts: 1}}}}]");
-        home.file("p.yaml", plan);
-        let ended = home.crane("run p.yaml");
-        assert!(ended.stderr.contains(advice), "{kind}: {ended:?}");
-    }
+    on_both(|home| {
+        let ended = home.crane("run --prompt gibberish");
+        assert_eq!(ended.code, Some(1), "{ended:?}");
+        assert!(!ended.stderr.contains("retry"), "{ended:?}");
+        for (kind, advice) in [
+            ("transient", "To run the others again: crane runs retry"),
+            (
+                "permanent",
+                "When the tool or its service is fixed: crane runs retry",
+            ),
+            ("invalid_input", "Correct the plan or its input"),
+        ] {
+            let step = format!("id: a, tool: fail, input: {{kind: {kind}}}");
+            let plan = format!("steps: [{{{step}, retry: {{max_attempts: 1}}}}]");
+            home.file("p.yaml", plan);
+            let ended = home.crane("run p.yaml");
+            assert!(ended.stderr.contains(advice), "{kind}: {ended:?}");
+        }
+    });
 }
 
 #[test]
@@ -143,27 +147,30 @@ fn a_list_is_the_same_with_and_without_a_server() {
     );
     home.file("bare.yaml", steps);
     for plan in ["named", "both", "bare"] {
-        assert_eq!(home.crane(&format!("run {plan}.yaml")).code, Some(0));
+        assert_eq!(
+            home.crane(&format!("run {plan}.yaml --data d")).code,
+            Some(0)
+        );
     }
-    let here = home.crane("runs list").stdout;
+    let list = |place: &str| home.crane(&format!("runs list {place}")).stdout;
+    let [there, here] = on_server_then_its_data(Serving::start(&home), list);
     for goal in ["the-name", "The goal", "a, b"] {
         assert_eq!(here.matches(&format!("  {goal}\n")).count(), 1, "{here}");
     }
     assert_eq!(here.matches("completed  1/2 ").count(), 3, "{here}");
-    let node = Process::serve(&home, "");
-    let there = home.crane(&format!("runs list --server http://{}", node.address));
-    assert_eq!(there.stdout, here);
+    assert_eq!(there, here);
 }
 
 #[test]
 fn names_the_reset_command_when_a_breaker_is_forced_open() {
-    let home = Home::new();
-    home.crane("tools open echo");
-    let ended = home.run(["tools", "call", "echo", "--input", &json!({}).to_string()]);
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(
-        ended.stderr.contains("`crane tools reset echo`"),
-        "{ended:?}"
-    );
-    assert!(!ended.stderr.contains("try again"), "{ended:?}");
+    on_both(|home| {
+        home.crane("tools open echo");
+        let ended = home.run(["tools", "call", "echo", "--input", &json!({}).to_string()]);
+        assert_eq!(ended.code, Some(1), "{ended:?}");
+        assert!(
+            ended.stderr.contains("`crane tools reset echo`"),
+            "{ended:?}"
+        );
+        assert!(!ended.stderr.contains("try again"), "{ended:?}");
+    });
 }

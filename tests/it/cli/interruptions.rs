@@ -4,6 +4,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{answer, held_plan, starts};
+use crate::program::targets::on_both;
 use crate::program::{Home, Server};
 
 #[test]
@@ -173,46 +174,52 @@ fn a_directory_in_use_is_refused_to_everybody_else() {
 
 #[test]
 fn a_failed_run_is_retried_where_it_failed() {
-    let (home, server) = (Home::new(), Server::start());
-    let plan = json!({"steps": [
-        {"id": "add", "tool": "todo_store", "input": {"action": "add", "text": "once"}},
-        {"id": "ask", "tool": "http", "depends_on": ["add"], "retry": {"max_attempts": 1},
-         "input": {"method": "GET", "url": server.url}},
-    ]});
-    let plan = home.file("p.json", plan.to_string());
-    let running = home.start(&format!("run {plan} -o json"));
-    drop(server.request());
-    let ended = running.end();
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(
-        ended.stderr.contains("crane runs retry"),
-        "{}",
-        ended.stderr
-    );
-    let run: Value = serde_json::from_str(&ended.stdout).unwrap();
-    let id = run["run_id"].as_str().unwrap();
-    assert!(run["error"].as_str().unwrap().starts_with("ask: "));
-    let no_result = home.crane(&format!("runs result {id}"));
-    assert_eq!(no_result.code, Some(1));
-    assert!(
-        no_result
-            .stderr
-            .contains("has no result, its status is failed"),
-        "{no_result:?}"
-    );
-
-    let retried = home.start(&format!("runs retry {id} -o json"));
-    answer(server.request());
-    let ended = retried.end();
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert_eq!(starts(&home, id, "add"), 1);
-    let result = home.json(&format!("runs result {id}"));
-    assert_eq!(result["json"]["word"], json!("yes"));
-    for line in [format!("runs retry {id}"), format!("runs cancel {id}")] {
-        let ended = home.crane(&line);
+    on_both(|home| {
+        let server = Server::start();
+        let plan = json!({"steps": [
+            {"id": "add", "tool": "todo_store", "input": {"action": "add", "text": "once"}},
+            {"id": "ask", "tool": "http", "depends_on": ["add"], "retry": {"max_attempts": 1},
+             "input": {"method": "GET", "url": server.url}},
+        ]});
+        let plan = home.file("p.json", plan.to_string());
+        let running = home.start(&format!("run {plan} -o json"));
+        drop(server.request());
+        let ended = running.end();
         assert_eq!(ended.code, Some(1), "{ended:?}");
-        assert!(ended.stderr.contains("is completed"), "{ended:?}");
-    }
+        assert!(
+            ended.stderr.contains("crane runs retry"),
+            "{}",
+            ended.stderr
+        );
+        let run: Value = serde_json::from_str(&ended.stdout).unwrap();
+        let id = run["run_id"].as_str().unwrap();
+        assert!(run["error"].as_str().unwrap().starts_with("ask: "));
+        let no_result = home.crane(&format!("runs result {id}"));
+        assert_eq!(no_result.code, Some(1));
+        assert!(
+            no_result
+                .stderr
+                .contains("has no result, its status is failed"),
+            "{no_result:?}"
+        );
+
+        let retried = home.start(&format!("runs retry {id} -o json"));
+        answer(server.request());
+        let ended = retried.end();
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        assert!(ended.stderr.contains("continues in round 2"), "{ended:?}");
+        assert!(!ended.stderr.contains("add:"), "{}", ended.stderr);
+        let printed: Value = serde_json::from_str(&ended.stdout).unwrap();
+        assert_eq!(printed["result"]["json"]["word"], json!("yes"));
+        assert_eq!(starts(home, id, "add"), 1);
+        let result = home.json(&format!("runs result {id}"));
+        assert_eq!(result["json"]["word"], json!("yes"));
+        for line in [format!("runs retry {id}"), format!("runs cancel {id}")] {
+            let ended = home.crane(&line);
+            assert_eq!(ended.code, Some(1), "{ended:?}");
+            assert!(ended.stderr.contains("is completed"), "{ended:?}");
+        }
+    });
 }
 
 #[test]

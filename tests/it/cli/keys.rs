@@ -3,21 +3,16 @@
 use rustix::process::Signal;
 
 use super::advice::assert_notes;
-use crate::program::serving::Serving;
+use crate::program::targets::on_both;
 use crate::program::{Home, Server};
 
 const REPEAT: &str = "already has this key";
 
 #[test]
 fn returns_the_same_run_when_the_key_is_repeated() {
-    let home = Home::new();
-    home.file("p.yaml", "steps: [{id: a, tool: echo, input: {v: 1}}]");
-    let node = Serving::start(&home);
-    for place in [
-        "--data here".to_owned(),
-        format!("--server http://{}", node.address),
-    ] {
-        let crane = |line: &str| home.crane(&format!("{line} {place}"));
+    on_both(|home| {
+        home.file("p.yaml", "steps: [{id: a, tool: echo, input: {v: 1}}]");
+        let crane = |line: &str| home.crane(line);
         assert_eq!(crane("plans put p p.yaml").code, Some(0));
         for line in ["run p.yaml --key one", "plans run p --key two"] {
             let (first, second) = (crane(line), crane(line));
@@ -28,7 +23,7 @@ fn returns_the_same_run_when_the_key_is_repeated() {
         assert_notes(&crane("run p.yaml --key two"), 1, "was used before");
         assert_notes(&crane("run p.yaml --key é"), 2, "visible ASCII");
         assert_eq!(crane("runs list -o ids").stdout.lines().count(), 2);
-    }
+    });
 }
 
 #[test]

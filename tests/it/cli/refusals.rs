@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::program::targets::on_both;
 use crate::program::{Ended, Home};
 
 /// The program printed exactly one error, and it contains `expected`.
@@ -192,14 +193,17 @@ const PLANS: &[(&str, &str)] = &[
 
 #[test]
 fn an_invalid_plan_is_refused_with_one_error_and_not_stored() {
-    let home = Home::new();
-    for (plan, expected) in PLANS {
-        home.file("plan.yaml", plan);
-        for line in ["run plan.yaml", "plan check plan.yaml"] {
-            refused(&home.crane(line), plan, expected);
+    on_both(|home| {
+        for (plan, expected) in PLANS {
+            home.file("plan.yaml", plan);
+            refused(&home.crane("run plan.yaml"), plan, expected);
+            // This command checks the plan itself.
+            if !home.is_served() {
+                refused(&home.crane("plan check plan.yaml"), plan, expected);
+            }
         }
-    }
-    assert!(!home.path("crane-data").exists());
+        assert!(!home.path("crane-data").exists());
+    });
 }
 
 /// Wrong command lines, each with a part of its error.
@@ -279,18 +283,19 @@ fn a_wrong_command_line_is_refused_with_one_error() {
 
 #[test]
 fn what_is_too_long_for_the_command_is_refused() {
-    let home = Home::new();
-    home.file("good.yaml", "steps: [{id: a, tool: echo, input: {}}]");
-    let prompt = "x".repeat(2_001);
-    let label = format!("a={}", "x".repeat(300));
-    let cases: [(&[&str], &str); 2] = [
-        (&["run", "--prompt", &prompt], "2000"),
-        (&["run", "good.yaml", "--label", &label], "labels.a"),
-    ];
-    for (arguments, expected) in cases {
-        refused(&home.run(arguments.iter().copied()), arguments[0], expected);
-    }
-    assert!(PLANS.len() + LINES.len() >= 60);
+    on_both(|home| {
+        home.file("good.yaml", "steps: [{id: a, tool: echo, input: {}}]");
+        let prompt = "x".repeat(2_001);
+        let label = format!("a={}", "x".repeat(300));
+        let cases: [(&[&str], &str); 2] = [
+            (&["run", "--prompt", &prompt], "2000"),
+            (&["run", "good.yaml", "--label", &label], "labels.a"),
+        ];
+        for (arguments, expected) in cases {
+            refused(&home.run(arguments.iter().copied()), arguments[0], expected);
+        }
+        assert!(PLANS.len() + LINES.len() >= 60);
+    });
 }
 
 #[test]
@@ -304,31 +309,34 @@ fn an_unknown_setting_in_the_environment_is_refused_by_name() {
 
 #[test]
 fn all_errors_of_a_plan_are_reported_together_with_lines() {
-    let home = Home::new();
-    let plan = "steps:\n  - id: a\n    tool: ecko\n    input: {}\n  - id: b\n    tool: echo\n    \
+    let [here, there] = on_both(|home| {
+        let plan = "steps:\n  - id: a\n    tool: ecko\n    input: {}\n  - id: b\n    tool: echo\n    \
                 input: {}\n    timeout: soon\n";
-    home.file("plan.yaml", plan);
-    let ended = home.crane("run plan.yaml");
-    assert_eq!(ended.code, Some(2));
-    let lines: Vec<&str> = ended.stderr.lines().collect();
-    assert_eq!(lines.len(), 2, "{lines:?}");
-    assert!(
-        lines[0].starts_with("error: plan.yaml:3:5: steps[0].tool: "),
-        "{}",
-        lines[0]
-    );
-    assert!(
-        lines[1].starts_with("error: plan.yaml:8:5: steps[1].timeout: "),
-        "{}",
-        lines[1]
-    );
+        home.file("plan.yaml", plan);
+        let run = home.crane("run plan.yaml");
+        assert_eq!(run.code, Some(2));
+        let lines: Vec<&str> = run.stderr.lines().collect();
+        assert_eq!(lines.len(), 2, "{lines:?}");
+        assert!(
+            lines[0].starts_with("error: plan.yaml:3:5: steps[0].tool: "),
+            "{}",
+            lines[0]
+        );
+        assert!(
+            lines[1].starts_with("error: plan.yaml:8:5: steps[1].timeout: "),
+            "{}",
+            lines[1]
+        );
 
-    let ended = home.crane("plan check plan.yaml -o json");
-    assert_eq!(ended.code, Some(2));
-    let report: Value = serde_json::from_str(&ended.stdout).unwrap();
-    assert_eq!(report["valid"], Value::Bool(false));
-    assert_eq!(report["errors"][1]["path"], "steps[1].timeout");
-    assert_eq!(report["errors"][1]["line"], 8);
+        let ended = home.crane("plan check plan.yaml -o json");
+        assert_eq!(ended.code, Some(2));
+        let report: Value = serde_json::from_str(&ended.stdout).unwrap();
+        assert_eq!(report["valid"], Value::Bool(false));
+        assert_eq!(report["errors"][1]["path"], "steps[1].timeout");
+        assert_eq!(report["errors"][1]["line"], 8);
+        run.stderr
+    });
+    assert_eq!(here, there);
 }
 
 #[test]
@@ -347,15 +355,6 @@ fn a_missing_run_or_directory_exits_with_1() {
         "asking makes no directory"
     );
     assert_eq!(home.crane("run good.yaml").code, Some(0));
-    for command in ["show", "events", "cancel", "retry", "result"] {
-        let ended = home.crane(&format!("runs {command} {id}"));
-        assert_eq!(ended.code, Some(1), "{command}: {ended:?}");
-        assert!(
-            ended.stderr.contains("run not found"),
-            "{command}: {ended:?}"
-        );
-    }
     let ended = home.crane(&format!("run --resume {id}"));
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert_eq!(home.crane("tools call nothing --input {}").code, Some(1));
 }

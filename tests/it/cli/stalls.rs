@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::advice::assert_notes;
 use crate::program::process::eventually;
 use crate::program::serving::Serving;
+use crate::program::targets::on_server_then_its_data;
 use crate::program::{Home, Server};
 
 /// Declares a tool as a worker does.
@@ -60,11 +61,10 @@ fn names_the_holder_when_a_run_is_queued() {
     submit(&node, &plan("other"), "waiting");
     let holder = submit(&node, &plan("ada"), "waiting");
     let queued = submit(&node, &plan("ada"), "pending");
-    let shown = home.crane(&format!(
-        "runs show {queued} --server http://{}",
-        node.address
-    ));
-    assert_notes(&shown, 0, &format!("run {holder} holds the key"));
+    on_server_then_its_data(node, |place| {
+        let shown = home.crane(&format!("runs show {queued} {place}"));
+        assert_notes(&shown, 0, &format!("run {holder} holds the key"));
+    });
 }
 
 #[test]
@@ -84,9 +84,7 @@ fn counts_the_queued_runs_when_a_wait_blocks_them() {
         assert_notes(&listed, 0, "crane runs list --status pending");
         assert!(!listed.stderr.contains(&other), "{listed:?}");
     };
-    check(&format!("--server http://{}", node.address));
-    node.kill();
-    check("--data d");
+    on_server_then_its_data(node, check);
 }
 
 #[test]
@@ -171,11 +169,11 @@ fn lists_only_paused_runs() {
         Some(0)
     );
     let list = |place: &str| home.crane(&format!("runs list --paused -o ids {place}"));
-    assert_eq!(list(&server).stdout.trim(), paused);
     let top = home.crane(&format!("top {server}")).stdout;
     assert!(top.contains("2 waiting (1 paused)"), "{top}");
-    node.kill();
-    assert_eq!(list("--data d").stdout.trim(), paused);
+    for listed in on_server_then_its_data(node, list) {
+        assert_eq!(listed.stdout.trim(), paused);
+    }
 }
 
 #[test]
@@ -198,8 +196,9 @@ fn lists_and_selects_runs_by_what_they_wait_for() {
         assert!(preview.stdout.contains(&counts), "{preview:?}");
     };
     check(&server, "no_worker", &unserved, "no_worker: print_label");
-    node.kill();
-    check("--data d", "approval", &asking, "approval: Pay?");
+    on_server_then_its_data(node, |place| {
+        check(place, "approval", &asking, "approval: Pay?");
+    });
 }
 
 #[test]
@@ -215,9 +214,7 @@ fn shows_goals_and_waits_in_the_preview_of_a_bulk_action() {
             assert!(shown.stdout.contains(part), "{part}: {shown:?}");
         }
     };
-    check(&format!("--server http://{}", node.address));
-    node.kill();
-    check("--data d");
+    on_server_then_its_data(node, check);
 }
 
 #[test]

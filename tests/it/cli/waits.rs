@@ -3,31 +3,23 @@
 use serde_json::{Value, json};
 
 use crate::program::Home;
-use crate::program::serving::{Connection, Serving, request};
+use crate::program::serving::{Connection, request};
+use crate::program::targets::on_both;
 use crate::program::terminal::Terminal;
 
 #[test]
 fn people_are_asked_on_the_terminal_until_an_answer_fits() {
-    answer_on_the_terminal(&Home::new(), &[]);
+    on_both(answer_on_the_terminal);
 }
 
-#[test]
-fn asks_on_the_terminal_when_the_run_is_on_a_server() {
-    let home = Home::new();
-    let node = Serving::start(&home);
-    answer_on_the_terminal(&home, &["--server", &format!("http://{}", node.address)]);
-}
-
-fn answer_on_the_terminal(home: &Home, options: &[&str]) {
+fn answer_on_the_terminal(home: &Home) {
     let plan = json!({"input": {"sum": 80}, "steps": [
         {"id": "pay", "wait": {"approval": "Pay ${input.sum}?"}},
         {"id": "seats", "depends_on": ["pay"],
             "wait": {"ask": "How many?", "schema": {"type": "integer", "maximum": 9}}},
     ], "output": {"comment": "${steps.pay.output.comment}", "seats": "${steps.seats.output}"}});
     let plan = home.file("p.json", plan.to_string());
-    let mut command = home.command(["run", &plan]);
-    command.args(options);
-    let (mut terminal, child) = Terminal::start(command);
+    let (mut terminal, child) = Terminal::start(home.command(["run", &plan]));
     terminal.wait_for("pay asks: Pay 80?");
     terminal.wait_for("a comment if you like: ");
     terminal.enter("perhaps");
@@ -49,19 +41,20 @@ fn answer_on_the_terminal(home: &Home, options: &[&str]) {
 
 #[test]
 fn a_rejection_on_the_terminal_fails_the_run() {
-    let home = Home::new();
-    let plan = home.file("p.yaml", "steps: [{id: pay, wait: {approval: 'Pay?'}}]");
-    let (mut terminal, child) = Terminal::start(home.command(["run", &plan]));
-    terminal.wait_for("a comment if you like: ");
-    terminal.enter("no too expensive");
-    assert_eq!(child.wait_with_output().unwrap().status.code(), Some(1));
-    let run = home.json("runs show last -o json");
-    let error = run["error"].as_str().unwrap();
-    assert!(error.starts_with("pay: rejected"), "{error}");
-    assert!(error.ends_with(": too expensive"), "{error}");
-    terminal.wait_for("received a no");
-    let shown = home.crane("runs show last").stdout;
-    assert!(shown.contains("  rejected  "), "{shown}");
+    on_both(|home| {
+        let plan = home.file("p.yaml", "steps: [{id: pay, wait: {approval: 'Pay?'}}]");
+        let (mut terminal, child) = Terminal::start(home.command(["run", &plan]));
+        terminal.wait_for("a comment if you like: ");
+        terminal.enter("no too expensive");
+        assert_eq!(child.wait_with_output().unwrap().status.code(), Some(1));
+        let run = home.json("runs show last -o json");
+        let error = run["error"].as_str().unwrap();
+        assert!(error.starts_with("pay: rejected"), "{error}");
+        assert!(error.ends_with(": too expensive"), "{error}");
+        terminal.wait_for("received a no");
+        let shown = home.crane("runs show last").stdout;
+        assert!(shown.contains("  rejected  "), "{shown}");
+    });
 }
 
 #[test]

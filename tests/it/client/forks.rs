@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::Node;
 use crate::program::Home;
+use crate::program::targets::on_both;
 
 const PLAN: &str = "input: {by: 0}
 steps:
@@ -11,32 +11,11 @@ steps:
   - {id: second, tool: calculator, depends_on: [first], input: {expression: '84 / ${input.by}'}}
 ";
 
-/// Runs commands on a data directory and on a server; each has its exit code, and a string that it prints.
-pub(super) fn check_both(home: &Home, commands: &[(&str, i32, &str)]) {
-    let node = Node::start(home);
-    for place in ["--data here".to_owned(), format!("--server {}", node.url)] {
-        check(home, &place, commands);
-    }
-}
-
-pub(super) fn check(home: &Home, place: &str, commands: &[(&str, i32, &str)]) {
-    for (line, code, expected) in commands {
-        let ended = home.crane(&format!("{line} {place}"));
-        let is_printed = ended.stdout.contains(expected) || ended.stderr.contains(expected);
-        assert!(
-            ended.code == Some(*code) && is_printed,
-            "{line} {place}: {ended:?}"
-        );
-    }
-}
-
 #[test]
 fn forks_a_failed_run_and_retries_in_bulk() {
-    let home = Home::new();
-    home.file("p.yaml", PLAN);
-    check_both(
-        &home,
-        &[
+    on_both(|home| {
+        home.file("p.yaml", PLAN);
+        home.check(&[
             ("run p.yaml", 1, "second"),
             (
                 "runs fork last --input by=2 --preview",
@@ -67,8 +46,8 @@ fn forks_a_failed_run_and_retries_in_bulk() {
                 0,
                 "1 succeeded, 0 failed",
             ),
-        ],
-    );
+        ]);
+    });
 }
 
 #[test]

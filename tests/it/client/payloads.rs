@@ -2,31 +2,27 @@
 
 use serde_json::{Value, json};
 
-use super::Node;
 use crate::program::Home;
+use crate::program::targets::on_both;
 
 #[test]
 fn commands_print_values_that_responses_leave_out() {
-    let home = Home::new();
-    let node = Node::start(&home);
-    let texts = ["a", "b"].map(|letter| letter.repeat(1_100_000));
-    home.file("input.json", json!({ "texts": texts }).to_string());
-    let step = json!({ "id": "each", "for_each": "${input.texts}", "tool": "echo", "input": { "t": "${item}" } });
-    home.file("plan.json", json!({ "steps": [step] }).to_string());
-    let result: Value = texts.iter().map(|text| json!({ "t": text })).collect();
-    for place in ["--data d".to_owned(), format!("--server {}", node.url)] {
-        let printed = |line: &str| home.json(&format!("{line} {place}"));
+    on_both(|home| {
+        let texts = ["a", "b"].map(|letter| letter.repeat(1_100_000));
+        home.file("input.json", json!({ "texts": texts }).to_string());
+        let step = json!({ "id": "each", "for_each": "${input.texts}", "tool": "echo", "input": { "t": "${item}" } });
+        home.file("plan.json", json!({ "steps": [step] }).to_string());
+        let result: Value = texts.iter().map(|text| json!({ "t": text })).collect();
+        let printed = |line: &str| home.json(line);
         let run = printed("run plan.json --input-file input.json -o json");
-        assert!(run["result"] == result, "{place}");
-        assert_eq!(run["execution_log"][0]["parts"]["total"], 2, "{place}");
-        assert!(printed("runs result last") == result, "{place}");
-        assert!(printed("runs show last --step each") == result, "{place}");
+        assert!(run["result"] == result);
+        assert_eq!(run["execution_log"][0]["parts"]["total"], 2);
+        assert!(printed("runs result last") == result);
+        assert!(printed("runs show last --step each") == result);
+        assert!(printed("runs show last -o json")["result"] == result);
         let second = printed("runs show last --step each.1 -o json");
-        assert!(
-            second["tool_input"] == result[1] && second["output"] == result[1],
-            "{place}"
-        );
-    }
+        assert!(second["tool_input"] == result[1] && second["output"] == result[1]);
+    });
 }
 
 #[test]

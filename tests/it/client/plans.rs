@@ -4,21 +4,19 @@ use serde_json::json;
 
 use super::Node;
 use crate::program::Home;
+use crate::program::targets::on_both;
 
 const PLAN: &str =
     "name: own\ninput: {n: 1}\nsteps: [{id: a, tool: echo, input: {v: '${input.n}'}}]\n";
 
 #[test]
 fn plans_of_a_server_are_those_of_a_data_directory() {
-    let home = Home::new();
-    let node = Node::start(&home);
-    let plan = home.file("p.yaml", PLAN);
-    let bad = home.file("bad.yaml", "steps: [{id: a, tool: ecko}]\n");
-    let places = [format!("--server {}", node.url), "--data here".to_owned()];
-    let [there, here] = places.map(|place| {
-        let run = |line: &str| home.crane(&format!("plans {line} {place}"));
-        let mut stored = home.json(&format!("plans put sum {plan} -o json {place}"));
-        let mut shown = home.json(&format!("plans show sum -o json {place}"));
+    let [here, there] = on_both(|home| {
+        let plan = home.file("p.yaml", PLAN);
+        let bad = home.file("bad.yaml", "steps: [{id: a, tool: ecko}]\n");
+        let run = |line: &str| home.crane(&format!("plans {line}"));
+        let mut stored = home.json(&format!("plans put sum {plan} -o json"));
+        let mut shown = home.json("plans show sum -o json");
         assert_eq!(stored["stored_at"].take(), shown["stored_at"].take());
         let texts = [
             format!("put sum {plan}"),
@@ -84,77 +82,69 @@ fn a_stored_plan_survives_a_killed_server() {
 
 #[test]
 fn a_plan_can_use_stored_plans_of_its_place() {
-    let home = Home::new();
-    let node = Node::start(&home);
-    let own = home.file("own.yaml", PLAN);
-    let uses = "steps: [{id: s, plan: sum, input: {n: 7}}]\n";
-    let uses = home.file("uses.yaml", uses);
-    let bad = home.file(
-        "bad.yaml",
-        "steps:\n  - {id: s, plan: sum}\n  - {id: t, tool: ecko}\n",
-    );
-    for place in [format!("--server {}", node.url), "--data here".to_owned()] {
+    on_both(|home| {
+        let own = home.file("own.yaml", PLAN);
+        let uses = "steps: [{id: s, plan: sum, input: {n: 7}}]\n";
+        let uses = home.file("uses.yaml", uses);
+        let bad = home.file(
+            "bad.yaml",
+            "steps:\n  - {id: s, plan: sum}\n  - {id: t, tool: ecko}\n",
+        );
         for line in ["plan check", "run", "plans put twice"] {
-            let unknown = home.crane(&format!("{line} {uses} {place}"));
+            let unknown = home.crane(&format!("{line} {uses}"));
             assert_eq!(unknown.code, Some(2), "{unknown:?}");
             let problem = "uses.yaml:1:17: steps[0].plan: unknown plan \"sum\"";
             assert!(unknown.stderr.contains(problem), "{line}: {unknown:?}");
         }
-        home.json(&format!("plans put sum {own} -o json {place}"));
+        home.json(&format!("plans put sum {own} -o json"));
         for line in ["plan check", "run", "plans put twice"] {
-            let wrong = home.crane(&format!("{line} {bad} {place}"));
+            let wrong = home.crane(&format!("{line} {bad}"));
             assert_eq!(wrong.code, Some(2), "{wrong:?}");
             let problem = "bad.yaml:3:13: steps[1].tool: unknown tool";
             assert!(wrong.stderr.contains(problem), "{line}: {wrong:?}");
         }
-        let valid = home.crane(&format!("plan check {uses} {place}"));
+        let valid = home.crane(&format!("plan check {uses}"));
         assert_eq!(valid.stdout, "uses.yaml is valid, 1 step\n");
-        let run = home.json(&format!("run {uses} -o json {place}"));
+        let run = home.json(&format!("run {uses} -o json"));
         assert_eq!(run["result"], json!({ "v": 7 }));
         assert_eq!(run["plan"]["plans"]["sum"]["name"], "own");
         // It is stored as it was written, and may itself be used.
-        home.json(&format!("plans put twice {uses} -o json {place}"));
-        let shown = home.json(&format!("plans show twice -o json {place}"));
+        home.json(&format!("plans put twice {uses} -o json"));
+        let shown = home.json("plans show twice -o json");
         assert_eq!(shown["plan"].get("plans"), None);
         let again = home.file("again.yaml", "steps: [{id: s, plan: twice}]\n");
-        assert_eq!(
-            home.json(&format!("run {again} {place}")),
-            json!({ "v": 7 })
-        );
-    }
+        assert_eq!(home.json(&format!("run {again}")), json!({ "v": 7 }));
+    });
 }
 
 #[test]
 fn runs_a_stored_plan_by_its_name() {
-    let home = Home::new();
-    let node = Node::start(&home);
-    let plan = home.file("p.yaml", PLAN);
-    for (place, detached) in [
-        (format!("--server {}", node.url), 0),
-        ("--data here".to_owned(), 2),
-    ] {
-        let run = |line: &str| home.crane(&format!("plans run {line} {place}"));
-        home.json(&format!("plans put sum {plan} -o json {place}"));
-        let result = home.json(&format!("plans run sum --input n=7 {place}"));
+    on_both(|home| {
+        let plan = home.file("p.yaml", PLAN);
+        let detached = if home.is_served() { 0 } else { 2 };
+        let run = |line: &str| home.crane(&format!("plans run {line}"));
+        home.json(&format!("plans put sum {plan} -o json"));
+        let result = home.json("plans run sum --input n=7");
         assert_eq!(result, json!({ "v": 7 }));
-        let whole = home.json(&format!("plans run sum --label a=b -o json {place}"));
+        let whole = home.json("plans run sum --label a=b -o json");
         assert_eq!(whole["labels"], json!({ "a": "b" }));
         assert_eq!(run("sum --detach").code, Some(detached));
         let unknown = run("smu");
         assert_eq!(unknown.code, Some(2), "{unknown:?}");
         assert!(unknown.stderr.contains("did you mean"), "{unknown:?}");
-    }
+    });
 }
 
 #[test]
 fn lists_a_run_with_the_name_of_its_stored_plan() {
-    let home = Home::new();
-    let nameless = home.file("nameless.yaml", "steps: [{id: a, tool: echo}]\n");
-    let named = home.file("named.yaml", PLAN);
-    for (plan, goal) in [(nameless, "nightly"), (named, "own")] {
-        home.json(&format!("plans put nightly {plan} -o json"));
-        home.json("plans run nightly -o json");
-        let list = home.crane("runs list --limit 1");
-        assert!(list.stdout.trim_end().ends_with(goal), "{list:?}");
-    }
+    on_both(|home| {
+        let nameless = home.file("nameless.yaml", "steps: [{id: a, tool: echo}]\n");
+        let named = home.file("named.yaml", PLAN);
+        for (plan, goal) in [(nameless, "nightly"), (named, "own")] {
+            home.json(&format!("plans put nightly {plan} -o json"));
+            home.json("plans run nightly -o json");
+            let list = home.crane("runs list --limit 1");
+            assert!(list.stdout.trim_end().ends_with(goal), "{list:?}");
+        }
+    });
 }

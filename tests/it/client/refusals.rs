@@ -1,6 +1,6 @@
 //! Refusals of a server, addresses without a server, and options that exclude each other.
 
-use super::Node;
+use crate::program::targets::on_both;
 use crate::program::{Ended, Home};
 
 /// The command prints one error with these words, and ends with this code.
@@ -17,71 +17,55 @@ fn refused(ended: &Ended, code: i32, expected: &str) {
 }
 
 #[test]
-fn all_findings_of_a_server_are_lines_of_the_plan_file() {
-    let home = Home::new();
-    let node = Node::start(&home);
-    let plan = "steps:\n  - id: a\n    tool: ecko\n    input: {}\n  - id: b\n    tool: echo\n    \
-                input: {}\n    timeout: soon\n";
-    home.file("plan.yaml", plan);
-    let there = home.crane(&format!("run plan.yaml --server {}", node.url));
-    assert_eq!(there.code, Some(2), "{there:?}");
-    let here = home.crane("run plan.yaml --data here");
-    assert_eq!(
-        there.stderr, here.stderr,
-        "the same complaints in both places"
-    );
-    assert!(
-        there
-            .stderr
-            .starts_with("error: plan.yaml:3:5: steps[0].tool: ")
-    );
+fn a_refusal_is_one_error_with_the_code_of_its_kind() {
+    on_both(|home| {
+        home.file("good.yaml", "steps: [{id: a, tool: echo, input: {}}]");
+        home.file("broken.yaml", "steps: [");
+        assert_eq!(home.crane("run good.yaml").code, Some(0));
+        let id = "00000000-0000-7000-8000-000000000000";
+        let label = "x".repeat(300);
+        for (line, expected) in [
+            ("run broken.yaml", "broken.yaml:1"),
+            ("run none.yaml", "no such file"),
+            (&format!("run good.yaml --label a={label}"), "labels.a"),
+        ] {
+            refused(&home.crane(line), 2, expected);
+        }
+        refused(&home.run(["run", "--prompt", " "]), 2, "prompt");
+        for verb in [
+            "show",
+            "show -o json",
+            "events",
+            "events --follow -o ids",
+            "cancel",
+            "retry",
+            "result",
+        ] {
+            refused(
+                &home.crane(&format!("runs {verb} {id}")),
+                1,
+                "run not found",
+            );
+        }
+        assert_eq!(home.path("crane-data").exists(), !home.is_served());
+    });
 }
 
 #[test]
-fn what_a_server_refuses_is_one_error_with_the_code_of_its_kind() {
+fn options_of_a_data_directory_are_refused_with_a_server() {
     let home = Home::new();
-    let node = Node::start(&home);
-    let server = format!("--server {}", node.url);
-    home.file("good.yaml", "steps: [{id: a, tool: echo, input: {}}]");
-    home.file("broken.yaml", "steps: [");
-    let id = "00000000-0000-7000-8000-000000000000";
-    let label = "x".repeat(300);
-    for (line, code, expected) in [
-        ("run broken.yaml".to_owned(), 2, "broken.yaml:1"),
-        ("run none.yaml".to_owned(), 2, "no such file"),
-        (format!("run good.yaml --label a={label}"), 2, "labels.a"),
-        (format!("runs show {id}"), 1, "run not found"),
-        (format!("runs show {id} -o json"), 1, "run not found"),
-        (format!("runs events {id}"), 1, "run not found"),
+    for (line, expected) in [
+        ("run --resume", "--resume"),
+        ("runs list --data x", "--server cannot be used with --data"),
         (
-            format!("runs events {id} --follow -o ids"),
-            1,
-            "run not found",
-        ),
-        (format!("runs cancel {id}"), 1, "run not found"),
-        (format!("runs retry {id}"), 1, "run not found"),
-        (format!("runs result {id}"), 1, "run not found"),
-        ("run --resume".to_owned(), 2, "--resume"),
-        (
-            "runs list --data x".to_owned(),
-            2,
-            "--server cannot be used with --data",
-        ),
-        (
-            "runs list --config c.toml".to_owned(),
-            2,
+            "runs list --config c.toml",
             "--server cannot be used with --data or --config",
         ),
-        (
-            "bench --data x".to_owned(),
-            2,
-            "--server cannot be used with",
-        ),
+        ("bench --data x", "--server cannot be used with"),
     ] {
-        refused(&home.crane(&format!("{line} {server}")), code, expected);
+        let ended = home.crane(&format!("{line} --server http://127.0.0.1:1"));
+        refused(&ended, 2, expected);
     }
-    let ended = home.run(["run", "--prompt", " ", "--server", &node.url]);
-    refused(&ended, 2, "prompt");
     assert!(!home.path("x").exists() && !home.path("crane-data").exists());
 }
 

@@ -6,6 +6,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::Node;
+use crate::program::targets::on_both;
 use crate::program::{Home, Server};
 
 /// The paths of all members, and what kind of value each holds: the shape of a document.
@@ -45,14 +46,9 @@ const PLAN: &str = "name: two\nsteps:\n  - {id: a, tool: calculator, input: {exp
 
 #[test]
 fn json_has_the_same_shape_with_and_without_a_server() {
-    let home = Home::new();
-    let node = Node::start(&home);
-    let plan = home.file("p.yaml", PLAN);
-    let places = [format!("--server {}", node.url), "--data here".to_owned()];
-    let [there, here] = places.map(|place| {
-        let run = home.json(&format!(
-            "run {plan} -o json --label team=a --input x=1 {place}"
-        ));
+    let [here, there] = on_both(|home| {
+        let plan = home.file("p.yaml", PLAN);
+        let run = home.json(&format!("run {plan} -o json --label team=a --input x=1"));
         let id = run["run_id"].as_str().unwrap().to_owned();
         let verbs = [
             "runs list -o json".to_owned(),
@@ -65,7 +61,7 @@ fn json_has_the_same_shape_with_and_without_a_server() {
         let mut values = vec![run];
         for verb in verbs {
             // A server without process metrics does not report how much memory it uses.
-            let mut value = home.json(&format!("{verb} {place}"));
+            let mut value = home.json(&verb);
             if let Some(bench) = value.as_object_mut() {
                 bench.remove("rss_bytes");
                 bench.remove("fdatasync_us");
@@ -87,17 +83,14 @@ fn json_has_the_same_shape_with_and_without_a_server() {
 
 #[test]
 fn the_live_view_and_the_tables_are_those_of_a_data_directory() {
-    let home = Home::new();
-    let node = Node::start(&home);
-    let plan = home.file("p.yaml", PLAN);
-    let places = [format!("--server {}", node.url), "--data here".to_owned()];
-    let [there, here] = places.map(|place| {
-        let ran = home.crane(&format!("run {plan} --input x=1 {place}"));
+    let [here, there] = on_both(|home| {
+        let plan = home.file("p.yaml", PLAN);
+        let ran = home.crane(&format!("run {plan} --input x=1"));
         assert_eq!(ran.code, Some(0), "{ran:?}");
-        let id = home.crane(&format!("runs list -o ids {place}")).stdout;
-        let show = home.crane(&format!("runs show {} {place}", id.trim()));
-        let events = home.crane(&format!("runs events {} {place}", id.trim()));
-        let list = home.crane(&format!("runs list {place}"));
+        let id = home.crane("runs list -o ids").stdout;
+        let show = home.crane(&format!("runs show {}", id.trim()));
+        let events = home.crane(&format!("runs events {}", id.trim()));
+        let list = home.crane("runs list");
         // Ids and times differ, with their units; words do not.
         let words = |text: &str| -> Vec<String> {
             let is_unit = |word: &str| ["us", "ms", "s"].contains(&word);
@@ -114,50 +107,6 @@ fn the_live_view_and_the_tables_are_those_of_a_data_directory() {
     for list in [there.1, here.1] {
         assert!(list.contains("2/2") && list.ends_with("  two\n"), "{list}");
     }
-}
-
-#[test]
-fn runs_are_listed_by_status_and_label_and_page() {
-    let home = Home::new();
-    let node = Node::start(&home);
-    let server = format!("--server {}", node.url);
-    let good = home.file("good.yaml", "steps: [{id: a, tool: echo, input: {}}]");
-    let bad = home.file(
-        "bad.yaml",
-        "steps: [{id: a, tool: fail, input: {kind: permanent}}]",
-    );
-    let mut ids = Vec::new();
-    for (plan, code) in [(&good, 0), (&good, 0), (&bad, 1)] {
-        let ended = home.crane(&format!("run {plan} -o json --label plan={plan} {server}"));
-        assert_eq!(ended.code, Some(code), "{ended:?}");
-        let run: Value = serde_json::from_str(&ended.stdout).unwrap();
-        ids.insert(0, run["run_id"].as_str().unwrap().to_owned());
-    }
-    let listed = |options: &str| -> Vec<String> {
-        let ended = home.crane(&format!("runs list -o ids {options} {server}"));
-        assert_eq!(ended.code, Some(0), "{ended:?}");
-        ended.stdout.lines().map(str::to_owned).collect()
-    };
-    assert_eq!(listed(""), ids);
-    assert_eq!(listed("--status failed"), ids[..1]);
-    assert_eq!(listed("--status completed,failed"), ids);
-    assert_eq!(listed("--label plan=good.yaml"), ids[1..]);
-    assert_eq!(listed("--limit 1 --offset 1"), ids[1..2]);
-    assert_eq!(listed(&format!("--before {}", ids[0])), ids[1..]);
-    assert_eq!(listed("--since 2001-01-01T00:00:00Z"), ids);
-    assert_eq!(listed("--until 2001-01-01T00:00:00Z"), Vec::<String>::new());
-    let table = home.crane(&format!("runs list --limit 2 {server}"));
-    assert!(table.stderr.contains("3 runs in total"), "{}", table.stderr);
-    let none = home.crane(&format!("runs list --label plan=x {server}"));
-    assert!(none.stderr.contains("no runs found"), "{none:?}");
-
-    let failed = home.crane(&format!("runs result {} {server}", ids[0]));
-    assert_eq!(failed.code, Some(1));
-    assert!(
-        failed
-            .stderr
-            .contains("has no result, its status is failed")
-    );
 }
 
 #[test]
@@ -202,35 +151,6 @@ fn a_detached_run_is_followed_later_and_cancelled() {
         let ended = home.crane(&format!("{line} {server}"));
         assert_ne!(ended.code, Some(0), "{ended:?}");
     }
-}
-
-#[test]
-fn a_failed_run_is_retried_where_it_failed_and_seen_to_its_end() {
-    let (home, web) = (Home::new(), Server::start());
-    let node = Node::start(&home);
-    let server = format!("--server {}", node.url);
-    let plan = json!({"steps": [
-        {"id": "first", "tool": "echo", "input": {}},
-        {"id": "ask", "tool": "http", "depends_on": ["first"], "retry": {"max_attempts": 1},
-         "input": {"method": "GET", "url": web.url}},
-    ]});
-    let plan = home.file("p.json", plan.to_string());
-    let running = home.start(&format!("run {plan} -o json {server}"));
-    drop(web.request());
-    let ended = running.end();
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(ended.stderr.contains("crane runs retry"), "{ended:?}");
-    let run: Value = serde_json::from_str(&ended.stdout).unwrap();
-    let id = run["run_id"].as_str().unwrap();
-
-    let retried = home.start(&format!("runs retry {id} {server}"));
-    web.request().answer_json(&json!({"word": "yes"}));
-    let ended = retried.end();
-    assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert!(ended.stderr.contains("continues in round 2"), "{ended:?}");
-    assert!(!ended.stderr.contains("first:"), "{}", ended.stderr);
-    let result: Value = serde_json::from_str(&ended.stdout).unwrap();
-    assert_eq!(result["json"]["word"], json!("yes"));
 }
 
 #[test]

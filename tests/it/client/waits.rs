@@ -2,13 +2,14 @@
 
 use serde_json::json;
 
-use crate::operate::node::Node;
 use crate::program::Home;
+use crate::program::serving::Serving;
+use crate::program::targets::on_server_then_its_data;
 
 #[test]
 fn waits_of_a_server_are_those_of_its_data_directory() {
     let home = Home::new();
-    let node = Node::start(&home);
+    let node = Serving::start(&home);
     let server = format!("--server {}", node.url());
     let none = home.crane(&format!("waits {server}"));
     assert_eq!((none.code, &*none.stderr), (Some(0), "no waits found\n"));
@@ -18,7 +19,7 @@ fn waits_of_a_server_are_those_of_its_data_directory() {
         { "id": "who", "wait": { "ask": "Who?" }, "timeout": "1d" },
     ]);
     let run = json!({ "plan": { "steps": steps }, "labels": { "team": "red" } });
-    let run = node.send("POST", "/api/v1/runs", &run).json();
+    let run = node.post("/runs", &run).json();
     let id = run["run_id"].as_str().unwrap();
     let lines = |place: &str| {
         let verbs = [
@@ -35,10 +36,8 @@ fn waits_of_a_server_are_those_of_its_data_directory() {
             (ended.code, ended.stdout, ended.stderr)
         })
     };
-    let there = lines(&server);
-    drop(node);
-    let here = lines("--data d");
-    assert_eq!(there[..5], here[..5]);
+    let [there, here] = on_server_then_its_data(node, lines);
+    assert_eq!(there, here);
     let [table, list, ids, first, none, kind, before] = here;
     assert!(table.1.starts_with("RUN  "), "{table:?}");
     assert_eq!(table.1.lines().count(), 4);
@@ -52,5 +51,5 @@ fn waits_of_a_server_are_those_of_its_data_directory() {
     assert_eq!(rest.stdout, ids.1);
     assert_eq!(none.2, "no waits found\n");
     assert!(kind.2.contains("signal, approval, ask"), "{kind:?}");
-    assert_eq!((before.0, there[6].0), (Some(2), Some(2)));
+    assert_eq!(before.0, Some(2));
 }
