@@ -6,7 +6,8 @@
     python3 benches/service.py --against OLDER_CRANE speed
 
 The load generator (`crane bench`) runs on the same cores. One line of JSON a figure. Nothing else
-should run meanwhile. With --against, two programs take turns; the older one's generator loads both.
+should run meanwhile. With --against, two programs take turns; the older one's generator loads both,
+and `ratio` is the median of the rounds' ratios of runs a second.
 """
 
 import argparse
@@ -25,8 +26,10 @@ from quick import scaled
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 CRANE = subprocess.check_output([os.path.join(ROOT, "packaging", "program")], text=True).strip()
-SHAPES = [("chain:10", 1, 1_000), ("chain:10", 64, 30_000), ("diamond", 256, 60_000),
-          ("fanout:100", 1, 500), ("fanout:100", 16, 4_000)]
+# Shape, runs at a time, runs. Two programs are compared by throughput alone.
+THROUGHPUT = [("chain:1", 64, 60_000), ("chain:10", 64, 30_000), ("diamond", 256, 60_000),
+              ("fanout:100", 16, 4_000)]
+LATENCY = [("chain:10", 1, 1_000), ("fanout:100", 1, 500)]
 
 
 class Node:
@@ -110,7 +113,7 @@ def speed(directory, rounds, against=None):
              for place, program in enumerate(programs)]
     results = {}
     for _ in range(rounds):
-        for shape, concurrency, runs in SHAPES:
+        for shape, concurrency, runs in THROUGHPUT if against else THROUGHPUT + LATENCY:
             for node in nodes:
                 one = node.bench(shape, concurrency, runs)
                 if concurrency == 1:
@@ -118,8 +121,12 @@ def speed(directory, rounds, against=None):
                 results.setdefault((shape, concurrency, node.program), []).append(one)
     for (shape, concurrency, program), all_of in results.items():
         names = ("runs_per_second", "p50_ms", "p99_ms", "errors", "fdatasync_ms")
-        show(shape=shape, concurrency=concurrency, **({"program": program} if against else {}),
-             **{name: median([one[name] for one in all_of]) for name in names if name in all_of[0]})
+        figures = {name: median([one[name] for one in all_of]) for name in names if name in all_of[0]}
+        if against and program != against:
+            rounds_of_both = zip(all_of, results[shape, concurrency, against])
+            figures["ratio"] = median([new["runs_per_second"] / old["runs_per_second"]
+                                       for new, old in rounds_of_both])
+        show(shape=shape, concurrency=concurrency, **({"program": program} if against else {}), **figures)
     for node in nodes:
         node.kill()
 
