@@ -1,7 +1,7 @@
 //! The metrics of this process, in the text format that Prometheus reads.
 //!
 //! ```text
-//!   crates ──> metrics' recorder ──> samples ──(every second)──> buckets ──┐
+//!   crates ──> Recorder: counters, gauges, the buckets of histograms ──────┐
 //!   runtime's counts ──> Runtime::show_metrics ────────────────────────────┼──> GET /metrics
 //!   /proc/self ──────────────────────────────────────────────(when asked)──┘
 //! ```
@@ -12,20 +12,16 @@
 //! What never lives here: names and meanings; each crate has its own.
 
 mod buckets;
+mod histogram;
+mod recorder;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::OnceLock;
-use std::thread;
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
 
-use metrics::{describe_gauge, gauge};
-use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandle};
+use metrics::{SetRecorderError, describe_gauge, gauge};
+use metrics_exporter_prometheus::{BuildError, PrometheusBuilder};
 use metrics_process::Collector;
 
-/// How often samples are put into their buckets. A sample takes 16 bytes until then: at 100,000
-/// steps a second, and 350,000 samples, that makes 6 MB (and 28 MB if it were done every five
-/// seconds).
-const UPKEEP: Duration = Duration::from_secs(1);
+pub use recorder::Recorder;
 
 /// The media type of what is rendered.
 pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -37,12 +33,12 @@ pub enum Error {
     #[error("metrics are recorded already: {0}")]
     Recorder(#[from] BuildError),
     /// The system refused a thread.
-    #[error("no thread for the upkeep of metrics: {0}")]
+    #[error("no thread for metrics: {0}")]
     Thread(#[from] std::io::Error),
 }
 
 struct Exporter {
-    handle: PrometheusHandle,
+    recorder: Arc<Recorder>,
     process: Collector,
 }
 
@@ -52,9 +48,12 @@ static EXPORTER: OnceLock<Exporter> = OnceLock::new();
 /// handles are looked up then.
 ///
 /// # Errors
-/// When they are recorded already, or the system refuses a thread.
+/// When they are recorded already.
 pub fn install() -> Result<(), Error> {
-    let handle = buckets::set(PrometheusBuilder::new())?.install_recorder()?;
+    let recorder = Arc::new(Recorder::default());
+    metrics::set_global_recorder(recorder.clone()).map_err(|_| {
+        BuildError::from(SetRecorderError(PrometheusBuilder::new().build_recorder()))
+    })?;
     let process = Collector::default();
     process.describe();
     crane_store::metrics::describe();
@@ -69,14 +68,8 @@ pub fn install() -> Result<(), Error> {
         ("commit", env!("CRANE_COMMIT")),
     ];
     gauge!("crane_build_info", &labels).set(1.0);
-    let upkeep = handle.clone();
-    // A thread of its own: it works for milliseconds at a stretch under load, and requests would
-    // wait behind it.
-    thread::Builder::new()
-        .name("crane-metrics".to_owned())
-        .spawn(move || keep_up(|| upkeep.run_upkeep()))?;
     // The recorder above can be installed once, and so this is the first time.
-    let _ = EXPORTER.set(Exporter { handle, process });
+    let _ = EXPORTER.set(Exporter { recorder, process });
     Ok(())
 }
 
@@ -85,17 +78,6 @@ pub fn render() -> Option<String> {
     let exporter = EXPORTER.get()?;
     exporter.process.collect();
     // The recorder's counters have no fractions, so money is summed in a gauge that only grows.
-    let text = exporter.handle.render();
+    let text = exporter.recorder.render();
     Some(text.replace("_usd_total gauge\n", "_usd_total counter\n"))
-}
-
-/// Does the upkeep for as long as the process lives, also when one round of it panics.
-fn keep_up(round: impl Fn()) {
-    loop {
-        thread::sleep(UPKEEP);
-        if catch_unwind(AssertUnwindSafe(&round)).is_err() {
-            // The panic is a log line of its own.
-            tracing::error!("the upkeep of metrics failed; it is tried again");
-        }
-    }
 }

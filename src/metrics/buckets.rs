@@ -1,7 +1,5 @@
-//! The bounds of histograms, by what they measure. A metric without bounds would be exported as a
-//! summary, which cannot be added up over nodes.
-
-use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder};
+//! The bounds of histograms, by what they measure. No metric is exported as a summary, which cannot be added up
+//! over nodes.
 
 /// Requests, attempts, checkpoints: 100 us to a minute.
 const SECONDS: &[f64] = &[
@@ -40,32 +38,33 @@ const BYTES: &[f64] = &[
     16_777_216.0,
 ];
 
-/// Sets them; a full name goes before a suffix.
-pub(super) fn set(builder: PrometheusBuilder) -> Result<PrometheusBuilder, BuildError> {
-    let full = |name: &str| Matcher::Full(name.to_owned());
-    builder
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), SECONDS)?
-        .set_buckets_for_metric(Matcher::Suffix("_bytes".to_owned()), BYTES)?
-        .set_buckets_for_metric(full("crane_run_duration_seconds"), LONG)?
-        .set_buckets_for_metric(full("crane_run_queue_wait_seconds"), LONG)?
-        .set_buckets_for_metric(full("crane_journal_append_seconds"), SYNC)?
-        .set_buckets_for_metric(full("crane_message_handle_seconds"), MESSAGE)?
-        .set_buckets_for_metric(full("crane_journal_batch_records"), RECORDS)
+/// The bounds of the histogram with this name.
+pub(super) fn of(name: &str) -> &'static [f64] {
+    match name {
+        "crane_run_duration_seconds" | "crane_run_queue_wait_seconds" => LONG,
+        "crane_journal_append_seconds" => SYNC,
+        "crane_message_handle_seconds" => MESSAGE,
+        "crane_journal_batch_records" => RECORDS,
+        _ if name.ends_with("_bytes") => BYTES,
+        _ => SECONDS,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metrics::Recorder;
+    use crate::metrics::histogram::MOST_BOUNDS;
 
     #[test]
     fn every_histogram_is_one_and_no_summary() {
-        let recorder = set(PrometheusBuilder::new()).unwrap().build_recorder();
+        let recorder = Recorder::default();
         metrics::with_local_recorder(&recorder, || {
             metrics::histogram!("crane_journal_append_seconds").record(0.0003);
             metrics::histogram!("crane_step_duration_seconds").record(0.0003);
             metrics::histogram!("crane_journal_batch_records").record(3.0);
         });
-        let text = recorder.handle().render();
+        let text = recorder.render();
         assert!(!text.contains("summary"), "{text}");
         for line in [
             "crane_journal_append_seconds_bucket{le=\"0.0002\"} 0",
@@ -81,6 +80,7 @@ mod tests {
     fn bounds_rise() {
         for bounds in [SECONDS, LONG, SYNC, MESSAGE, RECORDS, BYTES] {
             assert!(bounds.is_sorted_by(|a, b| a < b), "{bounds:?}");
+            assert!(bounds.len() <= MOST_BOUNDS, "{bounds:?}");
         }
     }
 }
