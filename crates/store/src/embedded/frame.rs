@@ -24,6 +24,8 @@ use crate::codec::u32_of;
 pub(crate) const HEADER: usize = 26;
 /// First bytes of a frame; invalid in UTF-8.
 const MAGIC: [u8; 2] = [0xC1, 0xFE];
+/// A block of a segment that was never written.
+static ZEROS: [u8; 4_096] = [0; 4_096];
 /// Version of the frame layout.
 const VERSION: u8 = 1;
 /// The only kind of frame so far: a batch of records.
@@ -173,18 +175,16 @@ pub(crate) fn may_start(header: &[u8], segment: u32) -> bool {
 /// Offset and lsn of a valid frame of `segment` in `bytes` whose lsn is above `lsn`: proof that
 /// everything before it was once complete.
 pub(crate) fn find_later(bytes: &[u8], segment: u32, lsn: u64) -> Option<(usize, u64)> {
-    let mut at = 0;
-    while let Some(found) = bytes
-        .get(at..)
-        .and_then(|rest| rest.iter().position(|byte| *byte == MAGIC[0]))
-    {
-        at += found;
-        match parse(&bytes[at..], segment) {
-            Ok(frame) if frame.lsn > lsn => return Some((at, frame.lsn)),
-            Ok(_) | Err(_) => at += 1,
-        }
-    }
-    None
+    // Most of a segment is zeros, which a comparison skips much faster than a search.
+    let blocks = (0..).step_by(ZEROS.len()).zip(bytes.chunks(ZEROS.len()));
+    let mut starts = blocks
+        .filter(|(_, block)| **block != ZEROS[..block.len()])
+        .flat_map(|(start, block)| start..start + block.len())
+        .filter(|at| bytes[*at] == MAGIC[0]);
+    starts.find_map(|at| {
+        let frame = parse(&bytes[at..], segment).ok()?;
+        (frame.lsn > lsn).then_some((at, frame.lsn))
+    })
 }
 
 fn checksum(frame: &[u8]) -> u32 {
