@@ -34,11 +34,48 @@ impl Timestamp {
     pub fn as_millis(self) -> u64 {
         u64::try_from(self.0 / 1_000).unwrap_or(0)
     }
+
+    /// The text of a time in the years 0 to 9999. A response has two for each step, and filling in a template takes a
+    /// fraction of the time of a formatter.
+    fn rfc3339(self) -> Option<Rfc3339> {
+        let timestamp = jiff::Timestamp::from_microsecond(self.0).ok()?;
+        let time = jiff::tz::Offset::UTC.to_datetime(timestamp);
+        let year = i32::from(u16::try_from(time.year()).ok()?);
+        let micros = time.subsec_nanosecond() / 1_000;
+        let mut text = *b"0000-00-00T00:00:00.000000Z";
+        let mut put = |at: usize, two_digits: i32| {
+            let two_digits = u8::try_from(two_digits).unwrap_or(0);
+            text[at] += two_digits / 10;
+            text[at + 1] += two_digits % 10;
+        };
+        put(0, year / 100);
+        put(2, year % 100);
+        put(5, time.month().into());
+        put(8, time.day().into());
+        put(11, time.hour().into());
+        put(14, time.minute().into());
+        put(17, time.second().into());
+        put(20, micros / 10_000);
+        put(22, micros / 100 % 100);
+        put(24, micros % 100);
+        Some(Rfc3339(text))
+    }
+}
+
+struct Rfc3339([u8; 27]);
+
+impl Rfc3339 {
+    fn as_str(&self) -> &str {
+        str::from_utf8(&self.0).unwrap_or_default()
+    }
 }
 
 impl fmt::Display for Timestamp {
     /// RFC 3339 in UTC with microseconds, such as `2026-01-02T03:04:05.000006Z`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(text) = self.rfc3339() {
+            return f.write_str(text.as_str());
+        }
         match jiff::Timestamp::from_microsecond(self.0) {
             Ok(timestamp) => write!(f, "{timestamp:.6}"),
             Err(_) => write!(f, "{}us", self.0),
@@ -49,10 +86,12 @@ impl fmt::Display for Timestamp {
 impl Serialize for Timestamp {
     /// RFC 3339 for users, microseconds on disk.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() {
-            serializer.collect_str(self)
-        } else {
-            serializer.serialize_i64(self.0)
+        if !serializer.is_human_readable() {
+            return serializer.serialize_i64(self.0);
+        }
+        match self.rfc3339() {
+            Some(text) => serializer.serialize_str(text.as_str()),
+            None => serializer.collect_str(self),
         }
     }
 }
@@ -117,6 +156,17 @@ mod tests {
             Timestamp(1_000_006).to_string(),
             "1970-01-01T00:00:01.000006Z"
         );
+    }
+
+    #[test]
+    fn every_time_prints_as_the_calendar_library_has_it() {
+        let (first, last) = (jiff::Timestamp::MIN, jiff::Timestamp::MAX);
+        let all = first.as_microsecond()..=last.as_microsecond();
+        for micros in all.step_by(123_456_789_012_347).chain([-1, 0, 999_999]) {
+            let expected = format!("{:.6}", jiff::Timestamp::from_microsecond(micros).unwrap());
+            assert_eq!(Timestamp(micros).to_string(), expected);
+            assert_eq!(serde_json::json!(Timestamp(micros)), expected);
+        }
     }
 
     #[test]
