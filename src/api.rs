@@ -40,6 +40,7 @@ mod models;
 mod nodes;
 mod openapi;
 mod operate;
+mod outgoing;
 mod plans;
 mod query;
 mod replication;
@@ -106,7 +107,6 @@ pub fn router(api: Api) -> Router {
             .layer((
                 tower::util::MapRequestLayer::new(compression::accept_plain),
                 compression::layer(),
-                tower::util::MapResponseLayer::new(compression::fuse),
                 middleware.clone(),
             ))
             .with_state(api)

@@ -1,14 +1,8 @@
 //! Responses are compressed for clients that accept gzip. Event streams are not: each event has to leave at once.
 
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
-
-use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::header::ACCEPT_ENCODING;
-use axum::response::Response;
 use crane_core::limits;
-use hyper::body::{Frame, SizeHint};
 use tower_http::CompressionLevel;
 use tower_http::compression::predicate::{NotForContentType, SizeAbove};
 use tower_http::compression::{CompressionLayer, Predicate};
@@ -36,42 +30,4 @@ pub(super) fn accept_plain(mut request: Request) -> Request {
         };
     }
     request
-}
-
-/// Prepares a response for the layer, which polls a body again after its end to look for trailers. Most streams
-/// panic when that happens.
-pub(super) fn fuse(response: Response) -> Response<Fused> {
-    response.map(|body| Fused(Some(body)))
-}
-
-/// A body that keeps reporting its end.
-#[derive(Debug)]
-pub(super) struct Fused(Option<Body>);
-
-impl hyper::body::Body for Fused {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let Some(body) = &mut self.0 else {
-            return Poll::Ready(None);
-        };
-        let frame = ready!(Pin::new(body).poll_frame(context));
-        if frame.is_none() {
-            self.0 = None;
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.0.as_ref().is_none_or(Body::is_end_stream)
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        let rest = self.0.as_ref();
-        rest.map_or(SizeHint::with_exact(0), Body::size_hint)
-    }
 }

@@ -1,7 +1,7 @@
-//! Large bodies of requests and responses in the node's memory.
+//! Large bodies of requests in the node's memory.
 //!
 //! A request is read only as far as there is room for it and its parsed form, and that wait is not part of its time
-//! limit. A response is counted until the connection has taken it.
+//! limit. Responses are counted in `outgoing`.
 
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
@@ -11,10 +11,10 @@ use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::Request;
 use axum::response::Response;
 use crane_actors::Runtime;
-use crane_actors::memory::{COPIES, Charge, Hold, Memory, is_large};
+use crane_actors::memory::{COPIES, Hold, is_large};
 use crane_core::limits;
 use futures_util::future::BoxFuture;
-use hyper::body::{Frame, SizeHint};
+use hyper::body::Frame;
 use tokio::sync::oneshot;
 
 use super::time_limit::{self, InTime};
@@ -126,56 +126,5 @@ impl HttpBody for Admitted {
 
     fn is_end_stream(&self) -> bool {
         self.waiting.is_none() && self.body.is_end_stream()
-    }
-}
-
-/// Counts the large parts of a response.
-pub(super) fn counted(runtime: &Runtime, response: Response) -> Response {
-    if !may_be_large(response.body()) {
-        return response;
-    }
-    response.map(|body| Body::new(Counted(body, runtime.memory().clone())))
-}
-
-/// The body of a response.
-struct Counted(Body, Memory);
-
-/// A part of it that is counted until its last byte is written.
-struct Charged {
-    bytes: Bytes,
-    _charge: Charge,
-}
-
-impl AsRef<[u8]> for Charged {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl HttpBody for Counted {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let polled = Pin::new(&mut self.0).poll_frame(cx);
-        let count = |bytes: Bytes| match is_large(bytes.len()) {
-            true => Bytes::from_owner(Charged {
-                _charge: self.1.charge(bytes.len()),
-                bytes,
-            }),
-            false => bytes,
-        };
-        polled.map_ok(|frame| frame.map_data(count))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.0.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.0.size_hint()
     }
 }

@@ -32,6 +32,7 @@ use super::error::Failure;
 use super::links;
 use super::measure::{self, RouteMetrics};
 use super::memory;
+use super::outgoing;
 use super::query::Parameters;
 use super::request_id;
 use super::time_limit::InTime;
@@ -209,10 +210,8 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let mut response = poll_ready!(this.response.poll(cx));
-        if let Some(runtime) = &this.rules.runtime {
-            response = memory::counted(runtime, response);
-        }
+        let response = poll_ready!(this.response.poll(cx));
+        let response = outgoing::prepare(response, this.rules.runtime.as_ref());
         Poll::Ready(Ok(this.record.finish(response)))
     }
 }
