@@ -45,6 +45,7 @@ pub mod tool;
 pub mod tools;
 pub mod workers;
 
+mod alarms;
 mod background;
 mod bulk;
 mod concurrency;
@@ -62,6 +63,7 @@ mod planning;
 mod plans;
 mod quarantine;
 mod queued;
+mod random;
 mod run;
 mod services;
 mod shard;

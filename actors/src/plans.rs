@@ -1,36 +1,96 @@
-//! Compiled plans, kept for the runs that come with the same text again.
+//! Parsed and compiled plans, kept for the runs that come with the same text again.
+//!
+//! ```text
+//!   text as a client wrote it ──> ParsedPlan ── its compact text ──> Plan, checked against a version of the tools
+//! ```
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+mod cache;
 
-use crane_core::plan::Finding;
+use std::sync::Arc;
+
+use crane_core::plan::{Finding, PlanResolver};
 use crane_core::tool::ToolCatalog;
-use crane_core::{Json, Limits, Plan, limits};
+use crane_core::{Json, Limits, Plan};
 use serde_json::Value;
 
 use crate::tools::ToolSet;
+use cache::TextCache;
 
-/// A cache in two generations: what was not used during one filling of the younger is dropped.
-#[derive(Debug, Default)]
-pub(crate) struct PlanCache {
-    generations: Mutex<Generations>,
+/// Bytes of text in one generation of parsed plans. The parsed form takes about ten times as much.
+const PARSED_BYTES: usize = 512 << 10;
+
+/// A plan as a client has written it, shared by all requests that contain the same text. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct ParsedPlan(Arc<Parsed>);
+
+#[derive(Debug)]
+struct Parsed {
+    value: Value,
+    text: Json,
+    uses_stored_plans: bool,
 }
 
-#[derive(Debug, Default)]
-struct Generations {
-    young: HashMap<Json, Entry>,
-    old: HashMap<Json, Entry>,
+impl ParsedPlan {
+    /// The plan as JSON. Nothing of it is checked yet.
+    pub fn value(&self) -> &Value {
+        &self.0.value
+    }
+
+    pub(crate) fn uses_stored_plans(&self) -> bool {
+        self.0.uses_stored_plans
+    }
+}
+
+/// The plans that a node has seen lately.
+#[derive(Debug)]
+pub(crate) struct PlanCache {
+    parsed: TextCache<ParsedPlan>,
+    compiled: TextCache<Compiled>,
 }
 
 #[derive(Clone, Debug)]
-struct Entry {
+struct Compiled {
     plan: Arc<Plan>,
     /// The version of the node's tools that it was checked against; `None` when it was only compiled as
     /// found in the store.
     checked: Option<u64>,
 }
 
+impl Default for PlanCache {
+    fn default() -> Self {
+        Self {
+            parsed: TextCache::new(PARSED_BYTES),
+            compiled: TextCache::new(usize::MAX),
+        }
+    }
+}
+
 impl PlanCache {
+    /// The plan that was kept for exactly this text.
+    pub(crate) fn parsed(&self, written: &str) -> Option<ParsedPlan> {
+        self.parsed.get(written)
+    }
+
+    /// Keeps `value` as the parsed form of the text `written`.
+    pub(crate) fn keep_parsed(&self, written: &str, value: Value) -> ParsedPlan {
+        let text = Json::from_value(&value);
+        let key = match text.as_str() == written {
+            true => text.clone(),
+            false => Json::from_trusted(written),
+        };
+        let resolver = PlanResolver::new(&value);
+        let uses_stored_plans = !resolver.finish().is_ok_and(|used| used.is_empty());
+        let parsed = ParsedPlan(Arc::new(Parsed {
+            value,
+            text,
+            uses_stored_plans,
+        }));
+        if written.len() <= PARSED_BYTES {
+            self.parsed.put(key, parsed.clone());
+        }
+        parsed
+    }
+
     /// The compiled form of a plan that comes from a user.
     pub(crate) fn check(
         &self,
@@ -38,57 +98,51 @@ impl PlanCache {
         tools: &ToolSet,
         limits: &Limits,
     ) -> Result<Arc<Plan>, Vec<Finding>> {
-        let text = Json::from_value(source);
+        self.check_text((source, &Json::from_value(source)), tools, limits)
+    }
+
+    /// The same of a plan that was parsed before.
+    pub(crate) fn check_parsed(
+        &self,
+        ParsedPlan(parsed): &ParsedPlan,
+        tools: &ToolSet,
+        limits: &Limits,
+    ) -> Result<Arc<Plan>, Vec<Finding>> {
+        self.check_text((&parsed.value, &parsed.text), tools, limits)
+    }
+
+    fn check_text(
+        &self,
+        (source, text): (&Value, &Json),
+        tools: &ToolSet,
+        limits: &Limits,
+    ) -> Result<Arc<Plan>, Vec<Finding>> {
         let version = Some(tools.version());
-        if let Some(entry) = self.get(&text).filter(|entry| entry.checked == version) {
-            return Ok(entry.plan);
+        let known = self.compiled.get(text.as_str());
+        if let Some(known) = known.filter(|known| known.checked == version) {
+            return Ok(known.plan);
         }
         let plan = Arc::new(Plan::check(source, tools, limits)?);
         if let Some(finding) = plan.lacks_models(tools.models()) {
             return Err(vec![finding]);
         }
-        self.put(text, &plan, version);
+        self.keep_compiled(text, &plan, version);
         Ok(plan)
     }
 
     /// The compiled form of a stored plan; `None` when it does not compile (the fold reports why).
     pub(crate) fn load(&self, source: &Json, tools: &ToolSet) -> Option<Arc<Plan>> {
-        if let Some(entry) = self.get(source) {
-            return Some(entry.plan);
+        if let Some(known) = self.compiled.get(source.as_str()) {
+            return Some(known.plan);
         }
         let plan = Arc::new(Plan::load(source).ok()?.with_tools(tools));
-        self.put(source.clone(), &plan, None);
+        self.keep_compiled(source, &plan, None);
         Some(plan)
     }
 
-    fn get(&self, source: &Json) -> Option<Entry> {
-        let mut generations = self.lock();
-        if let Some(entry) = generations.young.get(source) {
-            return Some(entry.clone());
-        }
-        let (source, entry) = generations.old.remove_entry(source)?;
-        generations.insert(source, entry.clone());
-        Some(entry)
-    }
-
-    fn put(&self, source: Json, plan: &Arc<Plan>, checked: Option<u64>) {
+    fn keep_compiled(&self, text: &Json, plan: &Arc<Plan>, checked: Option<u64>) {
         let plan = plan.clone();
-        self.lock().insert(source, Entry { plan, checked });
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Generations> {
-        self.generations
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Generations {
-    fn insert(&mut self, source: Json, entry: Entry) {
-        if self.young.len() >= limits::PLAN_CACHE / 2 {
-            self.old = std::mem::take(&mut self.young);
-        }
-        self.young.insert(source, entry);
+        self.compiled.put(text.clone(), Compiled { plan, checked });
     }
 }
 

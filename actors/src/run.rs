@@ -27,6 +27,7 @@ mod effects;
 mod loading;
 mod memory;
 mod pending_ack;
+mod steps;
 mod tasks;
 
 pub(crate) use driver::Refused;
@@ -36,11 +37,12 @@ use std::sync::Arc;
 
 use crane_core::run::{Effect, Input, Rejected};
 use crane_core::trace::Span;
-use crane_core::{Attempt, Json, Record, Run, Seq, StepIndex};
+use crane_core::{Json, Record, Run, Seq};
 use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use tokio::sync::oneshot;
 
+use crate::alarms::Alarm;
 use crate::background::background;
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
@@ -66,8 +68,10 @@ pub(crate) enum RunMsg {
     Durable(Seq, Result<(), crane_store::Error>, PendingAck),
     /// Events have been held for long enough.
     Save,
-    /// This step actor has left the report of its attempt, and may take another one.
+    /// This step actor has left its reports, and may take other attempts.
     StepEnded(ActorId),
+    /// The attempt of this step actor has to wait, and the actor has reports or further attempts.
+    StepWaits(ActorId),
     /// This step actor reports on the call that it is about to make.
     StepInput(ActorId, Queued),
     /// The response to an order for a child run.
@@ -148,15 +152,16 @@ pub(crate) struct RunState {
     held: Vec<Record>,
     /// The spans that they end.
     spans: Vec<Span>,
-    /// Whether [`RunMsg::Save`] will come.
-    alarm: bool,
+    /// Set while [`RunMsg::Save`] will come.
+    alarm: Option<Alarm>,
     /// Responses to callers that wait for the end of the run anyway, and so for the next batch.
     patient: Replies,
     /// What the store was given and has not acknowledged, oldest first.
     saving: VecDeque<Batch>,
     audience: Arc<Audience>,
     tools: KnownTools,
-    steps: BTreeMap<ActorId, Running>,
+    /// The step actors that have attempts.
+    steps: BTreeMap<ActorId, StepWorker>,
     /// Dropping it ends the planning of the run's prompt.
     planning: Option<oneshot::Sender<()>>,
     /// A step actor without an attempt, for the next one.
@@ -216,16 +221,6 @@ fn await_release(release: oneshot::Receiver<()>, actor: Mailbox<RunMsg>) -> ones
     wanted
 }
 
-#[derive(Debug)]
-struct Running {
-    step: StepIndex,
-    attempt: Attempt,
-    worker: StepWorker,
-    /// Whether the actor was killed: it takes no other attempt.
-    killed: bool,
-    since: tokio::time::Instant,
-}
-
 impl RunState {
     /// Whether nothing is in progress.
     fn is_idle(&self) -> bool {
@@ -283,7 +278,7 @@ impl Actor for RunActor {
             queue: args.inputs,
             held: Vec::new(),
             spans: Vec::new(),
-            alarm: false,
+            alarm: None,
             planning: None,
             patient: Vec::new(),
             saving: VecDeque::new(),
@@ -325,7 +320,8 @@ impl Actor for RunActor {
             RunMsg::Input(queued) => state.queue.push_back(queued),
             RunMsg::Durable(seq, result, pending) => state.durable(seq, result, pending).await?,
             RunMsg::Save => state.alarmed(),
-            RunMsg::StepEnded(actor) => state.step_reported(actor),
+            RunMsg::StepEnded(actor) => state.step_reported(actor).await?,
+            RunMsg::StepWaits(actor) => Box::pin(state.step_waits(actor)).await?,
             RunMsg::StepInput(actor, queued) => state.step_input(actor, queued),
             RunMsg::Passivate => {
                 state.passivate();
@@ -366,7 +362,7 @@ impl Actor for RunActor {
             | SupervisionEvent::ProcessGroupChanged(_)
             | SupervisionEvent::PidLifecycleEvent(_) => return Ok(()),
         };
-        state.step_ended(cell.get_id(), report);
+        state.step_ended(cell.get_id(), report).await?;
         state.proceed().await
     }
 }

@@ -13,6 +13,7 @@ use serde_json::Value;
 use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::activity::{Activity, AuditKind, AuditNote};
+use crate::alarms::Alarms;
 use crate::clock::Clock;
 use crate::concurrency::local::LocalQueues;
 use crate::error::{LoadError, ReadError, StartError};
@@ -27,7 +28,7 @@ use crate::payloads::PayloadReader;
 use crate::places::Places;
 use crate::planner::cache::PromptCache;
 use crate::planner::{ModelPlanner, Planner};
-use crate::plans::PlanCache;
+use crate::plans::{ParsedPlan, PlanCache};
 use crate::quarantine::Quarantine;
 use crate::runs::{Hint, Runs};
 use crate::secrets::Secrets;
@@ -59,6 +60,10 @@ pub(crate) struct Services {
     pub(crate) progress: Arc<Hub<StepProgress>>,
     /// The text that attempts have produced so far.
     pub(crate) texts: Arc<Texts>,
+    /// For the lazy events of runs while somebody follows a run.
+    pub(crate) lazy_alarms: Arc<Alarms>,
+    /// The same while nobody does.
+    pub(crate) unseen_alarms: Arc<Alarms>,
     pub(crate) metrics: RuntimeMetrics,
     pub(crate) activity: Activity,
     /// The steps that sleep until their tools take calls again.
@@ -123,6 +128,8 @@ impl Services {
             plans: PlanCache::default(),
             hub: Arc::default(),
             progress: Arc::default(),
+            lazy_alarms: Alarms::new(limits::LAZY_DELAY),
+            unseen_alarms: Alarms::new(limits::UNSEEN_DELAY),
             metrics: RuntimeMetrics::new(),
             sleeping: SleepingCalls::default(),
             board: SharedBoard::default(),
@@ -231,6 +238,12 @@ impl Services {
     pub(crate) fn check_plan(&self, source: &Value) -> Result<Arc<Plan>, Vec<Finding>> {
         self.plans
             .check(source, &self.tools.current(), &self.limits)
+    }
+
+    /// The same of a plan that was parsed before.
+    pub(crate) fn check_parsed_plan(&self, parsed: &ParsedPlan) -> Result<Arc<Plan>, Vec<Finding>> {
+        self.plans
+            .check_parsed(parsed, &self.tools.current(), &self.limits)
     }
 
     /// Longest prompt, in characters.

@@ -1,25 +1,32 @@
 //! Attempts of steps, one at a time.
 //!
 //! ```text
-//!   run actor ── Work ──> step actor ── report ──> left for the run actor ── StepEnded ──> run actor
-//!       ^                                                  |                                   |
-//!       └──────── the next attempt, or the end ────────────┼───────────────────────────────────┘
-//!                 killed, or the tool panicked ────────────┘ also read when the actor ends
+//!   run actor ── attempts ──> step actor ── reports ──> tray ── StepEnded, StepWaits ──> run actor
+//!       ^                                                |                                   |
+//!       └──────── the next attempts, or the end ─────────┼───────────────────────────────────┘
+//!                 killed, or the tool panicked ──────────┘ also read when the actor ends
 //! ```
 //!
 //! A step actor carries out the attempts of its run one after the other, so that a chain of short steps
-//! costs one actor; those that start while another runs end with their attempt. It leaves each report where the run actor finds it in any case: its termination may
-//! arrive before a message that it has sent. When its tool panics, it fails alone; when the run is
-//! cancelled, it is killed, which gives its permit back.
+//! costs one actor; those that start while another runs end with their attempt. When its tool panics, it fails
+//! alone; when the run is cancelled, it is killed, which gives its permit back.
+//!
+//! Steps that start together get an actor each, unless they are [quick](Work::is_quick): spawning an actor takes
+//! longer than such a call, so they share one. If one of them waits or takes long after all, the actor leaves the
+//! rest to the run actor, which gives each its own.
 
+mod tray;
 mod work;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::sync::Arc;
 
 use crane_core::plan::Delivery;
 use crane_core::run::{Outcome, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Json, Round, RunId, StepIndex, ToolName};
+use futures_util::future::poll_immediate;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 
 use crate::mailbox::Mailbox;
@@ -29,6 +36,8 @@ use crate::run::RunMsg;
 use crate::services::{ActorGuard, Services};
 use crate::tool::Followers;
 use crate::waiting::WaitRecorder;
+use tray::Tray;
+pub(crate) use tray::{AttemptId, Attempts, Found};
 pub(crate) use work::{Report, Work};
 
 /// The actor that carries out attempts.
@@ -38,61 +47,77 @@ struct StepActor;
 /// A message to a step actor.
 #[derive(Debug)]
 enum StepMsg {
-    /// Carry out this attempt.
-    Attempt(Box<Work>),
+    /// Carry out the attempts on the tray.
+    Work,
 }
 
 impl ractor::Message for StepMsg {}
-
-/// Where a step actor leaves its report.
-type Outbox = Arc<Mutex<Option<Report>>>;
 
 /// A step actor as its run actor sees it.
 #[derive(Debug)]
 pub(crate) struct StepWorker {
     actor: ActorRef<StepMsg>,
-    outbox: Outbox,
+    tray: Arc<Tray>,
+    is_killed: bool,
 }
 
 impl StepWorker {
-    /// Spawns an actor that begins with this attempt, and ends with it unless it `is_kept`.
+    /// Spawns an actor that begins with these attempts, and ends with them unless it `is_kept`.
     pub(crate) async fn spawn(
         services: &Arc<Services>,
         run: &Mailbox<RunMsg>,
-        work: Box<Work>,
+        attempts: VecDeque<Box<Work>>,
         is_kept: bool,
     ) -> Result<Self, ActorProcessingErr> {
-        let outbox = Outbox::default();
-        let state = Box::new(StepState {
-            services: ActorGuard::new(services.clone(), ActorKind::Step),
-            first: Some(work),
-            outbox: outbox.clone(),
-            run: Some(run.clone()),
-            is_kept,
-        });
-        let supervisor = run.actor().get_cell();
+        let state = StepState::new(services.clone(), Some(run.clone()), attempts, is_kept);
+        let (tray, supervisor) = (state.tray.clone(), run.actor().get_cell());
         let (actor, _) = StepActor::spawn_linked(None, StepActor, state, supervisor).await?;
-        Ok(Self { actor, outbox })
+        Ok(Self {
+            actor,
+            tray,
+            is_killed: false,
+        })
     }
 
     pub(crate) fn id(&self) -> ActorId {
         self.actor.get_id()
     }
 
-    /// Gives the actor, which has none, another attempt.
-    pub(crate) fn take_up(&self, work: Box<Work>) {
+    /// Gives the actor, which has none, further attempts.
+    pub(crate) fn take_up(&self, attempts: VecDeque<Box<Work>>) {
+        self.tray.fill(attempts);
         // If it has just died, its termination reports that.
-        let _ = self.actor.cast(StepMsg::Attempt(work));
+        let _ = self.actor.cast(StepMsg::Work);
     }
 
-    /// The report of its last attempt, if that came to an end.
-    pub(crate) fn take_report(&self) -> Option<Report> {
-        let mut outbox = self.outbox.lock().unwrap_or_else(PoisonError::into_inner);
-        outbox.take()
+    /// Takes its reports, and the attempts that it has not begun.
+    pub(crate) fn collect(&self) -> Attempts {
+        self.tray.collect()
     }
 
-    pub(crate) fn kill(&self) {
+    /// The step whose attempt it has begun and not ended.
+    pub(crate) fn current_step(&self) -> Option<StepIndex> {
+        self.tray.current_step()
+    }
+
+    /// Ends an attempt if this actor has it. The actor is killed if the attempt is in progress.
+    pub(crate) fn abort(&mut self, id: AttemptId) -> Option<Found> {
+        let found = self.tray.withdraw(id)?;
+        if found == Found::Current {
+            self.kill();
+        }
+        Some(found)
+    }
+
+    pub(crate) fn kill(&mut self) {
+        self.is_killed = true;
+        self.tray.close();
         self.actor.kill();
+    }
+
+    /// Whether it was killed, and so takes no other attempt.
+    pub(crate) fn is_killed(&self) -> bool {
+        self.is_killed
     }
 
     pub(crate) fn stop(&self) {
@@ -104,31 +129,67 @@ impl StepWorker {
 #[derive(Debug)]
 struct StepState {
     services: ActorGuard,
-    first: Option<Box<Work>>,
-    outbox: Outbox,
+    tray: Arc<Tray>,
     /// The actor of its run; `None` for a self-test.
     run: Option<Mailbox<RunMsg>>,
-    /// Whether its run has more attempts for it; otherwise it ends with its first.
+    /// Whether its run has more attempts for it; otherwise it ends with its first ones.
     is_kept: bool,
 }
 
 impl StepState {
-    /// Carries out an attempt and leaves the report.
-    async fn work(&self, work: Box<Work>, myself: &ActorRef<StepMsg>) {
+    fn new(
+        services: Arc<Services>,
+        run: Option<Mailbox<RunMsg>>,
+        attempts: VecDeque<Box<Work>>,
+        is_kept: bool,
+    ) -> Box<Self> {
+        let tray = Arc::new(Tray::default());
+        tray.fill(attempts);
+        Box::new(Self {
+            services: ActorGuard::new(services, ActorKind::Step),
+            tray,
+            run,
+            is_kept,
+        })
+    }
+
+    /// Carries out the attempts on the tray and leaves their reports there.
+    async fn work(&self, myself: &ActorRef<StepMsg>) {
+        let mut report = None;
+        while let Some(work) = self.tray.advance(report.take()) {
+            // Boxed, since ractor copies the future of a handler several times for each message.
+            report = Some(Box::pin(self.attempt(&work, myself.get_id())).await);
+        }
+        match self.run.as_ref().filter(|_| self.is_kept) {
+            Some(run) => run.send(RunMsg::StepEnded(myself.get_id())),
+            None => myself.stop(None),
+        }
+    }
+
+    /// Makes an attempt, and lets it hold up no other.
+    async fn attempt(&self, work: &Work, actor: ActorId) -> Report {
         let recorder = self.run.as_ref().map(|run| WaitRecorder {
             run,
-            actor: myself.get_id(),
+            actor,
             step: work.start.step,
             attempt: work.start.attempt,
             timeout: work.timeout(&self.services),
             needs_durable_permit: work.needs_durable_permit,
         });
-        let report = work.attempt(&self.services, recorder).await;
-        *self.outbox.lock().unwrap_or_else(PoisonError::into_inner) = Some(report);
-        match self.run.as_ref().filter(|_| self.is_kept) {
-            Some(run) => run.send(RunMsg::StepEnded(myself.get_id())),
-            None => myself.stop(None),
+        let mut attempt = pin!(work.attempt(&self.services, recorder));
+        let at_once = poll_immediate(attempt.as_mut()).await;
+        let is_quick = at_once.as_ref().is_some_and(Report::is_quick);
+        if let Some(tool) = &work.tool {
+            tool.note_pace(is_quick);
         }
+        let has_others = !is_quick && self.tray.close();
+        if let Some(report) = at_once {
+            return report;
+        }
+        if let Some(run) = self.run.as_ref().filter(|_| has_others) {
+            run.send(RunMsg::StepWaits(actor));
+        }
+        attempt.await
     }
 }
 
@@ -151,20 +212,17 @@ impl Actor for StepActor {
         myself: ActorRef<StepMsg>,
         state: &mut Box<StepState>,
     ) -> Result<(), ActorProcessingErr> {
-        if let Some(work) = state.first.take() {
-            state.work(work, &myself).await;
-        }
+        state.work(&myself).await;
         Ok(())
     }
 
     async fn handle(
         &self,
         myself: ActorRef<StepMsg>,
-        message: StepMsg,
+        StepMsg::Work: StepMsg,
         state: &mut Box<StepState>,
     ) -> Result<(), ActorProcessingErr> {
-        let StepMsg::Attempt(work) = message;
-        state.work(work, &myself).await;
+        state.work(&myself).await;
         Ok(())
     }
 }
@@ -212,13 +270,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
         followers: Followers::default(),
         scheduled: tokio::time::Instant::now(),
     });
-    let state = Box::new(StepState {
-        services: ActorGuard::new(services, ActorKind::Step),
-        first: Some(work),
-        outbox: Outbox::default(),
-        run: None,
-        is_kept: false,
-    });
+    let state = StepState::new(services, None, [work].into(), false);
     let Ok((actor, ended)) = StepActor::spawn(None, StepActor, state).await else {
         return false;
     };

@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 
 use crate::error::Occupied;
 use crate::metrics::Rejection;
+pub use crate::plans::ParsedPlan;
 use crate::plans::summary;
 pub(crate) use checker::{Checker, check, finding};
 pub use claims::Trigger;

@@ -25,6 +25,7 @@ mod models;
 mod operating;
 mod owning;
 mod plans;
+mod quick_steps;
 mod shared;
 mod supervision;
 mod text;

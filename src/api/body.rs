@@ -34,9 +34,19 @@ pub(super) async fn read(
     grammars: &[Grammar],
     limit: usize,
 ) -> Result<(Grammar, Value), ApiError> {
-    let grammar = grammar(headers, grammars)?;
-    let bytes = collect(headers, body, limit).await?;
+    let (grammar, bytes) = read_unparsed(headers, body, grammars, limit).await?;
     Ok((grammar, parse(grammar, &bytes, limit)?))
+}
+
+/// The same without parsing it.
+pub(super) async fn read_unparsed(
+    headers: &HeaderMap,
+    body: Body,
+    grammars: &[Grammar],
+    limit: usize,
+) -> Result<(Grammar, Bytes), ApiError> {
+    let grammar = grammar(headers, grammars)?;
+    Ok((grammar, collect(headers, body, limit).await?))
 }
 
 /// Reads a body in JSON of at most `limit` bytes; `None` if it is empty.

@@ -3,6 +3,7 @@
 mod bulk;
 mod check;
 pub(super) mod commands;
+mod document;
 mod feed;
 mod fork;
 mod list;

@@ -141,7 +141,9 @@ impl ToolMetrics {
     pub(crate) fn used(&self, usage: &Usage) {
         let amounts = [usage.request_bytes, usage.response_bytes];
         for (count, amount) in self.usage.iter().zip(amounts) {
-            count.add(amount);
+            if amount > 0 {
+                count.add(amount);
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use crane_core::{Record, Seq, limits};
+use crane_core::{Record, Seq};
 use crane_store::{Append, Error};
 use ractor::ActorProcessingErr;
 
@@ -12,7 +12,7 @@ use super::{Batch, Replies, RunMsg, RunState, Waiting};
 use crate::mailbox::Mail;
 
 impl RunState {
-    /// Keeps events for the next batch, for [`limits::UNSEEN_DELAY`] at most.
+    /// Keeps events for the next batch, for [`crane_core::limits::UNSEEN_DELAY`] at most.
     pub(super) fn hold(&mut self, mut records: Vec<Record>) {
         match self.held.is_empty() {
             true => self.held = records,
@@ -22,20 +22,19 @@ impl RunState {
 
     /// Makes sure that held events are appended in time, also when nothing more happens.
     pub(super) fn set_alarm(&mut self) {
-        if !self.alarm && !self.held.is_empty() {
-            self.alarm = true;
-            let save = || Mail::uncounted(RunMsg::Save);
-            let delay = match self.services.hub.is_watched() {
-                true => limits::LAZY_DELAY,
-                false => limits::UNSEEN_DELAY,
+        if self.alarm.is_none() && !self.held.is_empty() {
+            let alarms = match self.services.hub.is_watched() {
+                true => &self.services.lazy_alarms,
+                false => &self.services.unseen_alarms,
             };
-            self.me.actor().send_after(delay, save);
+            let me = self.me.actor().clone();
+            self.alarm = Some(alarms.set(move || drop(me.cast(Mail::uncounted(RunMsg::Save)))));
         }
     }
 
     /// Events have been held for long enough.
     pub(super) fn alarmed(&mut self) {
-        self.alarm = false;
+        self.alarm = None;
         if !self.term.is_over() {
             self.flush();
         }

@@ -1,7 +1,5 @@
 //! The turn: queued inputs become one batch of events.
 
-mod reports;
-
 use std::collections::VecDeque;
 
 use crane_core::run::{Effect, Input, Rejected, Rest};

@@ -1,15 +1,17 @@
 //! Carrying out what a turn decided, once its events allow it.
 
+use std::collections::VecDeque;
+
 use crane_core::event::Event;
 use crane_core::plan::Step;
 use crane_core::run::{Effect, Input, Outcome, PlannerCall, Rejected, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
-use crane_core::{Address, Attempt, Record, StepIndex};
+use crane_core::{Address, Record, StepIndex};
 use futures_util::future::BoxFuture;
-use ractor::{ActorId, ActorProcessingErr};
+use ractor::ActorProcessingErr;
 use tokio::sync::oneshot;
 
-use super::{RunMsg, RunState, Running};
+use super::{RunMsg, RunState};
 use crate::background::background;
 use crate::error::ChangeError;
 use crate::large_input::LargeInput;
@@ -19,26 +21,27 @@ use crate::metrics::count::Count;
 use crate::planning;
 use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
-use crate::step::{StepWorker, Work};
+use crate::step::{Report, Work};
 use crate::tool::Followers;
 use crate::workers::sweeper::Sweeper;
-
-impl Running {
-    fn kill(&mut self) {
-        self.killed = true;
-        self.worker.kill();
-    }
-}
 
 impl RunState {
     pub(super) async fn carry_out(
         &mut self,
         effects: Vec<Effect>,
     ) -> Result<(), ActorProcessingErr> {
+        let mut quick = VecDeque::new();
         for effect in effects {
+            if !matches!(effect, Effect::StartStep(_)) {
+                self.assign(std::mem::take(&mut quick)).await?;
+            }
             match effect {
-                Effect::StartStep(start) => self.start_step(start).await?,
-                Effect::AbortStep { step, attempt } => self.abort_step(step, attempt),
+                Effect::StartStep(start) => match self.work_for(start).await {
+                    Some(work) if work.is_quick() => quick.push_back(work),
+                    Some(work) => self.assign([work].into()).await?,
+                    None => {}
+                },
+                Effect::AbortStep { step, attempt } => self.abort_step((step, attempt)),
                 Effect::SetTimer { at } => {
                     let epoch = self.term.epoch();
                     self.shard.send(ShardMsg::SetTimer(self.run.id, epoch, at));
@@ -50,7 +53,7 @@ impl RunState {
                 Effect::Close => self.close(),
             }
         }
-        Ok(())
+        self.assign(quick).await
     }
 
     pub(super) fn refresh_tools(&mut self) {
@@ -59,7 +62,8 @@ impl RunState {
         }
     }
 
-    async fn start_step(&mut self, mut start: Box<StartStep>) -> Result<(), ActorProcessingErr> {
+    /// The work of a step actor for an attempt; `None` if it needs no actor.
+    async fn work_for(&mut self, mut start: Box<StartStep>) -> Option<Box<Work>> {
         self.refresh_tools();
         let tool = self.tools.set.entry(start.tool.as_str()).cloned();
         let declared = match self.services.board.tool(&start.tool) {
@@ -70,7 +74,7 @@ impl RunState {
             self.has_tasks = true;
             Sweeper::new(&self.services, &self.shards)
                 .offer(&self.run, &self.term, start, declared);
-            return Ok(());
+            return None;
         }
         let (step, attempt) = (start.step, start.attempt);
         let is_once = tool.as_ref().is_some_and(|tool| tool.spec().at_most_once);
@@ -80,20 +84,14 @@ impl RunState {
                 ErrorKind::Unavailable,
                 "the tool has just changed",
             ));
-            self.queue.push_back(Queued::silent(Input::StepReported {
-                step,
-                attempt,
-                outcome,
-                duration_us: 0,
-            }));
-            return Ok(());
+            self.reported((step, attempt), Report::not_called(outcome));
+            return None;
         }
-        let since = tokio::time::Instant::now();
         let large = match tool.is_some() && start.model.is_none() {
             true => LargeInput::take(&self.services, &self.run, &mut start),
             false => None,
         };
-        let work = Box::new(Work {
+        Some(Box::new(Work {
             large,
             term: Some(self.term.clone()),
             tool,
@@ -103,65 +101,8 @@ impl RunState {
             started_at: self.run.step(step).and_then(|state| state.started_at),
             accepted: self.run.accepted.clone(),
             followers: Followers::behind(&self.audience, self.run.seq),
-            scheduled: since,
-        });
-        let worker = match self.spare.take() {
-            Some(worker) => {
-                worker.take_up(work);
-                worker
-            }
-            // Of steps that run side by side, one leaves its actor for what follows.
-            None => {
-                let is_kept = self.steps.is_empty();
-                // Boxed, since ractor copies the future of a handler several times for each message.
-                Box::pin(StepWorker::spawn(&self.services, &self.me, work, is_kept)).await?
-            }
-        };
-        let running = Running {
-            step,
-            attempt,
-            worker,
-            killed: false,
-            since,
-        };
-        self.steps.insert(running.worker.id(), running);
-        if self.term.is_cut_off() {
-            self.interrupt();
-        }
-        Ok(())
-    }
-
-    /// Takes an input of a step actor. The termination of the actor may overtake it, and by then a refused attempt may
-    /// have started again with the same number: the input must not count for that one.
-    pub(super) fn step_input(&mut self, actor: ActorId, queued: Queued) {
-        if self.steps.contains_key(&actor) {
-            self.queue.push_back(queued);
-        }
-    }
-
-    /// Kills the actors of all attempts; their terminations report the interruption.
-    pub(super) fn interrupt(&mut self) {
-        for running in self.steps.values_mut() {
-            running.kill();
-        }
-    }
-
-    /// Kills the actor of an attempt; its termination reports the abort. One that continues elsewhere has
-    /// no actor.
-    fn abort_step(&mut self, step: StepIndex, attempt: Attempt) {
-        let running = self
-            .steps
-            .values_mut()
-            .find(|running| running.step == step && running.attempt == attempt);
-        match running {
-            Some(running) => running.kill(),
-            None => self.queue.push_back(Queued::silent(Input::StepReported {
-                step,
-                attempt,
-                outcome: Outcome::Aborted,
-                duration_us: 0,
-            })),
-        }
+            scheduled: tokio::time::Instant::now(),
+        }))
     }
 
     /// Plans for as long as this actor lives. A run without a slot asks again when it has one.

@@ -111,8 +111,11 @@ impl Runtime {
     /// When the store fails.
     pub async fn complete(&self, request: &mut Request) -> Result<(), ReadError> {
         let plan = match request.derived.as_deref() {
-            Some(crate::submit::Derived::Fork { plan, .. }) => plan,
-            _ => &request.plan,
+            Some(crate::submit::Derived::Fork { plan, .. }) => plan.as_ref(),
+            _ => match &request.parsed_plan {
+                Some(parsed) => parsed.uses_stored_plans().then(|| parsed.value()),
+                None => request.plan.as_ref(),
+            },
         };
         if let Some(plan) = plan {
             let used = self.used_plans(plan).await?;

@@ -15,7 +15,7 @@ use crate::metrics::Rejection;
 use crate::planner::NoPlan;
 use crate::planning;
 use crate::shards::ShardMsg;
-use crate::submit::{self, Request, Submit, SubmitError, Submitted};
+use crate::submit::{self, ParsedPlan, Request, Submit, SubmitError, Submitted};
 
 impl Runtime {
     /// Checks and accepts a run; it is durable when this returns. With `watch`, the answer can be
@@ -30,6 +30,16 @@ impl Runtime {
     ) -> Result<Submitted, SubmitError> {
         let submitted = self.take_in(request.borrow(), watch).await;
         submitted.map_err(|error| self.refuse(error))
+    }
+
+    /// The plan that [`Runtime::keep_parsed_plan`] has kept for exactly this text, unless that is long ago.
+    pub fn parsed_plan(&self, written: &str) -> Option<ParsedPlan> {
+        self.services.plans.parsed(written)
+    }
+
+    /// Keeps `plan`, which is the JSON text `written` as a value, for further requests with that text.
+    pub fn keep_parsed_plan(&self, written: &str, plan: serde_json::Value) -> ParsedPlan {
+        self.services.plans.keep_parsed(written, plan)
     }
 
     /// Counts that a submission is refused.
@@ -185,7 +195,7 @@ impl Runtime {
     /// A new id. Its shard may be another node's, where shards have owners.
     pub fn random_id(&self) -> RunId {
         let mut random = [0; 10];
-        if let Err(error) = getrandom::fill(&mut random) {
+        if let Err(error) = crate::random::fill(&mut random) {
             // Without the system's random numbers, the clock's microseconds and a counter differ.
             tracing::warn!(%error, "no random numbers from the system");
             random[..8].copy_from_slice(&self.services.clock.now().0.to_be_bytes());

@@ -9,6 +9,7 @@ use crane_core::run::{Outcome, StartStep};
 use crane_core::trace::{SpanKey, TraceContext};
 use crane_core::{Json, RunId, Timestamp, limits};
 
+use super::AttemptId;
 use crate::large_input::{self, LargeInput};
 use crate::models::{self, Calling};
 use crate::services::Services;
@@ -18,6 +19,11 @@ use crate::tools::call::{self, Call};
 use crate::tools::entry::{ToolEntry, WaitLimit};
 use crate::tools::outage;
 use crate::waiting::WaitRecorder;
+
+/// The longest call that is quick, in microseconds.
+const QUICK_MICROS: u64 = 100;
+/// The largest input of a quick call: parsing and checking it takes time as well.
+const QUICK_INPUT_BYTES: usize = 8 << 10;
 
 /// An attempt that is to be made.
 #[derive(Debug)]
@@ -51,16 +57,33 @@ pub(crate) struct Report {
 
 impl Report {
     /// The attempt ended before it reached its tool.
-    fn not_called(outcome: Outcome) -> Self {
+    pub(crate) fn not_called(outcome: Outcome) -> Self {
         Self {
             outcome,
             duration_us: 0,
             taken_until: None,
         }
     }
+
+    /// Whether its tool has taken hardly any time.
+    pub(super) fn is_quick(&self) -> bool {
+        self.duration_us <= QUICK_MICROS
+    }
 }
 
 impl Work {
+    pub(crate) fn id(&self) -> AttemptId {
+        (self.start.step, self.start.attempt)
+    }
+
+    /// Whether it is expected to end at once: it has a small input, and calls a pure tool whose last call did.
+    pub(crate) fn is_quick(&self) -> bool {
+        let is_quick = |tool: &Arc<ToolEntry>| tool.spec().pure && tool.is_quick();
+        self.tool.as_ref().is_some_and(is_quick)
+            && self.start.model.is_none()
+            && self.start.input.size() <= QUICK_INPUT_BYTES
+    }
+
     fn origin(&self) -> Origin {
         Origin {
             run: self.run,

@@ -79,10 +79,18 @@ impl<'a> Checker<'a> {
 
     /// What the run is to do, which is given in one of three ways.
     fn goal(&mut self, request: &Request) -> (Option<Arc<str>>, Option<Arc<Plan>>) {
-        match (&request.prompt, &request.plan, &request.stored_plan) {
+        match (
+            &request.prompt,
+            request.written_plan(),
+            &request.stored_plan,
+        ) {
             (Some(prompt), None, None) => return (Some(self.prompt(prompt)), None),
             (None, Some(source), None) => {
-                return (None, self.plan(source, request.used_plans.as_ref()));
+                let plan = match (&request.parsed_plan, &request.used_plans) {
+                    (Some(parsed), None) => self.accept(self.services.check_parsed_plan(parsed)),
+                    (_, used) => self.plan(source, used.as_ref()),
+                };
+                return (None, plan);
             }
             (None, None, Some(stored)) => match &stored.plan {
                 Ok(source) => return (None, self.plan(source, None)),
@@ -127,6 +135,12 @@ impl<'a> Checker<'a> {
             Some(Ok(plans)) => services.check_plan(&with_plans(source.clone(), plans.clone())),
             Some(Err(problem)) => Err(vec![finding("plan", problem)]),
         };
+        self.accept(compiled)
+    }
+
+    /// Notes what is wrong with a plan, also with the secrets that it names.
+    fn accept(&mut self, compiled: Result<Arc<Plan>, Vec<Finding>>) -> Option<Arc<Plan>> {
+        let services = self.services;
         let (plan, wrong) = match compiled {
             Ok(plan) => {
                 let secrets = plan.check_secrets(|name, tool| services.secrets.check(name, tool));

@@ -9,7 +9,7 @@ use crane_core::{Json, RunId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::Trigger;
+use super::{ParsedPlan, Trigger};
 
 /// A run message: a goal in words or a plan.
 #[derive(Clone, Debug, Default)]
@@ -18,6 +18,8 @@ pub struct Request {
     pub prompt: Option<String>,
     /// The plan as written.
     pub plan: Option<Value>,
+    /// The same in place of `plan`, as [`crate::Runtime::parsed_plan`] finds it.
+    pub parsed_plan: Option<ParsedPlan>,
     /// The stored plans that `plan` uses, as [`crate::Runtime::complete`] finds them. The client has not sent
     /// them: a repeated request is the same also when they were replaced.
     pub used_plans: Option<UsedPlans>,
@@ -100,12 +102,18 @@ pub struct NamedPlan {
 }
 
 impl Request {
+    /// The plan as written, whichever field has it.
+    pub fn written_plan(&self) -> Option<&Value> {
+        let parsed = self.parsed_plan.as_ref().map(ParsedPlan::value);
+        parsed.or(self.plan.as_ref())
+    }
+
     /// Identifies the content of a request; the order of its members does not matter. Of a stored plan its
     /// name counts: the same request is the same also when the plan was replaced.
     pub(crate) fn fingerprint(&self) -> u128 {
         let mut canonical = json!({
             "prompt": self.prompt,
-            "plan": self.plan,
+            "plan": self.written_plan(),
             "input": self.input,
             "labels": self.labels,
         });

@@ -8,6 +8,7 @@ use crane_core::breaker::CallOutcome;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::TraceContext;
 use crane_core::{Json, limits};
+use futures_util::future::poll_immediate;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -217,8 +218,17 @@ async fn once(
     let (result, text) = match entry.tool().downloader() {
         Some(tool) => Box::pin(download(services, tool, (input, context), timeout, call)).await,
         None => {
-            let future = entry.tool().call(input, context);
-            (tokio::time::timeout(timeout, future).await.ok(), None)
+            let mut future = entry.tool().call(input, context);
+            let begun = Instant::now();
+            // A call that ends at once costs no timer.
+            let result = match poll_immediate(&mut future).await {
+                Some(result) => Some(result),
+                None => {
+                    let left = timeout.saturating_sub(begun.elapsed());
+                    tokio::time::timeout(left, future).await.ok()
+                }
+            };
+            (result, None)
         }
     };
     let result = match result {

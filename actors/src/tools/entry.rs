@@ -49,6 +49,8 @@ pub(crate) struct ToolEntry {
     actor: RwLock<Option<Mailbox<ToolMsg>>>,
     /// Set once the node does not have this tool any more.
     retired: AtomicBool,
+    /// Whether the last attempt of a step has neither waited nor taken long.
+    is_quick: AtomicBool,
 }
 
 /// A message to a tool actor.
@@ -95,6 +97,7 @@ impl ToolEntry {
             group: None,
             actor: RwLock::new(None),
             retired: AtomicBool::new(false),
+            is_quick: AtomicBool::new(false),
             spec,
             schema,
             tool,
@@ -111,6 +114,19 @@ impl ToolEntry {
 
     pub(crate) fn tool(&self) -> &dyn Tool {
         self.tool.as_ref()
+    }
+
+    /// Whether the last attempt of a step has neither waited nor taken long.
+    pub(crate) fn is_quick(&self) -> bool {
+        self.is_quick.load(Ordering::Relaxed)
+    }
+
+    /// Notes whether an attempt was like that.
+    pub(crate) fn note_pace(&self, is_quick: bool) {
+        // A write takes the cache line from all other cores.
+        if self.is_quick() != is_quick {
+            self.is_quick.store(is_quick, Ordering::Relaxed);
+        }
     }
 
     /// The entry with the gates for calls of this tool.

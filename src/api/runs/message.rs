@@ -1,6 +1,7 @@
 //! From a document to a run message: which fields there are and of what type, and which plan is stored
 //! under a name. The runtime checks everything else, and all errors are reported together.
 
+use bytes::Bytes;
 use crane_actors::Runtime;
 use crane_actors::submit::{NamedPlan, Request};
 use crane_core::event::Labels;
@@ -9,6 +10,7 @@ use crane_core::plan::Finding;
 use crane_router::RouteError;
 use serde_json::{Map, Value};
 
+use super::document;
 use crate::api::error::{ApiError, shorten};
 
 /// The fields of a run message.
@@ -25,8 +27,14 @@ pub(super) async fn of_plan(plan: Value, runtime: &Runtime) -> Result<Request, A
     Ok(request)
 }
 
-/// What a document in JSON asks for.
-pub(super) async fn read(document: Value, runtime: &Runtime) -> Result<Request, ApiError> {
+/// What a body in JSON of at most `limit` bytes asks for.
+pub(super) async fn read(
+    body: Bytes,
+    limit: usize,
+    runtime: &Runtime,
+) -> Result<Request, ApiError> {
+    let (document, parsed_plan) = document::parse(&body, limit, runtime)?;
+    drop(body);
     let Value::Object(mut fields) = document else {
         let kind = kind(&document);
         let message =
@@ -37,6 +45,7 @@ pub(super) async fn read(document: Value, runtime: &Runtime) -> Result<Request, 
     let mut request = Request {
         prompt: take_prompt(&mut fields, &mut findings),
         plan: take(&mut fields, "plan"),
+        parsed_plan,
         stored_plan: take_stored_plan(&mut fields, runtime).await?,
         input: take(&mut fields, "input"),
         labels: take_labels(&mut fields, &mut findings),

@@ -77,10 +77,13 @@ pub(super) async fn post_run(
     let key = key::read(&parts.headers, key::IDEMPOTENCY)?;
     let limit = api.limits.request_bytes;
     let grammars = [Grammar::Json, Grammar::Yaml];
-    let (grammar, document) = body::read(&parts.headers, body, &grammars, limit).await?;
+    let (grammar, bytes) = body::read_unparsed(&parts.headers, body, &grammars, limit).await?;
     let mut request = match grammar {
-        Grammar::Json => message::read(document, api.node.runtime()).await?,
-        Grammar::Yaml => message::of_plan(document, api.node.runtime()).await?,
+        Grammar::Json => message::read(bytes, limit, api.node.runtime()).await?,
+        Grammar::Yaml => {
+            let plan = body::parse(grammar, &{ bytes }, limit)?;
+            Box::pin(message::of_plan(plan, api.node.runtime())).await?
+        }
     };
     request.key = key;
     request.by = caller.name;

@@ -377,3 +377,39 @@ async fn what_is_not_one_strict_document_is_a_bad_request() {
         answer.refused(400, "bad_request");
     }
 }
+
+#[tokio::test]
+async fn a_body_with_a_plan_that_the_node_has_seen_is_read_as_strictly() {
+    let bench = Bench::new().await;
+    let plan = r#"{ "steps": [{ "id": "s", "tool": "echo", "input": { "n": "${input.n}" } }] }"#;
+    let post = async |before: &str, after: &str| {
+        let request = Request::post(format!("{BASE}/runs?wait=30s"))
+            .header("content-type", "application/json")
+            .body(Body::from(format!("{{{before}\"plan\": {plan}{after}}}")));
+        bench.call(request.unwrap()).await
+    };
+    let twice = r#", "input": { "n": 1, "n": 2 }"#;
+    let unseen = post("", twice).await.refused(400, "bad_request");
+    let first = post(r#""input": { "n": 1 }, "#, "").await;
+    assert_eq!(first.json()["result"], json!({ "n": 1 }));
+    assert!(bench.api.node.runtime().parsed_plan(plan).is_some());
+    let second = post("", r#", "input": { "n": 2 }"#).await;
+    assert_eq!(second.json()["result"], json!({ "n": 2 }));
+    assert_eq!(post("", twice).await.refused(400, "bad_request"), unseen);
+    post("", r#", "plan": null"#)
+        .await
+        .refused(400, "bad_request");
+    let both = post(r#""prompt": "hello", "input": { "n": 1 }, "#, "").await;
+    assert_eq!(both.invalid(), ["prompt"]);
+}
+
+#[tokio::test]
+async fn a_plan_that_the_node_has_seen_gets_the_stored_plans_of_the_moment() {
+    let bench = Bench::new().await;
+    let outer = json!({ "plan": { "steps": [{ "id": "s", "plan": "inner" }] } });
+    for n in [1, 2] {
+        let inner = json!({ "steps": [{ "id": "a", "tool": "echo", "input": { "n": n } }] });
+        bench.put_plan("inner", &inner).await;
+        assert_eq!(bench.ended(&outer).await["result"], json!({ "n": n }));
+    }
+}

@@ -161,7 +161,7 @@ fn submit(new: &NewRun) -> Vec<u8> {
     let submission = &new.submission;
     json(&SubmitBody {
         prompt: submission.prompt.as_deref().map(Cow::Borrowed),
-        plan: submission.plan.as_ref().map(Cow::Borrowed),
+        plan: submission.written_plan().map(Cow::Borrowed),
         input: submission.input.as_ref().map(Cow::Borrowed),
         derived: submission.derived.clone(),
         fork_guard: submission.fork_guard.clone(),
@@ -276,6 +276,7 @@ impl Request {
             submission: submit::Request {
                 prompt: body.prompt.map(Cow::into_owned),
                 plan: body.plan.map(Cow::into_owned),
+                parsed_plan: None,
                 stored_plan: body.stored_plan.map(Cow::into_owned),
                 used_plans: body.used_plans.map(Cow::into_owned),
                 input: body.input.map(Cow::into_owned),
