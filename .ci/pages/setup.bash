@@ -41,8 +41,9 @@ find_waiting_run() {
     ID=$(crane waits --server "$url" --output json | jq -er '.. | .run_id? // empty')
 }
 
+# The book has pages from all over the repository, so it is served from there.
 book() {
-    "$@" &
+    env --chdir "$root" "$@" --dest-dir "$PWD/book" &
     await curl http://localhost:3000/plans.html
 }
 
@@ -157,7 +158,6 @@ case $1 in
         psql --command 'CREATE ROLE crane LOGIN' --command 'CREATE DATABASE crane OWNER crane'
         ;;
     docs/contributing.md)
-        cp -rs "$root/docs" .
         cp -r "$root/console" .
         ln -s "${node_modules:?}" .
         ;;
