@@ -162,7 +162,13 @@ fn same_budget(run: &Run) -> String {
 
 /// How to continue after calls whose outcome is unknown, if a retry would repeat any.
 pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String> {
-    let steps = Vec::from_iter(run.unknown_outcomes().map(|step| step.to_string()));
+    // `Run::unknown_outcomes` needs the leases of workers, which the events of the API leave out.
+    let is_unknown = |step| run.is_outcome_unknown(step);
+    let steps: Vec<String> = run
+        .unanswered()
+        .filter(|step| run.find(step.as_str()).is_some_and(is_unknown))
+        .map(|step| step.to_string())
+        .collect();
     let (id, step) = (run.id, quoted_word(steps.first()?));
     let inputs: String = steps
         .iter()

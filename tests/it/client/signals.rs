@@ -112,7 +112,9 @@ fn a_step_must_be_named_when_several_wait() {
         assert!(several.stderr.contains(names), "{several:?}");
         let run = home.json("runs approve last order.1.pay -o json");
         assert_eq!(run["run_id"], json!(id));
-        assert_eq!(run["execution_log"][0]["parts"]["completed"], 1);
+        // A data directory only saves the approval.
+        let completed = &run["execution_log"][0]["parts"]["completed"];
+        assert_eq!(*completed, u64::from(home.is_served()));
         let rejected = home.crane("runs reject last");
         assert!(
             rejected.stdout.contains("rejected step order.0.pay"),
