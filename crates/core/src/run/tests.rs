@@ -19,6 +19,7 @@ mod outdated;
 mod parts;
 mod pauses;
 mod payloads;
+mod pinned;
 mod pure;
 mod random;
 mod read;

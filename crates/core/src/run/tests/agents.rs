@@ -102,12 +102,12 @@ impl ToolCatalog for Shop {
     }
 }
 
-const FIND: (&str, &str) = ("orders__find", r#"{"id":1}"#);
-const REFUND: (&str, &str) = ("orders__refund", r#"{"id":1}"#);
-const MAIL: (&str, &str) = ("mail__send", r#"{"id":1}"#);
+pub(super) const FIND: (&str, &str) = ("orders__find", r#"{"id":1}"#);
+pub(super) const REFUND: (&str, &str) = ("orders__refund", r#"{"id":1}"#);
+pub(super) const MAIL: (&str, &str) = ("mail__send", r#"{"id":1}"#);
 
 /// A plan with the agent `a`, which has these fields in its input as well.
-fn agent(more: Value) -> Value {
+pub(super) fn agent(more: Value) -> Value {
     let mut input = json!({"prompt": "help", "tools": ["orders.*", "mail.send", "http"]});
     input
         .as_object_mut()
@@ -219,7 +219,7 @@ impl Bench {
     }
 
     #[track_caller]
-    fn reply(&mut self, address: &str, text: &str, calls: &[(&str, &str)]) -> Turn {
+    pub(super) fn reply(&mut self, address: &str, text: &str, calls: &[(&str, &str)]) -> Turn {
         self.end_call(address, Outcome::Answered(completion(text, calls).into()))
     }
 
