@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crane_core::delta::StepDelta;
 use crane_core::run::graph::Graph;
 use crane_core::run::view::{Rounds, ValueBudget};
-use crane_core::{Event, Json, Plan, Record, RunId, Seq, limits};
+use crane_core::{Json, Plan, Record, RunId, Seq, limits};
 use crane_store::{RunImage, codec};
 use tokio::sync::broadcast::error::RecvError;
 
@@ -335,16 +335,8 @@ impl Tail {
             self.plan = self.services.load_plan(source);
             self.graph = Arc::new(self.plan.as_deref().map(Graph::of).unwrap_or_default());
         }
-        if let (Event::StepUndoing, Some((step, _)), Some(plan)) =
-            (&record.event, record.step, &self.plan)
-        {
-            Arc::make_mut(&mut self.graph).add_undo(plan, step);
-        }
-        if let (Event::StepsAdded { numbers, calls }, Some((step, _))) =
-            (&record.event, record.step)
-            && let Some(plan) = &self.plan
-        {
-            Arc::make_mut(&mut self.graph).add(plan, step, *numbers, calls);
+        if let Some(plan) = &self.plan {
+            Graph::follow(&mut self.graph, plan, record);
         }
     }
 }

@@ -14,6 +14,7 @@
 //! * A new field goes to the end of its event, with `#[serde(default)]`: events that were stored
 //!   before it have its default value.
 //! * A field whose name outside begins with `_` is stored and never shown to users.
+//! * Code that must decide on each event lists all of them, so the compiler names the places for a new one.
 //! * A step is named by its index in the plan, so that an event stays small; users see its id.
 
 mod accepted;
@@ -372,19 +373,46 @@ impl Event {
     }
 
     /// Whether this event ends a round of its run.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn is_terminal(&self) -> bool {
-        matches!(
-            self,
-            Self::RunCompleted { .. } | Self::RunFailed { .. } | Self::RunCancelled
-        )
-    }
-
-    /// The text of the plan that this event brings, if it brings one.
-    pub fn plan(&self) -> Option<&Json> {
         match self {
-            Self::RunAccepted(accepted) => accepted.plan.as_ref(),
-            Self::RunPlanned { plan } => Some(plan),
-            _ => None,
+            Self::RunCompleted { .. } | Self::RunFailed { .. } | Self::RunCancelled => true,
+            Self::RunAccepted(_)
+            | Self::RunPlanned { .. }
+            | Self::RunStarted
+            | Self::StepStarted { .. }
+            | Self::StepAttemptFailed { .. }
+            | Self::StepAttemptLost { .. }
+            | Self::StepCompleted { .. }
+            | Self::StepFailed { .. }
+            | Self::StepSkipped
+            | Self::StepCancelled { .. }
+            | Self::RunCancelRequested
+            | Self::RunReopened { .. }
+            | Self::StepTaken { .. }
+            | Self::StepsAdded { .. }
+            | Self::StepWaiting { .. }
+            | Self::StepRepeats { .. }
+            | Self::SignalReceived { .. }
+            | Self::ModelCalled(_)
+            | Self::ModelSettled(_)
+            | Self::BudgetSet { .. }
+            | Self::BudgetExhausted { .. }
+            | Self::StepReleased { .. }
+            | Self::DeliverySet { .. }
+            | Self::RunForked { .. }
+            | Self::RunRemembered(_)
+            | Self::StepKept { .. }
+            | Self::RunPaused
+            | Self::RunResumed
+            | Self::RunUndoing { .. }
+            | Self::StepUndoing
+            | Self::ChildRequested { .. }
+            | Self::ChildAccepted
+            | Self::ChildEnded(_)
+            | Self::ParentOrdered(_)
+            | Self::RunAdmitted { .. }
+            | Self::StepRetryRequested => false,
         }
     }
 }

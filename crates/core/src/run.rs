@@ -26,6 +26,7 @@ mod catalog;
 mod check;
 mod child;
 mod decide;
+mod durability;
 mod early;
 mod ending;
 mod equality;
@@ -68,6 +69,7 @@ mod turn;
 mod undo;
 mod unknown;
 pub mod view;
+mod waiting;
 mod workers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -322,6 +324,10 @@ impl Run {
     /// The step's state.
     pub fn step(&self, step: StepIndex) -> Option<&StepState> {
         self.steps.get(step.position())
+    }
+
+    fn status_of(&self, step: StepIndex) -> Option<StepStatus> {
+        self.step(step).map(|state| state.status)
     }
 
     /// The step as the plan has it; `None` before there is a plan.

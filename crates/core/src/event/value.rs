@@ -1,4 +1,5 @@
-//! The value that an event carries, which may be stored apart, and the size of the event.
+//! The value and the plan that an event carries, and the size of the event. A value may be stored apart.
+#![deny(clippy::wildcard_enum_match_arm)]
 
 use super::Event;
 use crate::json::Json;
@@ -9,16 +10,43 @@ macro_rules! value_of {
         match $event {
             Event::RunAccepted(accepted) => Some(& $($mut)? accepted.input),
             Event::StepStarted { input: value }
+            | Event::StepKept { input: value, .. }
             | Event::StepCompleted { output: value, .. }
-            | Event::StepCancelled { late: Some(value) }
-            | Event::StepReleased { input: Some(value) }
             | Event::RunCompleted { result: value }
             | Event::SignalReceived { data: value, .. } => Some(value),
-            Event::StepKept { input, .. } => Some(input),
+            Event::StepCancelled { late: value } | Event::StepReleased { input: value } => value.into(),
             Event::RunRemembered(step) => Some(& $($mut)? step.output),
             Event::RunReopened { restart: Some(restart), .. } => Some(& $($mut)? restart.input),
             Event::ModelSettled(end) => (& $($mut)? end.rejected).into(),
-            _ => None,
+            Event::RunReopened { restart: None, .. }
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::StepAttemptFailed { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepFailed { .. }
+            | Event::StepSkipped
+            | Event::RunCancelRequested
+            | Event::RunFailed { .. }
+            | Event::RunCancelled
+            | Event::StepTaken { .. }
+            | Event::StepsAdded { .. }
+            | Event::StepWaiting { .. }
+            | Event::StepRepeats { .. }
+            | Event::ModelCalled(_)
+            | Event::BudgetSet { .. }
+            | Event::BudgetExhausted { .. }
+            | Event::DeliverySet { .. }
+            | Event::RunForked { .. }
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. }
+            | Event::StepRetryRequested => None,
         }
     };
 }
@@ -45,18 +73,92 @@ impl Event {
             Self::StepAttemptFailed { error, .. } | Self::StepFailed { error, .. } => {
                 error.message.len()
             }
-            Self::RunFailed { error: text, .. }
-            | Self::StepWaiting {
-                text: Some(text), ..
+            Self::RunFailed { error: text, .. } | Self::SignalReceived { name: text, .. } => {
+                text.len()
             }
-            | Self::SignalReceived { name: text, .. } => text.len(),
+            Self::StepWaiting { text, .. } => text.as_deref().map_or(0, str::len),
             Self::StepsAdded { calls, .. } => {
                 calls.iter().map(|call| call.name.as_str().len()).sum()
             }
             Self::ChildEnded(end) => end.failures.iter().map(|item| item.message.len()).sum(),
-            _ => 0,
+            Self::RunPlanned { .. }
+            | Self::RunStarted
+            | Self::StepStarted { .. }
+            | Self::StepAttemptLost { .. }
+            | Self::StepCompleted { .. }
+            | Self::StepSkipped
+            | Self::StepCancelled { .. }
+            | Self::RunCancelRequested
+            | Self::RunReopened { .. }
+            | Self::RunCompleted { .. }
+            | Self::RunCancelled
+            | Self::StepTaken { .. }
+            | Self::StepRepeats { .. }
+            | Self::ModelCalled(_)
+            | Self::ModelSettled(_)
+            | Self::BudgetSet { .. }
+            | Self::BudgetExhausted { .. }
+            | Self::StepReleased { .. }
+            | Self::DeliverySet { .. }
+            | Self::RunForked { .. }
+            | Self::RunRemembered(_)
+            | Self::StepKept { .. }
+            | Self::RunPaused
+            | Self::RunResumed
+            | Self::RunUndoing { .. }
+            | Self::StepUndoing
+            | Self::ChildRequested { .. }
+            | Self::ChildAccepted
+            | Self::ParentOrdered(_)
+            | Self::RunAdmitted { .. }
+            | Self::StepRetryRequested => 0,
         };
         let length = |json: Option<&Json>| json.map_or(0, |json| json.as_str().len());
         strings + length(self.plan()) + length(self.value())
+    }
+
+    /// The text of the plan that this event brings, if it brings one.
+    pub fn plan(&self) -> Option<&Json> {
+        match self {
+            Self::RunAccepted(accepted) => accepted.plan.as_ref(),
+            Self::RunPlanned { plan } => Some(plan),
+            Self::RunStarted
+            | Self::StepStarted { .. }
+            | Self::StepAttemptFailed { .. }
+            | Self::StepAttemptLost { .. }
+            | Self::StepCompleted { .. }
+            | Self::StepFailed { .. }
+            | Self::StepSkipped
+            | Self::StepCancelled { .. }
+            | Self::RunCancelRequested
+            | Self::RunReopened { .. }
+            | Self::RunCompleted { .. }
+            | Self::RunFailed { .. }
+            | Self::RunCancelled
+            | Self::StepTaken { .. }
+            | Self::StepsAdded { .. }
+            | Self::StepWaiting { .. }
+            | Self::StepRepeats { .. }
+            | Self::SignalReceived { .. }
+            | Self::ModelCalled(_)
+            | Self::ModelSettled(_)
+            | Self::BudgetSet { .. }
+            | Self::BudgetExhausted { .. }
+            | Self::StepReleased { .. }
+            | Self::DeliverySet { .. }
+            | Self::RunForked { .. }
+            | Self::RunRemembered(_)
+            | Self::StepKept { .. }
+            | Self::RunPaused
+            | Self::RunResumed
+            | Self::RunUndoing { .. }
+            | Self::StepUndoing
+            | Self::ChildRequested { .. }
+            | Self::ChildAccepted
+            | Self::ChildEnded(_)
+            | Self::ParentOrdered(_)
+            | Self::RunAdmitted { .. }
+            | Self::StepRetryRequested => None,
+        }
     }
 }

@@ -1,8 +1,10 @@
 //! Which records may follow on a run as it is. The rest is refused before anything has changed.
+#![deny(clippy::wildcard_enum_match_arm)]
 
 use super::messages::first_finding;
+use super::waiting::WaitingFor;
 use super::{Phase, Run, StepState, StepStatus};
-use crate::event::{Event, Record, WaitKind};
+use crate::event::{Event, Record};
 use crate::ids::{Attempt, PartIndex, Seq, StepIndex};
 use crate::plan::{Finding, Step};
 
@@ -40,6 +42,7 @@ pub enum FoldError {
 /// How a step stands to an event about one of its attempts.
 #[derive(Clone, Copy)]
 struct Standing {
+    index: StepIndex,
     /// It waits for nothing but a place.
     released: bool,
     /// It is between two attempts.
@@ -61,9 +64,10 @@ struct Standing {
 }
 
 impl Standing {
-    fn of(state: &StepState, attempt: Attempt, is_call: bool) -> Self {
+    fn of(index: StepIndex, state: &StepState, attempt: Attempt, is_call: bool) -> Self {
         let current = attempt == state.attempt;
         Self {
+            index,
             released: state.status == StepStatus::Pending && state.blocked_by == 0,
             waiting: state.status == StepStatus::Waiting,
             running: state.status == StepStatus::Running && current,
@@ -101,7 +105,7 @@ impl Run {
             return Err(illegal(format!("there is no step {step}")));
         };
         let is_call = self.definition(step).is_some_and(Step::is_call);
-        match self.may_follow_step(&record.event, Standing::of(state, attempt, is_call)) {
+        match self.may_follow_step(&record.event, Standing::of(step, state, attempt, is_call)) {
             true => Ok(()),
             false => Err(illegal(self.standing_of(step, state, attempt))),
         }
@@ -148,11 +152,31 @@ impl Run {
             Event::BudgetSet { .. }
             | Event::BudgetExhausted { .. }
             | Event::SignalReceived { .. } => open || self.phase == Phase::Pending,
-            _ => false,
+            // These are about a step.
+            Event::StepStarted { .. }
+            | Event::StepAttemptFailed { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepCompleted { .. }
+            | Event::StepFailed { .. }
+            | Event::StepSkipped
+            | Event::StepCancelled { .. }
+            | Event::StepTaken { .. }
+            | Event::StepsAdded { .. }
+            | Event::StepWaiting { .. }
+            | Event::StepRepeats { .. }
+            | Event::StepReleased { .. }
+            | Event::DeliverySet { .. }
+            | Event::StepKept { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::StepRetryRequested => false,
         }
     }
 
     /// The same for an event of a step.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn may_follow_step(&self, event: &Event, step: Standing) -> bool {
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
         match event {
@@ -189,10 +213,9 @@ impl Run {
                 let between = step.waiting && step.current;
                 self.phase == Phase::Running && !step.is_call && (step.running || between)
             }
-            Event::StepWaiting {
-                kind: WaitKind::Approval | WaitKind::Budget,
-                ..
-            } if step.current => open && (step.released || step.waiting),
+            Event::StepWaiting { kind, text, .. } => {
+                self.may_wait(self.waiting_for(step.index, *kind, text.is_some()), step)
+            }
             Event::StepReleased { .. } => {
                 let is_named_by_retry = step.tried && !step.running;
                 open && step.current && (step.waiting || is_named_by_retry)
@@ -202,10 +225,6 @@ impl Run {
                 step.running && step.is_call
             }
             Event::BudgetSet { .. } | Event::BudgetExhausted { .. } => open,
-            Event::StepWaiting { .. } if step.is_call => open && step.running,
-            Event::StepWaiting { .. } => {
-                self.phase == Phase::Running && !step.is_call && step.released && step.next
-            }
             Event::StepUndoing => self.is_undoing(),
             Event::ChildRequested { .. } => step.waiting && step.current && !step.is_call,
             Event::ChildAccepted | Event::ChildEnded(_) => {
@@ -213,7 +232,32 @@ impl Run {
             }
             Event::StepRepeats { .. } => open && step.running,
             Event::SignalReceived { .. } => open && step.waiting,
-            _ => false,
+            // These are about the run.
+            Event::RunAccepted(_)
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. } => false,
+        }
+    }
+
+    /// The same for a step that begins to wait.
+    fn may_wait(&self, waiting_for: WaitingFor, step: Standing) -> bool {
+        let open = matches!(self.phase, Phase::Running | Phase::Failing);
+        match waiting_for {
+            WaitingFor::Release => open && step.current && (step.released || step.waiting),
+            WaitingFor::ToolQueue | WaitingFor::Worker => open && step.running,
+            WaitingFor::PlannedWait => self.phase == Phase::Running && step.released && step.next,
         }
     }
 

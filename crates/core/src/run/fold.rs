@@ -6,6 +6,7 @@
 //!
 //! Nothing is decided here and nothing is evaluated: what a template came to is in the event. When an
 //! event may happen is in [`super::check`].
+#![deny(clippy::wildcard_enum_match_arm)]
 
 mod step;
 
@@ -14,7 +15,7 @@ use std::sync::Arc;
 
 use super::check::FoldError;
 use super::graph::Graph;
-use super::{Phase, Run, StepState, StepStatus};
+use super::{Phase, Run};
 use crate::event::{Accepted, Event, Record};
 use crate::ids::{PartIndex, RunId};
 use crate::json::Json;
@@ -90,71 +91,14 @@ impl Run {
         self.seq = record.seq;
         self.bytes += EVENT_BYTES + record.event.content_bytes();
         self.payloads.absorb(record);
-        let at = record.at;
-        let Some((step, attempt)) = record.step else {
-            return self.absorb_of_run(record);
-        };
-        match &record.event {
-            Event::ModelCalled(request) => self.reserve(step, request, at),
-            Event::ModelSettled(end) => self.settle_call(step, end, at),
-            Event::BudgetSet { budget, .. } => self.set_budget(Some(step), **budget),
-            Event::BudgetExhausted {
-                kind,
-                action,
-                levels_up,
-            } => self.exhaust(step, *kind, *action, *levels_up),
-            Event::DeliverySet { delivery } => {
-                self.change(step, |state| state.delivery = Some(*delivery))
-            }
-            Event::SignalReceived { name, data, key } => {
-                self.receive(name, Some(step), data, *key, record);
-                self.note(step);
-            }
-            Event::StepReleased { .. }
-                if self
-                    .step(step)
-                    .is_some_and(|state| state.status != StepStatus::Waiting) =>
-            {
-                self.undos.released.insert(step);
-            }
-            Event::StepUndoing => self.begin_undo(step),
-            Event::StepRetryRequested => self.make_due(step, at),
-            Event::ChildRequested {
-                child_run,
-                budget,
-                source,
-                items,
-            } => {
-                let sources = self.take_source_children(*source, items);
-                self.request_child(step, *child_run, **budget, sources, at)
-            }
-            Event::ChildAccepted => self.accept_child(step),
-            Event::ChildEnded(end) => self.close_child(step, end, at),
-            Event::StepWaiting { kind, text, .. } if text.is_some() && self.is_calling(step) => {
-                self.enter_tool_queue(step, *kind)
-            }
-            Event::StepTaken { lease: None, .. } if self.is_in_tool_queue(step) => {
-                self.leave_tool_queue(step)
-            }
-            event => {
-                let (was_active, took_time) = (
-                    self.step(step).is_some_and(StepState::is_active),
-                    self.takes_time(step),
-                );
-                if self.memory.is_some() {
-                    self.note_fresh(step, event);
-                }
-                let has_not_begun = self.is_in_tool_queue(step);
-                self.forfeit(step, at);
-                self.leave(step);
-                self.move_step((step, attempt), event, has_not_begun, at);
-                self.keep_time(step, took_time, at);
-                self.account(step, was_active, at);
-            }
+        match record.step {
+            Some((step, attempt)) => self.absorb_of_step(step, attempt, record),
+            None => self.absorb_of_run(record),
         }
     }
 
     /// Changes the run by a record that is about no step.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn absorb_of_run(&mut self, record: &Record) {
         let at = record.at;
         match &record.event {
@@ -211,8 +155,28 @@ impl Run {
                 self.ledger.max_time = *max_time_us;
                 self.set_budget(None, **budget);
             }
-            // That its time is over changes nothing yet, and the others are about steps.
-            _ => {}
+            // That its time is over changes nothing yet.
+            Event::BudgetExhausted { .. } => {}
+            // The check refuses these without a step.
+            Event::StepStarted { .. }
+            | Event::StepAttemptFailed { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepCompleted { .. }
+            | Event::StepFailed { .. }
+            | Event::StepSkipped
+            | Event::StepCancelled { .. }
+            | Event::StepTaken { .. }
+            | Event::StepsAdded { .. }
+            | Event::StepWaiting { .. }
+            | Event::StepRepeats { .. }
+            | Event::StepReleased { .. }
+            | Event::DeliverySet { .. }
+            | Event::StepKept { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::StepRetryRequested => {}
         }
     }
 

@@ -224,8 +224,8 @@ impl Run {
     }
 
     /// Notes a step that has another event than being kept or skipped.
-    pub(super) fn note_fresh(&mut self, step: StepIndex, event: &Event) {
-        if matches!(event, Event::StepKept { .. } | Event::StepSkipped) || !self.is_keepable(step) {
+    pub(super) fn note_fresh(&mut self, step: StepIndex) {
+        if !self.is_keepable(step) {
             return;
         }
         let steps: Vec<StepIndex> = self.outward_steps(step).collect();

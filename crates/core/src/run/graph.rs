@@ -10,8 +10,9 @@
 //! ```
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
-use crate::event::{AgentCall, Numbers};
+use crate::event::{AgentCall, Event, Numbers, Record};
 use crate::ids::{Address, BodyIndex, PartIndex, StepIndex};
 use crate::plan::{Body, BodyKind, Plan, Repeat, Step};
 
@@ -126,6 +127,56 @@ impl Graph {
         }
         again.extend((first..self.part_count()).map(PartIndex));
         again
+    }
+
+    /// Adds the steps that a record brings into its run, for a reader that follows the graph and not the whole run.
+    /// The graph is only copied if the record changes it.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub fn follow(graph: &mut Arc<Self>, plan: &Plan, record: &Record) {
+        let Some((step, _)) = record.step else { return };
+        match &record.event {
+            Event::StepsAdded { numbers, calls } => {
+                _ = Arc::make_mut(graph).add(plan, step, *numbers, calls)
+            }
+            Event::StepUndoing => _ = Arc::make_mut(graph).add_undo(plan, step),
+            Event::RunAccepted(_)
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::StepStarted { .. }
+            | Event::StepAttemptFailed { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepCompleted { .. }
+            | Event::StepFailed { .. }
+            | Event::StepSkipped
+            | Event::StepCancelled { .. }
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled
+            | Event::StepTaken { .. }
+            | Event::StepWaiting { .. }
+            | Event::StepRepeats { .. }
+            | Event::SignalReceived { .. }
+            | Event::ModelCalled(_)
+            | Event::ModelSettled(_)
+            | Event::BudgetSet { .. }
+            | Event::BudgetExhausted { .. }
+            | Event::StepReleased { .. }
+            | Event::DeliverySet { .. }
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::StepKept { .. }
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. }
+            | Event::StepRetryRequested => {}
+        }
     }
 
     /// Adds the undo of a step, unless an earlier round has. Returns the new part.

@@ -52,6 +52,7 @@ pub(super) fn json(text: &Json) -> Cow<'_, Json> {
 }
 
 /// The event without credentials.
+#[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn event(event: &Event) -> Cow<'_, Event> {
     let hidden = match event {
         Event::RunAccepted(accepted) => accepted.plan.as_ref().and_then(hidden).map(|plan| {
@@ -76,7 +77,40 @@ pub(super) fn event(event: &Event) -> Cow<'_, Event> {
                 key: *key,
             })
         }
-        _ => None,
+        Event::StepReleased { input: None }
+        | Event::RunStarted
+        | Event::StepAttemptFailed { .. }
+        | Event::StepAttemptLost { .. }
+        | Event::StepCompleted { .. }
+        | Event::StepFailed { .. }
+        | Event::StepSkipped
+        | Event::StepCancelled { .. }
+        | Event::RunCancelRequested
+        | Event::RunReopened { .. }
+        | Event::RunCompleted { .. }
+        | Event::RunFailed { .. }
+        | Event::RunCancelled
+        | Event::StepTaken { .. }
+        | Event::StepsAdded { .. }
+        | Event::StepWaiting { .. }
+        | Event::StepRepeats { .. }
+        | Event::ModelCalled(_)
+        | Event::ModelSettled(_)
+        | Event::BudgetSet { .. }
+        | Event::BudgetExhausted { .. }
+        | Event::DeliverySet { .. }
+        | Event::RunForked { .. }
+        | Event::RunRemembered(_)
+        | Event::RunPaused
+        | Event::RunResumed
+        | Event::RunUndoing { .. }
+        | Event::StepUndoing
+        | Event::ChildRequested { .. }
+        | Event::ChildAccepted
+        | Event::ChildEnded(_)
+        | Event::ParentOrdered(_)
+        | Event::RunAdmitted { .. }
+        | Event::StepRetryRequested => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)
 }

@@ -10,12 +10,13 @@
 //! Every step is looked at once per release: the queue and the timers are kept by the fold, and no
 //! path here walks over all steps of a plan unless the run is ending.
 
+use super::durability::Durability;
 use super::follow::failed;
 use super::messages::{Decision, Effect, StartStep, Turn};
 use super::payloads::over_payload;
 use super::{Phase, Run};
-use crate::event::{Event, FailureReason, Record};
-use crate::ids::{Address, Attempt, Seq, StepIndex};
+use crate::event::{Event, FailureReason};
+use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::{Limits, UNCOUNTED_BYTES};
 use crate::plan::Step;
@@ -260,10 +261,10 @@ impl Run {
             self.payloads.set_apart(&mut record, inline_bytes);
             // What is decided on a state always fits it; the tests hold this for every event.
             debug_assert_eq!(self.check(&record), Ok(()));
-            match self.is_eager(&record) {
-                true => turn.eager = true,
-                false if no_effect_may_precede(&record.event) => self.unsaved = record.seq,
-                false => {}
+            match self.durability(&record) {
+                Durability::Eager => turn.eager = true,
+                Durability::BeforeEffects => self.unsaved = record.seq,
+                Durability::Lazy => {}
             }
             if self.makes_spans {
                 turn.spans
@@ -278,46 +279,4 @@ impl Run {
         turn.effects.append(&mut decision.effects);
         true
     }
-
-    /// Whether nothing may follow from this event before it is durable.
-    ///
-    /// What a crash may take back without harm is lazy: that an attempt failed which may be repeated,
-    /// that a step was skipped, that a pure one started or completed, and that a run with a plan was
-    /// accepted, as long as the caller has no response. A pure step may then run again, which nobody
-    /// notices, since no event is published before it is durable.
-    fn is_eager(&self, record: &Record) -> bool {
-        let step = record.step.and_then(|(step, _)| self.definition(step));
-        match &record.event {
-            Event::RunAccepted(accepted) => accepted.plan.is_none() || !accepted.claims.is_empty(),
-            // Of a run that was accepted earlier it must be on disk, or a step that kills the process
-            // could do so for ever.
-            Event::RunStarted => self.unsaved == Seq(0),
-            // A call with effects that went out must be known after a crash: its idempotency key
-            // depends on it. So must a pure one where nothing else on disk shows that the run was at
-            // work, or that could crash its process for ever; and each one once a crash was counted, so
-            // that the next is counted against the right step.
-            Event::StepStarted { .. } if step.is_some_and(|step| !step.is_call()) => false,
-            Event::StepStarted { .. } => {
-                let alone = self.running == 0 && self.unsaved == Seq(0);
-                !step.is_some_and(Step::is_pure) || alone || self.is_suspect
-            }
-            // That of a group follows from its steps.
-            Event::StepCompleted { .. } => {
-                !step.is_some_and(|step| step.is_pure() || step.body().is_some())
-            }
-            Event::StepAttemptFailed { .. }
-            | Event::StepSkipped
-            | Event::StepsAdded { .. }
-            | Event::StepRepeats { .. } => false,
-            // The default of the node would be set again.
-            Event::BudgetSet { .. } => self.phase != Phase::Pending,
-            // The safe side: what is not named above is eager, also events that will be added.
-            _ => true,
-        }
-    }
-}
-
-/// Whether this lazy event must be durable before a step with effects starts.
-fn no_effect_may_precede(event: &Event) -> bool {
-    matches!(event, Event::RunAccepted(_) | Event::StepCompleted { .. })
 }

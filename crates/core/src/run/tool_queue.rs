@@ -14,7 +14,7 @@ use super::{Run, StepState, StepStatus};
 use crate::event::WaitKind;
 use crate::ids::StepIndex;
 use crate::limits::{BREAKER_WAIT, Limits};
-use crate::plan::{Delivery, Step};
+use crate::plan::Delivery;
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -23,12 +23,6 @@ impl Run {
     /// made if it ends now. A pure one may just have begun, but the fold cannot depend on what tools declare.
     pub fn is_in_tool_queue(&self, step: StepIndex) -> bool {
         self.step(step).is_some_and(|state| state.is_in_tool_queue)
-    }
-
-    /// Whether a call of this step runs.
-    pub(super) fn is_calling(&self, step: StepIndex) -> bool {
-        self.definition(step).is_some_and(Step::is_call)
-            && self.step(step).map(|state| state.status) == Some(StepStatus::Running)
     }
 
     /// The fold of a call that waits in the queue. Its attempt continues, and keeps its reservation.

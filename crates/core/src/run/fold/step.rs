@@ -1,79 +1,170 @@
-//! The part of the fold that moves a step to another status, and releases the steps that depend on it.
+//! The fold of the events about a step. Most of them move it to another status, and release the steps that depend on it.
 
-use crate::event::{Event, WaitKind};
+use crate::event::{Event, Record};
 use crate::ids::{Attempt, PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, OnError, Step};
+use crate::run::waiting::WaitingFor;
 use crate::run::{Phase, Run, StepState, StepStatus};
 use crate::time::Timestamp;
 
 impl Run {
-    /// Changes a step by an event after which it stands elsewhere.
-    pub(super) fn move_step(
-        &mut self,
-        (step, attempt): (StepIndex, Attempt),
-        event: &Event,
-        has_not_begun: bool,
-        at: Timestamp,
-    ) {
-        match event {
-            Event::StepStarted { input } => self.begin_step(step, attempt, input, at),
+    /// Changes the run by a record about one of its steps.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
+    pub(super) fn absorb_of_step(&mut self, step: StepIndex, attempt: Attempt, record: &Record) {
+        let at = record.at;
+        match &record.event {
+            Event::StepStarted { input } => {
+                self.move_step(step, at, |run| run.begin_step(step, attempt, input, at))
+            }
             Event::StepAttemptFailed {
                 error,
                 retry_at,
                 duration_us,
-            } => {
-                self.timers.insert((*retry_at, step));
-                self.change(step, |state| state.wait(error, at, *retry_at, *duration_us));
-            }
-            Event::StepTaken { until, lease, .. } => self.give_out(step, *until, lease.clone()),
-            Event::StepWaiting {
-                kind: kind @ (WaitKind::Approval | WaitKind::Budget),
-                text,
-                ..
-            } if self.definition(step).and_then(Step::answers_to).is_none() => {
-                self.begin_hold(step, *kind, text.as_ref(), at)
-            }
-            Event::StepReleased { input } => self.end_hold(step, input.as_ref()),
-            Event::StepWaiting { kind, .. } if self.definition(step).is_some_and(Step::is_call) => {
-                self.enqueue(step, *kind)
-            }
+            } => self.move_step(step, at, |run| {
+                run.timers.insert((*retry_at, step));
+                run.change(step, |state| state.wait(error, at, *retry_at, *duration_us));
+            }),
             Event::StepAttemptLost { suspected } => {
-                self.is_suspect |=
-                    *suspected || self.step(step).is_some_and(|state| state.losses > 0);
-                self.change(step, |state| state.lose(*suspected));
-                self.release(step);
+                self.move_step(step, at, |run| run.lose_attempt(step, *suspected))
             }
             Event::StepCompleted {
                 output,
                 duration_us,
-            } => {
-                self.restore_kept(step);
-                let output = (!self.is_output_inside(step)).then_some(output);
-                self.finish(step, at, |state| state.complete(output, *duration_us, at));
-            }
-            Event::StepFailed { error, duration_us } => {
-                self.finish(step, at, |state| state.fail(error, *duration_us, at));
-            }
-            Event::StepKept { input, source } => self.keep(step, input, *source, at),
-            Event::StepSkipped => self.finish(step, at, |state| state.skip(at)),
+            } => self.move_step(step, at, |run| {
+                run.restore_kept(step);
+                let output = (!run.is_output_inside(step)).then_some(output);
+                run.finish(step, at, |state| state.complete(output, *duration_us, at));
+            }),
+            Event::StepFailed { error, duration_us } => self.move_step(step, at, |run| {
+                run.finish(step, at, |state| state.fail(error, *duration_us, at))
+            }),
             Event::StepCancelled { late } => {
-                let may_have_run = !has_not_begun || late.is_some();
-                self.finish(step, at, |state| state.cancel(may_have_run, at));
-                self.keep_late_output(step, late.as_ref());
+                let may_have_run = !self.is_in_tool_queue(step) || late.is_some();
+                self.move_step(step, at, |run| {
+                    run.finish(step, at, |state| state.cancel(may_have_run, at));
+                    run.keep_late_output(step, late.as_ref());
+                });
             }
-            Event::StepsAdded { numbers, calls } => self.add_parts(step, *numbers, calls, at),
+            Event::StepKept { input, source } => {
+                self.move_without_work(step, at, |run| run.keep(step, input, *source, at))
+            }
+            Event::StepSkipped => {
+                self.move_without_work(step, at, |run| run.finish(step, at, |state| state.skip(at)))
+            }
+            Event::StepsAdded { numbers, calls } => {
+                self.move_step(step, at, |run| run.add_parts(step, *numbers, calls, at))
+            }
+            Event::StepRepeats { at: next } => {
+                self.move_step(step, at, |run| run.repeat(step, at, *next))
+            }
             Event::StepWaiting { kind, text, until } => {
-                self.deadlines.extend(until.map(|until| (until, step)));
-                if kind.is_answerable() {
-                    self.asking.insert(step, *kind);
+                let (kind, text) = (*kind, text.as_ref());
+                match self.waiting_for(step, kind, text.is_some()) {
+                    WaitingFor::ToolQueue => self.enter_tool_queue(step, kind),
+                    WaitingFor::Worker => self.move_step(step, at, |run| run.enqueue(step, kind)),
+                    WaitingFor::Release => {
+                        self.move_step(step, at, |run| run.begin_hold(step, kind, text, at))
+                    }
+                    WaitingFor::PlannedWait => self.move_step(step, at, |run| {
+                        run.deadlines.extend(until.map(|until| (until, step)));
+                        run.asking
+                            .extend(kind.is_answerable().then_some((step, kind)));
+                        run.change(step, |state| state.ask(attempt, text, *until, at));
+                    }),
                 }
-                self.change(step, |state| state.ask(attempt, text.as_ref(), *until, at));
             }
-            Event::StepRepeats { at: next } => self.repeat(step, at, *next),
-            // `may_follow_step` lets no other event get here.
-            _ => {}
+            Event::StepTaken { lease: None, .. } if self.is_in_tool_queue(step) => {
+                self.leave_tool_queue(step)
+            }
+            Event::StepTaken { until, lease, .. } => {
+                self.move_step(step, at, |run| run.give_out(step, *until, lease.clone()))
+            }
+            Event::StepReleased { input } => {
+                match self.status_of(step) == Some(StepStatus::Waiting) {
+                    true => self.move_step(step, at, |run| run.end_hold(step, input.as_ref())),
+                    // A retry has named it.
+                    false => _ = self.undos.released.insert(step),
+                }
+            }
+
+            // The step stays where it is.
+            Event::ModelCalled(request) => self.reserve(step, request, at),
+            Event::ModelSettled(end) => self.settle_call(step, end, at),
+            Event::BudgetSet { budget, .. } => self.set_budget(Some(step), **budget),
+            Event::BudgetExhausted {
+                kind,
+                action,
+                levels_up,
+            } => self.exhaust(step, *kind, *action, *levels_up),
+            Event::DeliverySet { delivery } => {
+                self.change(step, |state| state.delivery = Some(*delivery))
+            }
+            Event::SignalReceived { name, data, key } => {
+                self.receive(name, Some(step), data, *key, record);
+                self.note(step);
+            }
+            Event::StepUndoing => self.begin_undo(step),
+            Event::StepRetryRequested => self.make_due(step, at),
+            Event::ChildRequested {
+                child_run,
+                budget,
+                source,
+                items,
+            } => {
+                let sources = self.take_source_children(*source, items);
+                self.request_child(step, *child_run, **budget, sources, at)
+            }
+            Event::ChildAccepted => self.accept_child(step),
+            Event::ChildEnded(end) => self.close_child(step, end, at),
+
+            // The check refuses these with a step.
+            Event::RunAccepted(_)
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. } => {}
         }
+    }
+
+    /// Takes a step from where it is, lets `arrive` put it elsewhere, and updates all that counts it.
+    fn move_step(&mut self, step: StepIndex, at: Timestamp, arrive: impl FnOnce(&mut Self)) {
+        if self.memory.is_some() {
+            self.note_fresh(step);
+        }
+        self.move_without_work(step, at, arrive);
+    }
+
+    /// The same for a step that is kept or skipped: a fork has not done it anew.
+    fn move_without_work(
+        &mut self,
+        step: StepIndex,
+        at: Timestamp,
+        arrive: impl FnOnce(&mut Self),
+    ) {
+        let was_active = self.step(step).is_some_and(StepState::is_active);
+        let took_time = self.takes_time(step);
+        self.forfeit(step, at);
+        self.leave(step);
+        arrive(self);
+        self.keep_time(step, took_time, at);
+        self.account(step, was_active, at);
+    }
+
+    fn lose_attempt(&mut self, step: StepIndex, suspected: bool) {
+        self.is_suspect |= suspected || self.step(step).is_some_and(|state| state.losses > 0);
+        self.change(step, |state| state.lose(suspected));
+        self.release(step);
     }
 
     fn begin_step(&mut self, step: StepIndex, attempt: Attempt, input: &Json, at: Timestamp) {
@@ -178,7 +269,13 @@ impl Run {
                 StepStatus::Pending if was_last => self.release(dependent),
                 // It had begun before the retry that started the step over.
                 StepStatus::Running if was_last => self.resume_group(dependent, at),
-                _ => {}
+                StepStatus::Pending
+                | StepStatus::Running
+                | StepStatus::Waiting
+                | StepStatus::Completed
+                | StepStatus::Failed
+                | StepStatus::Skipped
+                | StepStatus::Cancelled => {}
             }
         }
     }
