@@ -3,7 +3,7 @@
 //! An event is declared here, once; every other form of it follows from the declaration:
 //!
 //! ```text
-//!                  ┌─ type and data, as JSON ──> API, event streams, SQL     run/view.rs, run/read.rs
+//!                  ┌─ type and data, as JSON ──> API, event streams, SQL     run/view.rs, run/view/read.rs
 //!   Record, Event ─┤
 //!                  └─ kind and fields, as bytes ──> journal, history         codec of the store
 //! ```

@@ -8,93 +8,35 @@
 //!   Ended(Failed | Cancelled) ── Retry ──> Running (round + 1)
 //! ```
 //!
-//! This file holds the state alone. What may happen to it lives below, one way in each direction:
+//! Its folders are in three layers:
 //!
 //! ```text
-//!   Input ──> decide ──> events ──> fold (apply) ──> Run ──> view
-//!                │          ▲                         │
-//!                │       schedule  <──────────────────┘   what may start or end next
-//!                └──> effects
-//!   turn: all of the above for a batch of inputs, numbered and ready to be appended
+//!   readers    view
+//!   features   agent  budget  calls  child  fork  retry  undo  waits
+//!   machine    machine  state  graph  values
 //! ```
+//!
+//! Architecture Invariant: a feature uses the machine and never another feature. What two features share belongs to the
+//! machine, which calls each feature where a plan uses it.
 
 mod agent;
-mod arrival;
-mod attempts;
 mod budget;
-mod catalog;
-mod check;
+mod calls;
 mod child;
-mod decide;
-mod durability;
-mod early;
-mod ending;
-mod equality;
-mod evaluate;
-mod fold;
-mod follow;
 mod fork;
 pub mod graph;
-mod grow;
-mod hide;
-mod hold;
-mod link;
-mod messages;
-mod open_waits;
-pub mod order;
-mod overdue;
-mod part;
-mod pause;
-mod payloads;
-mod planning;
-mod queue;
-pub mod read;
-mod recover;
-mod redo;
-mod reopen;
-mod report;
-mod rest;
-mod schedule;
-mod scope;
-mod signal;
-mod signals;
-mod spans;
-mod status;
-mod step;
+mod machine;
+mod retry;
+mod state;
 #[cfg(test)]
 mod tests;
-mod tool_queue;
-mod try_now;
-mod turn;
 mod undo;
-mod unknown;
+mod values;
 pub mod view;
-mod waiting;
-mod workers;
+mod waits;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, OnceLock};
-
-pub use agent::state::ModelUse;
-pub use budget::ledger::Spent;
-pub use check::FoldError;
-pub use child::protocol::{
-    ChildOrder, ChildOutcome, ChildReport, ChildRetry, ChildSource, NewChild,
-};
-pub use fork::{Forgotten, Inheritance, Preview};
-pub use hold::Hold;
-pub use link::{LINK, LinkPlace, LinkRef, LinkTarget};
-pub use messages::{
-    Control, Decision, Effect, Input, Outcome, PlannerCall, Rejected, RetryOptions, Signal,
-    SignalKind, SignalTo, StartStep, Submission, Turn,
-};
-pub use open_waits::OpenWaits;
-pub use recover::resume;
-pub use rest::Rest;
-pub use status::{Phase, RunStatus};
-pub use step::{StepState, StepStatus};
-pub use undo::state::UndoCounts;
-pub use unknown::OutcomeCheck;
 
 use crate::event::{Accepted, FailureReason, WaitKind};
 use crate::ids::{Address, PartIndex, Round, RunId, Seq, StepIndex, ToolName};
@@ -102,14 +44,39 @@ use crate::json::Json;
 use crate::plan::{Plan, Step};
 use crate::time::Timestamp;
 use agent::state::Agents;
-use budget::ledger::Ledger;
-use catalog::TurnCatalog;
 use child::{Children, Parent};
+use fork::Memory;
 use graph::Graph;
-use part::{Group, Progress};
-use payloads::Payloads;
-use signals::Signals;
-use undo::state::Undos;
+use state::catalog::TurnCatalog;
+use state::ledger::Ledger;
+use state::part::{Group, Progress};
+use state::undos::Undos;
+use values::payloads::Payloads;
+use waits::signals::Signals;
+
+pub use agent::state::ModelUse;
+pub use calls::recover::resume;
+pub use child::protocol::{
+    ChildOrder, ChildOutcome, ChildReport, ChildRetry, ChildSource, NewChild,
+};
+pub use fork::{Forgotten, Inheritance, Preview};
+pub use machine::check::FoldError;
+pub use machine::hold::Hold;
+pub use machine::messages::{
+    Control, Decision, Effect, Input, Outcome, PlannerCall, Rejected, RetryOptions, Signal,
+    SignalKind, SignalTo, StartStep, Submission, Turn,
+};
+pub use machine::rest::Rest;
+pub use machine::sequence_check;
+pub use machine::sequence_check as order;
+pub use machine::unknown::OutcomeCheck;
+pub use state::ledger::Spent;
+pub use state::status::{Phase, RunStatus};
+pub use state::step::{StepState, StepStatus};
+pub use state::undos::UndoCounts;
+pub use values::link::{LINK, LinkPlace, LinkRef, LinkTarget};
+pub use view::read;
+pub use waits::open_waits::OpenWaits;
 
 /// A run: the fold of its events.
 #[derive(Clone, Debug)]
@@ -173,7 +140,7 @@ pub struct Run {
     /// For calls that wait for a rate, when it allows the next call. Only for readers.
     next_calls: BTreeMap<StepIndex, Timestamp>,
     /// What it remembers of its source, if it is a fork.
-    memory: Option<Box<fork::Memory>>,
+    memory: Option<Box<Memory>>,
     /// Since when it is paused.
     paused_at: Option<Timestamp>,
     /// Its child runs.

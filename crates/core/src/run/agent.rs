@@ -17,10 +17,6 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::follow::not_done;
-use super::graph::Part;
-use super::messages::Decision;
-use super::{Run, StepState, StepStatus};
 use crate::Address;
 use crate::event::{AgentCall, Event, Numbers, WaitKind};
 use crate::ids::{StepIndex, ToolName};
@@ -31,6 +27,9 @@ use crate::model::grant::{Grant, Grantable, wire_name};
 use crate::model::task::ModelTask;
 use crate::model::{AGENT, Reply, ToolCall};
 use crate::plan::{Delivery, agent_entries, parse_duration};
+use crate::run::graph::Part;
+use crate::run::machine::advance::not_done;
+use crate::run::{Decision, Run, StepState, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolCatalog, ToolError};
 

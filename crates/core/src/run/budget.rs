@@ -7,20 +7,18 @@
 //!                                      └─ ask ──────────> step_waiting ──> budget_set, step_released
 //! ```
 
-pub(super) mod ledger;
+mod planning;
 
-use super::follow::failed;
-use super::hold::Hold;
-use super::messages::{Decision, Effect, Rejected};
-use super::{Run, StepStatus};
 use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
 use crate::event::{Event, Fact, FailureReason, WaitKind};
 use crate::ids::StepIndex;
 use crate::limits::Limits;
 use crate::plan::Plan;
+use crate::run::machine::advance::failed;
+use crate::run::state::ledger::BudgetOwner;
+use crate::run::{Decision, Effect, Hold, Rejected, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
-use ledger::BudgetOwner;
 
 /// A limit that a call would pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -234,7 +232,7 @@ impl Run {
     }
 
     /// The budget of a run that has not started. A planner can lower the node's default, and only a person can raise it.
-    pub(super) fn starting_budget(&self, plan: Option<&Plan>, limits: &Limits) -> Budget {
+    fn starting_budget(&self, plan: Option<&Plan>, limits: &Limits) -> Budget {
         if let Some(order) = self.parent() {
             return order.budget;
         }

@@ -21,14 +21,13 @@ mod start;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
-use super::equality::equal_by;
-use super::undo::state::UndoneBy;
-use super::{Phase, Run, StepStatus};
 use crate::budget::Budget;
 use crate::event::{ChildEnd, Command, ParentOrder, Restarts};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Step;
+use crate::run::state::undos::UndoneBy;
+use crate::run::{Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use grant::Grant;
 use protocol::ChildSource;
@@ -77,8 +76,8 @@ pub(super) struct Parent {
     slice: OnceLock<Option<Arc<SliceInput>>>,
 }
 
-equal_by!(Children, folded: [all, open], ignored: [due, check_at]);
-equal_by!(Parent, folded: [order], ignored: [slice]);
+crate::run::state::equality::equal_by!(Children, folded: [all, open], ignored: [due, check_at]);
+crate::run::state::equality::equal_by!(Parent, folded: [order], ignored: [slice]);
 
 impl Children {
     /// Whether any is not known to have ended.

@@ -19,13 +19,12 @@ mod source;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::Run;
-use super::graph::Part;
-use super::messages::Decision;
 use crate::event::{Event, Remembered};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Step;
+use crate::run::graph::Part;
+use crate::run::{Decision, Run};
 use crate::time::Timestamp;
 pub use from::Forgotten;
 use items::ItemPool;

@@ -9,6 +9,8 @@
 //!   part 2   item 1 of page        page.1.fetch, page.1.summary    index 5, 6
 //! ```
 
+mod grow;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 

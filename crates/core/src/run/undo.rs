@@ -7,15 +7,12 @@
 //!
 //! Meanwhile the run is in [`Phase::Running`] with its own part stopped, so an undo is a call like any other.
 
-pub(super) mod state;
-
-use super::messages::{Decision, Rejected};
-use super::{Phase, Run, StepState, StepStatus};
 use crate::event::{Event, Fact};
 use crate::ids::{PartIndex, Round, StepIndex};
 use crate::json::Json;
+use crate::run::state::undos::{Done, Failure, Undoing, UndoneBy};
+use crate::run::{Decision, Phase, Rejected, Run, StepState, StepStatus, UndoCounts};
 use crate::time::Timestamp;
-use state::{Done, Failure, UndoCounts, Undoing, UndoneBy};
 
 impl Run {
     /// Whether the steps of the run are over, and it takes them back before it ends.

@@ -8,7 +8,9 @@ mod drawing;
 mod link;
 mod origin;
 mod outline;
+pub mod read;
 mod search;
+mod spans;
 mod step;
 mod summary;
 mod values;
@@ -21,15 +23,15 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use super::graph::Graph;
-use super::{OutcomeCheck, Run, RunStatus, Spent, UndoCounts, hide};
 use crate::budget::Budget;
 use crate::event::{AgentCall, Event, FailureReason, Labels, Numbers, Record};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::plan::{Body, Plan, Step, StepKind};
+use crate::run::graph::Graph;
+use crate::run::values::hide;
+use crate::run::{OutcomeCheck, Run, RunStatus, Spent, UndoCounts};
 use crate::time::{Timestamp, as_milliseconds};
-
 pub use detail::{EventWindow, step_detail_view};
 pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
 pub use link::{LinkView, OpenWait, PastWait, link_view};

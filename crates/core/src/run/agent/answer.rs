@@ -15,9 +15,6 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::super::messages::{Decision, Outcome};
-use super::super::report::bounded;
-use super::super::{Phase, Run};
 use super::sentences;
 use super::state::{FailedCall, ModelState};
 use crate::budget::{BudgetKind, OnExhausted};
@@ -31,6 +28,8 @@ use crate::model::grant::wire_name;
 use crate::model::task::ModelTask;
 use crate::model::{Completion, StopReason};
 use crate::plan::Delivery;
+use crate::run::machine::report::bounded;
+use crate::run::{Decision, Outcome, Phase, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -45,7 +44,7 @@ struct EndedCall<'a> {
 
 impl Run {
     /// Settles the request of a model step. Returns the outcome that is left to decide as for any other call.
-    pub(crate) fn settle_model(
+    pub(in crate::run) fn settle_model(
         &self,
         step: StepIndex,
         outcome: Outcome,

@@ -7,7 +7,6 @@
 //! Too long is what passes the configured `context`, and what the provider has refused as too long. Stubs stay stubs,
 //! so that the following requests begin with the same bytes again.
 
-use super::super::Run;
 use super::state::ModelState;
 use super::transcript::Extent;
 use crate::event::Purpose;
@@ -17,6 +16,7 @@ use crate::model::conversation::{self, excerpt, for_wire, stub};
 use crate::model::grant::Grant;
 use crate::model::task::ModelTask;
 use crate::model::{Message, ModelRequest, ModelSpec};
+use crate::run::Run;
 use crate::tool::ErrorKind;
 
 /// Bytes for each token of ordinary text.

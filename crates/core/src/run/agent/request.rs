@@ -2,9 +2,6 @@
 
 use std::sync::Arc;
 
-use super::super::Run;
-use super::super::budget::Shortfall;
-use super::super::messages::{Decision, Effect};
 use super::context::{Draft, Prompter};
 use super::read_task;
 use super::state::FailedCall;
@@ -16,6 +13,8 @@ use crate::limits::{self, Limits};
 use crate::model::task::ModelTask;
 use crate::model::{LLM, ModelCall, ModelRequest, TokenUsage};
 use crate::money::Usd;
+use crate::run::budget::Shortfall;
+use crate::run::{Decision, Effect, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -96,12 +95,12 @@ impl Run {
     }
 
     /// The input of an agent's model step. It is not the conversation, or the journal would grow with its square.
-    pub(crate) fn input_of_turn(&self, step: StepIndex) -> Json {
+    pub(in crate::run) fn input_of_turn(&self, step: StepIndex) -> Json {
         Json::from_trusted(format!(r#"{{"turn":{}}}"#, self.turn_of(step)))
     }
 
     /// Starts an attempt of a model step, unless it has to wait for a budget or for an earlier conversation.
-    pub(crate) fn start_model(
+    pub(in crate::run) fn start_model(
         &self,
         step: StepIndex,
         input: Json,

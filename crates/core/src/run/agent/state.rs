@@ -5,14 +5,13 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::super::Run;
-use super::super::equality::equal_by;
 use crate::budget::Amounts;
 use crate::event::{Purpose, Reservation, Settlement};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::model::{Message, StopReason, TokenUsage};
 use crate::money::Usd;
+use crate::run::Run;
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -26,7 +25,7 @@ pub(crate) struct Agents {
     pub(crate) recalled: BTreeMap<StepIndex, Result<Arc<[Message]>, ToolError>>,
 }
 
-equal_by!(Agents, folded: [calls, approved], ignored: [recalled]);
+crate::run::state::equality::equal_by!(Agents, folded: [calls, approved], ignored: [recalled]);
 
 /// A step that has called a model.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -84,7 +83,7 @@ impl Run {
     }
 
     /// Whether the step was last asked for a summary.
-    pub(crate) fn is_summary(&self, step: StepIndex) -> bool {
+    pub(in crate::run) fn is_summary(&self, step: StepIndex) -> bool {
         self.agents
             .calls
             .get(&step)
@@ -93,7 +92,12 @@ impl Run {
     }
 
     /// The fold of a request.
-    pub(crate) fn reserve(&mut self, step: StepIndex, request: &Reservation, at: Timestamp) {
+    pub(in crate::run) fn reserve(
+        &mut self,
+        step: StepIndex,
+        request: &Reservation,
+        at: Timestamp,
+    ) {
         if let Some(agent) = self.agent_of(step) {
             self.keep_room(
                 agent,
@@ -115,7 +119,7 @@ impl Run {
     }
 
     /// The fold of its end.
-    pub(crate) fn settle_call(&mut self, step: StepIndex, end: &Settlement, at: Timestamp) {
+    pub(in crate::run) fn settle_call(&mut self, step: StepIndex, end: &Settlement, at: Timestamp) {
         let Some(state) = self
             .agents
             .calls
@@ -153,7 +157,7 @@ impl Run {
     }
 
     /// An attempt ends. If its request has not settled and may have been sent, it costs its reservation.
-    pub(crate) fn forfeit(&mut self, step: StepIndex, at: Timestamp) {
+    pub(in crate::run) fn forfeit(&mut self, step: StepIndex, at: Timestamp) {
         if !self.agents.calls.is_empty() {
             self.settle_call(
                 step,

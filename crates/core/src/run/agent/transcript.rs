@@ -2,7 +2,6 @@
 //!
 //! Architecture Invariant: in a request, every call has exactly one result, however its step has ended.
 
-use super::super::{Run, StepStatus, hide};
 use crate::cause::Cause;
 use crate::ids::StepIndex;
 use crate::json::Json;
@@ -11,6 +10,8 @@ use crate::model::conversation::{excerpt, stub};
 use crate::model::task::ModelTask;
 use crate::model::{CallResult, Conversation, Message, Reply, media};
 use crate::plan::Step;
+use crate::run::values::hide;
+use crate::run::{Run, StepStatus};
 use crate::tool::{ErrorKind, OUTCOME_UNKNOWN};
 
 /// How much of a conversation is wanted.

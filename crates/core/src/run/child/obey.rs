@@ -9,7 +9,7 @@ use crate::ids::{Address, PartIndex, StepIndex};
 use crate::json::Json;
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS, Limits};
 use crate::plan::{Delivery, Step};
-use crate::run::redo::once::with_advice_for;
+use crate::run::retry::once::with_advice_for;
 use crate::run::{Decision, Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -60,7 +60,7 @@ impl Run {
     }
 
     /// The fold of a restart.
-    pub(crate) fn replace_input(&mut self, input: &Json) {
+    pub(in crate::run) fn replace_input(&mut self, input: &Json) {
         if let Some(accepted) = &mut self.accepted {
             Arc::make_mut(accepted).input = input.clone();
         }
@@ -69,7 +69,7 @@ impl Run {
     }
 
     /// Follows an order. One that retries and cancels does both, so that an earlier one cannot retry the run later.
-    pub(crate) fn ordered(
+    pub(in crate::run) fn ordered(
         &self,
         mut order: Box<ParentOrder>,
         retry: Option<ChildRetry>,
@@ -125,7 +125,7 @@ impl Run {
     }
 
     /// The fold of `parent_ordered`.
-    pub(crate) fn take_order(&mut self, order: &ParentOrder, at: Timestamp) {
+    pub(in crate::run) fn take_order(&mut self, order: &ParentOrder, at: Timestamp) {
         self.parent.order = Some(Box::new(order.clone()));
         if order.command != Command::Stop {
             return;
@@ -138,7 +138,7 @@ impl Run {
     }
 
     /// Whether the run only ends because its parent has stopped it.
-    pub(crate) fn is_stopped_by_parent(&self) -> bool {
+    pub(in crate::run) fn is_stopped_by_parent(&self) -> bool {
         self.phase == Phase::Failing && self.first_failure().is_none()
     }
 

@@ -143,7 +143,7 @@ impl ChildOrder {
 
 impl Run {
     /// Notes which orders are to be sent again because of an input.
-    pub(crate) fn note_child_input(&mut self, input: &Input, now: Timestamp) {
+    pub(in crate::run) fn note_child_input(&mut self, input: &Input, now: Timestamp) {
         match input {
             Input::ChildChanged(address) => {
                 if let Some(step) = self.find(address.as_str()) {
@@ -165,7 +165,7 @@ impl Run {
     }
 
     /// Sends the orders that are due at the end of a turn.
-    pub(crate) fn order_children(&mut self, now: Timestamp, turn: &mut Turn) {
+    pub(in crate::run) fn order_children(&mut self, now: Timestamp, turn: &mut Turn) {
         if !self.children.are_open() {
             self.children.check_at = None;
             return;

@@ -13,8 +13,8 @@ use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::limits::LISTED_FAILED_ITEMS;
 use crate::plan::{Repeat, Slices};
-use crate::run::part::Items;
-use crate::run::scope::Inside;
+use crate::run::state::part::Items;
+use crate::run::values::scope::Inside;
 use crate::run::{Phase, Run, StepStatus};
 use crate::tool::ToolError;
 
@@ -55,7 +55,7 @@ impl OuterStep {
 /// The parent's side.
 impl Run {
     /// Whether each part of this loop has several items.
-    pub(crate) fn is_sliced(&self, step: StepIndex) -> bool {
+    pub(in crate::run) fn is_sliced(&self, step: StepIndex) -> bool {
         self.items_of(step).is_some_and(Items::are_sliced)
     }
 
@@ -64,7 +64,7 @@ impl Run {
     }
 
     /// Of a step that stands for a slice: its loop, how that is divided, and the index of its first item.
-    pub(crate) fn slice_of(&self, step: StepIndex) -> Option<(StepIndex, &Slices, u32)> {
+    pub(in crate::run) fn slice_of(&self, step: StepIndex) -> Option<(StepIndex, &Slices, u32)> {
         let (slices, part) = (
             self.definition(step)?.slices()?,
             self.graph.part(self.graph.part_of(step))?,
@@ -77,7 +77,7 @@ impl Run {
     }
 
     /// How many items a part has and how many of them have failed, if it is a slice.
-    pub(crate) fn items_in(&self, part: PartIndex) -> Option<(u32, u32)> {
+    pub(in crate::run) fn items_in(&self, part: PartIndex) -> Option<(u32, u32)> {
         let step = self.graph.part(part)?.first;
         let (around, slices, first) = self.slice_of(step)?;
         let items = self
@@ -165,20 +165,23 @@ impl Run {
     }
 
     /// The ends of the children of a loop, in the order of their items.
-    pub(crate) fn ends_of_slices(&self, step: StepIndex) -> impl Iterator<Item = &ChildEnd> {
+    pub(in crate::run) fn ends_of_slices(
+        &self,
+        step: StepIndex,
+    ) -> impl Iterator<Item = &ChildEnd> {
         self.graph
             .parts_inside(step)
             .filter_map(|part| self.child_end(part.first))
     }
 
     /// The last end of the child of a step, also if that was a child of the source of this fork.
-    pub(crate) fn child_end(&self, step: StepIndex) -> Option<&ChildEnd> {
+    pub(in crate::run) fn child_end(&self, step: StepIndex) -> Option<&ChildEnd> {
         let own = self.children.all.get(&step).map(|child| &child.end);
         own.or_else(|| self.kept(step)?.child_end.as_deref())
     }
 
     /// Whether the loop tolerates the failed items of one more slice. Shortens their list to what it may keep.
-    pub(crate) fn tolerate_items(
+    pub(in crate::run) fn tolerate_items(
         &self,
         step: StepIndex,
         end: &mut ChildEnd,
@@ -204,13 +207,13 @@ impl Run {
     }
 
     /// Whether this error of a slice names its item already.
-    pub(crate) fn names_item(&self, step: StepIndex, message: &str) -> bool {
+    pub(in crate::run) fn names_item(&self, step: StepIndex, message: &str) -> bool {
         let slice = self.definition(step).filter(|step| step.slices().is_some());
         slice.is_some_and(|step| names_item_of(step.id.as_str(), message))
     }
 
     /// The outputs of all items in one list, if the loop is sliced.
-    pub(crate) fn joined_slices(&self, step: StepIndex) -> Result<Option<Json>, ToolError> {
+    pub(in crate::run) fn joined_slices(&self, step: StepIndex) -> Result<Option<Json>, ToolError> {
         if !self.is_sliced(step) {
             return Ok(None);
         }
@@ -227,7 +230,7 @@ impl Run {
     }
 
     /// The fold of a retry of a loop: slices with failed items start over, also if these were tolerated.
-    pub(crate) fn reopen_slices(&mut self, step: StepIndex) {
+    pub(in crate::run) fn reopen_slices(&mut self, step: StepIndex) {
         let slices: Vec<StepIndex> = self
             .graph
             .parts_inside(step)
@@ -253,7 +256,7 @@ impl Run {
 /// The child's side.
 impl Run {
     /// The `index` of the first item of a loop.
-    pub(crate) fn first_index(&self, step: StepIndex) -> u32 {
+    pub(in crate::run) fn first_index(&self, step: StepIndex) -> u32 {
         let slice = self.plan.as_ref().and_then(|plan| plan.slice.as_ref());
         slice
             .filter(|_| step == StepIndex(0))
@@ -261,14 +264,14 @@ impl Run {
     }
 
     /// The value of `run.scheduled_at`. A slice has that of its parent.
-    pub(crate) fn tick_or_start(&self) -> String {
+    pub(in crate::run) fn tick_or_start(&self) -> String {
         self.scheduled_at()
             .or_else(|| self.slice_input()?.scheduled_at.clone())
             .unwrap_or_else(|| self.started_at.unwrap_or(self.created_at).to_string())
     }
 
     /// What the run has got from its parent, if it carries out a slice.
-    pub(crate) fn slice_input(&self) -> Option<&SliceInput> {
+    pub(in crate::run) fn slice_input(&self) -> Option<&SliceInput> {
         self.plan.as_ref()?.slice.as_ref()?;
         let input = self.whole_input()?;
         self.parent
@@ -278,7 +281,7 @@ impl Run {
     }
 
     /// A step of the parent.
-    pub(crate) fn outer_step(&self, step: StepRef) -> Option<&OuterStep> {
+    pub(in crate::run) fn outer_step(&self, step: StepRef) -> Option<&OuterStep> {
         let id = self
             .plan
             .as_ref()?
@@ -290,7 +293,7 @@ impl Run {
     }
 
     /// Whether it has completed a slice of which items have failed. Its parent may retry these.
-    pub(crate) fn has_failed_items(&self) -> bool {
+    pub(in crate::run) fn has_failed_items(&self) -> bool {
         self.phase == Phase::Completed
             && self.plan.as_ref().is_some_and(|plan| plan.slice.is_some())
             && self

@@ -6,15 +6,15 @@ use crate::event::{ChildEnd, Command, Event};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
-use crate::run::follow::with_defaults;
-use crate::run::report::cancelled;
+use crate::run::machine::advance::with_defaults;
+use crate::run::machine::report::cancelled;
 use crate::run::{Decision, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
     /// Requests the child of a step, or its retry, unless the step must wait for room in a budget.
-    pub(crate) fn start_child(
+    pub(in crate::run) fn start_child(
         &self,
         step: StepIndex,
         now: Timestamp,
@@ -75,7 +75,7 @@ impl Run {
         RunId::from_key(&self.id.to_string(), &key)
     }
 
-    pub(crate) fn input_of_child(&self, step: StepIndex) -> Result<Json, ToolError> {
+    pub(in crate::run) fn input_of_child(&self, step: StepIndex) -> Result<Json, ToolError> {
         let called = self
             .plan
             .as_ref()
@@ -92,7 +92,7 @@ impl Run {
     }
 
     /// The response to an order has come. One for an earlier attempt, or a repeated one, changes nothing.
-    pub(crate) fn child_reported(
+    pub(in crate::run) fn child_reported(
         &self,
         step: StepIndex,
         order: Seq,

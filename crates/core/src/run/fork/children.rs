@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::super::{ChildSource, Run};
 use crate::event::{Remembered, TakenItems};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
+use crate::run::{ChildSource, Run};
 
 impl Run {
     /// In the source: the child of a step, with its key.
@@ -38,7 +38,10 @@ impl Run {
     }
 
     /// In the fork: the event with the child that the child of this step is forked from; for a slice, the items.
-    pub(crate) fn find_source_children(&self, step: StepIndex) -> (Option<Seq>, Box<[TakenItems]>) {
+    pub(in crate::run) fn find_source_children(
+        &self,
+        step: StepIndex,
+    ) -> (Option<Seq>, Box<[TakenItems]>) {
         let Some(key) = self.memory.as_ref().and_then(|_| self.child_key(step)) else {
             return (None, Box::default());
         };
@@ -55,7 +58,7 @@ impl Run {
     }
 
     /// The fold of that. Each child or item of the source stands for one child or item.
-    pub(crate) fn take_source_children(
+    pub(in crate::run) fn take_source_children(
         &mut self,
         whole: Option<Seq>,
         items: &[TakenItems],

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::super::Run;
 use super::key::place;
 use crate::ids::StepIndex;
 use crate::plan::{BodyKind, Plan, Step};
+use crate::run::Run;
 
 /// A step of the source that `from` names, or whose child run has such a step.
 #[derive(Clone, Debug, PartialEq, Eq)]

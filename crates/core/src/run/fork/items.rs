@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::super::Run;
 use crate::event::{RememberedItems, TakenItems};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
+use crate::run::Run;
 
 /// An item of the source: its hash, its `index`, and the event of its slice.
 type SourceItem = (u64, u32, Seq);

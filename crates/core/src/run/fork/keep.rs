@@ -2,9 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::super::link::LinkPlace;
-use super::super::messages::Decision;
-use super::super::{Run, StepStatus};
 use super::key::place;
 use crate::event::{Event, WaitKind};
 use crate::ids::{Attempt, Seq, StepIndex};
@@ -12,10 +9,11 @@ use crate::json::Json;
 use crate::limits::Limits;
 use crate::model::conversation::arguments;
 use crate::plan::{Action, Repeat};
+use crate::run::{Decision, LinkPlace, Run, StepStatus};
 
 impl Run {
     /// Keeps a step that has not begun, if the source has done it. Returns whether it did.
-    pub(crate) fn try_keep(
+    pub(in crate::run) fn try_keep(
         &self,
         step: StepIndex,
         limits: &Limits,
@@ -201,7 +199,7 @@ impl Run {
     }
 
     /// Whether an agent will keep this turn. Its source may have had more turns than one round allows.
-    pub(crate) fn remembers_turn(&self, agent: StepIndex, turn: u32) -> bool {
+    pub(in crate::run) fn remembers_turn(&self, agent: StepIndex, turn: u32) -> bool {
         self.find_turn(agent, turn).is_some()
     }
 }

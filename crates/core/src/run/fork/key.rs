@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::super::Run;
-use super::super::scope::Inside;
 use crate::expr::{ScopeSource as _, Word};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::SORTED_INPUT_BYTES;
 use crate::payload::PayloadHash;
 use crate::plan::{Action, Wait, WaitFor};
+use crate::run::Run;
+use crate::run::values::scope::Inside;
 
 /// An address without its numbers: `page.fetch` for `page.3.fetch`.
 pub(super) fn place(address: &str) -> String {

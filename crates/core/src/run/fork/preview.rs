@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::super::messages::{Decision, Effect, Input, Submission};
-use super::super::{Phase, Run, StepStatus};
 use crate::ids::{RunId, StepIndex};
 use crate::limits::Limits;
+use crate::run::{Decision, Effect, Input, Phase, Run, StepStatus, Submission};
 use crate::time::Timestamp;
 use crate::tool::ToolCatalog;
 

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::{Run, StepStatus};
-use super::{Forgotten, Inheritance};
+use super::Inheritance;
+use super::from::Forgotten;
 use crate::event::Remembered;
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::plan::Repeat;
+use crate::run::{Run, StepStatus};
 
 impl Run {
     /// Whether a fork with these claims may cancel this run, which would then undo steps that the fork keeps.

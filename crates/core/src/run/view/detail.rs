@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::super::{Run, hide};
 use super::Rounds;
 use super::outline::{called_plan, dependencies};
 use super::step::{StepView, any_step_view};
@@ -14,6 +13,8 @@ use crate::event::{Event, Record};
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex};
 use crate::limits;
 use crate::plan::BodyKind;
+use crate::run::Run;
+use crate::run::values::hide;
 use crate::time::{Timestamp, milliseconds};
 use crate::tool::{ErrorKind, ToolError};
 

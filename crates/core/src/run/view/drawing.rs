@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
 
-use super::super::{Run, StepStatus};
 use super::outline::called_plan;
 use super::step::{shown_status, steps_in};
 use super::summary::StepCounts;
@@ -23,6 +22,7 @@ use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::layout::{self, Block, ROW};
 use crate::limits;
 use crate::plan::{Body, BodyKind, Plan, Repeat, Step};
+use crate::run::{Run, StepStatus};
 pub use shape::Drawing;
 use shape::{Shape, Siblings};
 

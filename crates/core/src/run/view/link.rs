@@ -6,11 +6,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::super::link::LinkPlace;
-use super::super::{Run, RunStatus, StepStatus};
 use crate::event::WaitKind;
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::plan::{Action, Wait};
+use crate::run::{LinkPlace, Run, RunStatus, StepStatus};
 use crate::time::Timestamp;
 
 /// What a link leads to at the moment.

@@ -1,9 +1,9 @@
 //! The address of an `http` call, without the parts that may be secret.
 
-use super::super::Run;
-use super::without_credentials;
+use super::step::without_credentials;
 use crate::Json;
 use crate::ids::StepIndex;
+use crate::run::Run;
 
 /// Scheme, host and port of an `http` call that runs or waits; never credentials, a path or a query.
 /// `None` for other steps, and for an input that is stored as a payload.

@@ -2,13 +2,13 @@
 
 use serde::Serialize;
 
-use super::super::{ModelUse, Run, Spent, StepStatus};
 use super::Names;
 use super::step::{PartCounts, Waiting, duration_ms, shown_status, waiting_for};
 use super::summary::{SummaryView, summary_view};
 use crate::ids::{Address, Attempt, StepId, StepIndex, ToolName};
 use crate::limits::OUTLINE_ERROR_CHARS;
 use crate::plan::{Plan, StepKind};
+use crate::run::{ModelUse, Run, Spent, StepStatus};
 use crate::time::Timestamp;
 
 #[derive(Serialize)]

@@ -3,12 +3,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::super::{Run, RunStatus};
 use super::NO_LABELS;
 use super::origin::http_origin;
 use super::summary::{goal, retrying};
 use crate::event::WaitKind;
 use crate::ids::{RunId, StepIndex};
+use crate::run::{Run, RunStatus};
 
 /// A shorter string would be the beginning of nearly all run ids.
 const ID_PREFIX_CHARS: usize = 6;

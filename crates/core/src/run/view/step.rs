@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
-use super::super::{Hold, ModelUse, Run, RunStatus, Spent, StepState, StepStatus, hide};
 use super::origin::http_origin;
 use crate::budget::Budget;
 use crate::event::WaitKind;
@@ -12,6 +11,8 @@ use crate::ids::{Address, Attempt, PartIndex, RunId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::BRIEF_QUESTION_CHARS;
 use crate::plan::{Action, StepKind};
+use crate::run::values::hide;
+use crate::run::{Hold, ModelUse, Run, RunStatus, Spent, StepState, StepStatus};
 use crate::time::{Timestamp, milliseconds};
 
 /// A step as users see it.

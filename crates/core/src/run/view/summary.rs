@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
-use super::super::{Run, RunStatus, Spent, StepState, StepStatus, UndoCounts};
 use super::NO_LABELS;
 use super::step::{Waiting, run_waits_for};
 use crate::budget::Budget;
 use crate::event::{FailureReason, Labels};
 use crate::ids::{RunId, Seq};
+use crate::run::{Run, RunStatus, Spent, StepState, StepStatus, UndoCounts};
 use crate::time::Timestamp;
 
 /// Steps that are named for a plan without a goal and a name.

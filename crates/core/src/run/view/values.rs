@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::super::Run;
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::{RESPONSE_VALUE_BYTES, SHOWN_VALUE_BYTES, SMALL_VALUE_BYTES};
+use crate::run::Run;
 
 /// The bytes of values that a response still has room for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,10 +3,10 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::super::Run;
 use super::NO_LABELS;
 use crate::event::{Labels, WaitKind};
 use crate::ids::{Address, RunId, StepIndex};
+use crate::run::Run;
 use crate::time::Timestamp;
 
 /// A wait that somebody can end, as users see it.

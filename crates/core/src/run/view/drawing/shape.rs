@@ -2,10 +2,10 @@
 
 use serde::{Serialize, Serializer};
 
-use super::super::summary::StepCounts;
 use crate::ids::{Address, Seq, ToolName};
 use crate::layout::ROW;
 use crate::run::StepStatus;
+use crate::run::view::summary::StepCounts;
 
 /// The room for the label of a frame.
 const LABEL: u32 = ROW / 2;

@@ -1,0 +1,66 @@
+//! The model calls that make the plan of a prompt. They have no step, and the budget of the run pays for them.
+
+use crate::budget::{Amounts, BudgetKind};
+use crate::event::{Event, Reservation, Settlement};
+use crate::limits::Limits;
+use crate::run::{Decision, Phase, PlannerCall, Rejected, Run};
+
+impl Run {
+    /// Records the beginning or the end of a call; refuses one that does not fit.
+    pub(in crate::run) fn planner_call(
+        &self,
+        call: PlannerCall,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        if self.phase != Phase::Pending || self.plan.is_some() {
+            return self.refuse("plan");
+        }
+        decision.note(match call {
+            PlannerCall::Begins(request) => {
+                self.check_planning(&request, limits)
+                    .map_err(|problem| Rejected::OverBudget(problem.into()))?;
+                Event::ModelCalled(request)
+            }
+            PlannerCall::Ends(end) => Event::ModelSettled(end),
+        });
+        Ok(())
+    }
+
+    fn check_planning(&self, request: &Reservation, limits: &Limits) -> Result<(), String> {
+        let budget = self.starting_budget(None, limits);
+        if budget.limit(BudgetKind::Usd).is_some() && request.reserved_usd.is_none() {
+            return Err(format!(
+                "the planner's model has no price; set models.{}.price",
+                request.model
+            ));
+        }
+        let total = self.ledger.account(None).spent.plus(request.amounts());
+        BudgetKind::ALL
+            .into_iter()
+            .try_for_each(|kind| match budget.limit(kind) {
+                Some(limit) if total[kind] > limit => Err(format!(
+                    "planning needs up to {} of {} ({})",
+                    kind.describe(total[kind]),
+                    kind.describe(limit),
+                    kind.as_str()
+                )),
+                _ => Ok(()),
+            })
+    }
+
+    /// The fold of a request: it costs its reservation until it has settled.
+    pub(in crate::run) fn reserve_planning(&mut self, request: &Reservation) {
+        self.ledger.planning = request.amounts();
+        let account = self.ledger.account_mut(None);
+        account.spent = account.spent.plus(request.amounts());
+        account.is_unpriced |= request.reserved_usd.is_none();
+    }
+
+    /// The fold of its end.
+    pub(in crate::run) fn settle_planning(&mut self, end: &Settlement) {
+        let reserved: Amounts = std::mem::take(&mut self.ledger.planning);
+        let account = self.ledger.account_mut(None);
+        account.spent = account.spent.minus(reserved).plus(end.cost(reserved));
+    }
+}

@@ -1,0 +1,156 @@
+//! After a crash: what is owed to a run that was loaded from the store, and how the attempts that were
+//! running are counted.
+//!
+//! A step that crashes its process again and again poisons its run. Steps that only ran beside it are not
+//! to blame. So a lost attempt counts only if its run was the one possible cause; [`crate::quarantine`] arranges that.
+//!
+//! ```text
+//!   Recovered ──> events:  attempts that were running are lost, at-most-once ones for good
+//!             └─> effects: `resume`: the plan it waits for, its timer, or the end of its actor
+//! ```
+
+use crate::event::{Event, FailureReason};
+use crate::ids::{Attempt, PartIndex, StepIndex};
+use crate::limits::Limits;
+use crate::plan::{Delivery, OnError, Step};
+use crate::quarantine::Suspect;
+use crate::run::machine::report::{CRASHED, cancelled, is_poison, unknown};
+use crate::run::{Decision, Effect, Phase, Run, StepState};
+use crate::time::Timestamp;
+
+/// The effects that are owed for a run that was loaded from the store: the plan it waits for, its
+/// timer, or the end of its actor. [`Input::Recovered`](crate::run::Input::Recovered) brings them into a
+/// turn, which leaves out what its other inputs make superfluous; attempts that were running at the time
+/// are the business of that input alone.
+pub fn resume(run: &Run) -> Vec<Effect> {
+    let owed = match run.phase {
+        Phase::Empty => None,
+        Phase::Pending => run.plan_owed(),
+        Phase::Running | Phase::Failing | Phase::Cancelling => run.timer_owed(),
+        Phase::Completed | Phase::Failed | Phase::Cancelled => Some(Effect::Close),
+    };
+    owed.into_iter().collect()
+}
+
+impl Run {
+    /// Why a run that was just loaded must wait for its turn before it continues; `None` if it need not. Ask before
+    /// [`Input::Recovered`](crate::run::Input::Recovered), with the same `alone`.
+    pub fn suspect(&self, alone: bool, limits: &Limits) -> Option<Suspect> {
+        let last_chance = limits.lost_attempts.saturating_sub(1).max(1);
+        let suspects = self.interrupted_calls().map(|(_, state)| {
+            let was_running = state.is_running_here();
+            let blamed = match (was_running, alone) {
+                (true, true) => state.lost_attempts + 1,
+                (true, false) => 0,
+                (false, _) => state.lost_attempts,
+            };
+            Suspect {
+                is_accused: blamed >= last_chance,
+                is_likely: was_running || blamed > 0,
+                attempted_at: state.attempted_at,
+                losses: blamed.max(state.losses + u32::from(was_running)),
+            }
+        });
+        let is_poisoned = alone
+            && (self.interrupted_calls())
+                .any(|(_, state)| state.is_running_here() && is_poison(state, limits));
+        let continues = self.phase == Phase::Running && !self.is_paused() && !is_poisoned;
+        let suspects = suspects.filter(|suspect| suspect.losses >= last_chance);
+        suspects.max().filter(|_| continues)
+    }
+
+    /// The attempts with which a run that was just loaded repeats its lost ones.
+    pub fn repeated_attempts(&self) -> impl Iterator<Item = (StepIndex, Attempt)> {
+        let calls = self.interrupted_calls();
+        calls.map(|(step, state)| (step, state.attempt.next()))
+    }
+
+    /// The calls of a run that was just loaded which a crash has ended, and which may be repeated.
+    fn interrupted_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
+        let running = self.running_calls();
+        let running = running.filter(|(_, state)| state.is_running_here());
+        let waiting = self.ready.iter();
+        let waiting = waiting.filter_map(|step| Some((*step, self.step(*step)?)));
+        let calls = running.chain(waiting.filter(|(_, state)| state.is_lost()));
+        calls.filter(|(step, _)| self.delivery(*step) == Delivery::AtLeastOnce)
+    }
+
+    /// The question to the planner that an open run without a plan is waiting for.
+    fn plan_owed(&self) -> Option<Effect> {
+        if self.plan.is_some() {
+            return None;
+        }
+        self.prompt().map(|prompt| Effect::MakePlan { prompt })
+    }
+
+    /// The timer that wakes the run, when it waits for one.
+    pub(in crate::run) fn timer_owed(&self) -> Option<Effect> {
+        self.wake_at().map(|at| Effect::SetTimer { at })
+    }
+
+    /// The run was loaded from the store after its actor or process died.
+    pub(in crate::run) fn recovered(
+        &self,
+        alone: bool,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        match self.phase {
+            Phase::Running | Phase::Failing => self.lose_running(alone, now, limits, decision),
+            Phase::Cancelling => self.cancel_running(decision),
+            Phase::Empty | Phase::Pending | Phase::Completed | Phase::Failed | Phase::Cancelled => {
+            }
+        }
+        decision.effects.extend(resume(self));
+    }
+
+    /// In the middle of a cancellation what was running is cancelled with it.
+    fn cancel_running(&self, decision: &mut Decision) {
+        for (step, state) in self.running_calls() {
+            decision.note(cancelled(step, state.attempt));
+        }
+    }
+
+    /// Every attempt that was running ended with the run's actor or process, but for those that
+    /// continue elsewhere. Calls that had not begun are not lost.
+    fn lose_running(&self, alone: bool, now: Timestamp, limits: &Limits, decision: &mut Decision) {
+        let lost: Vec<(StepIndex, &Step, &StepState)> = self
+            .running_calls()
+            .filter(|(_, state)| state.is_running_here())
+            .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
+            .collect();
+        let once = |step: StepIndex| self.delivery(step) == Delivery::AtMostOnce;
+        // Inside of a loop or group such a failure may be one that the plan allows for.
+        let fails_run = |(step, definition, _): &(StepIndex, &Step, &StepState)| {
+            let is_own = self.graph.part_of(*step) == PartIndex(0);
+            is_own && once(*step) && definition.on_error == OnError::Fail
+        };
+        let failing = self.phase == Phase::Failing || lost.iter().any(fails_run);
+        let is_poisonous = |(step, _, state): &&(StepIndex, &Step, &StepState)| {
+            let may_repeat = !once(*step) && !self.part_of(*step).is_stopped;
+            may_repeat && alone && is_poison(state, limits)
+        };
+        let poison = lost.iter().find(is_poisonous).filter(|_| !failing);
+        if poison.is_none() {
+            // Before a loss can stop their part.
+            self.requeue(now, limits, decision);
+        }
+        for (step, _, state) in &lost {
+            decision.note(Event::StepAttemptLost { suspected: alone }.of(*step, state.attempt));
+        }
+        for (step, _, state) in &lost {
+            if once(*step) {
+                decision.note(unknown(*step, state.attempt, CRASHED));
+            }
+        }
+        let Some((poison, _, state)) = poison else {
+            return;
+        };
+        let error = self.poison(*poison, state, decision);
+        let mut ended: Vec<StepIndex> = vec![*poison];
+        ended.extend(lost.iter().filter(|lost| once(lost.0)).map(|lost| lost.0));
+        self.cancel_active(|step| !ended.contains(&step), decision);
+        decision.note(Event::run_failed(FailureReason::Poisoned, error));
+    }
+}

@@ -1,0 +1,110 @@
+//! Calls of this node's own tools and models that wait in their queue, as far as the journal knows of them.
+//!
+//! ```text
+//!   step_started ──┬──────────────────────────────────────────┬──> the call     a short wait has no event
+//!                  └──> step_waiting ──> step_taken ── sync ──┘
+//! ```
+//!
+//! These are the events of [`super::workers`]; the name of the tool in `text` marks the difference. Such a call lives in
+//! its step actor and ends with it. It begins only when `step_taken` is durable, so a call without that event has had no
+//! effect and costs nothing when a crash or a cancellation ends it. Pure calls of tools do not wait for the sync.
+
+use crate::event::WaitKind;
+use crate::ids::StepIndex;
+use crate::limits::{BREAKER_WAIT, Limits};
+use crate::plan::Delivery;
+use crate::run::{Decision, Outcome, Run, StepState, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// Whether the running attempt of a step is recorded as waiting in the queue of its tool. Such a call counts as not
+    /// made if it ends now. A pure one may just have begun, but the fold cannot depend on what tools declare.
+    pub fn is_in_tool_queue(&self, step: StepIndex) -> bool {
+        self.step(step).is_some_and(|state| state.is_in_tool_queue)
+    }
+
+    /// The fold of a call that waits in the queue. Its attempt continues, and keeps its reservation.
+    pub(in crate::run) fn enter_tool_queue(&mut self, step: StepIndex, kind: WaitKind) {
+        self.leave(step);
+        self.enqueue(step, kind);
+        self.change(step, |state| state.is_in_tool_queue = true);
+    }
+
+    /// The fold of a call that has got its permit.
+    pub(in crate::run) fn leave_tool_queue(&mut self, step: StepIndex) {
+        self.leave(step);
+        self.running += 1;
+    }
+
+    /// Whether a call that has waited may begin only when its `step_taken` is durable. After a crash that was counted, this
+    /// includes pure calls, so that the next one is counted against the right step.
+    pub fn needs_durable_permit(&self, step: StepIndex) -> bool {
+        self.definition(step).is_some_and(|definition| {
+            let is_harmless = definition.is_pure()
+                && !self.is_suspect
+                && self.delivery(step) == Delivery::AtLeastOnce;
+            !is_harmless || definition.is_model_call()
+        })
+    }
+
+    /// After a crash, lets the calls that had not begun start again as the same attempt.
+    pub(super) fn requeue(&self, now: Timestamp, limits: &Limits, decision: &mut Decision) {
+        let calls = self.running_calls();
+        for (step, _) in calls.filter(|(step, _)| self.is_in_tool_queue(*step)) {
+            let error = ToolError::new(
+                ErrorKind::Unavailable,
+                "the tool was not called before the crash",
+            );
+            self.reported(step, Outcome::Withdrawn(error), 0, now, limits, decision);
+        }
+    }
+
+    /// The calls of which the owner's gates know more than the journal, each with its wait: `Retry` or `Rate`.
+    pub fn gated_calls(&self) -> impl Iterator<Item = (StepIndex, WaitKind)> {
+        let waiting = self.steps_that_are(StepStatus::Waiting);
+        waiting.filter_map(|(step, state)| {
+            let kind = state.waits_for();
+            let is_retry = kind == WaitKind::Retry && state.retry_at.is_some();
+            let is_gated = is_retry || state.held_up == Some(WaitKind::Rate);
+            (is_gated && self.tool(step).is_some()).then_some((step, kind))
+        })
+    }
+
+    /// Shows a call that waits for its next attempt as waiting for a breaker. Only for readers.
+    pub fn show_behind_breaker(&mut self, step: StepIndex) {
+        self.change(step, |state| state.held_up = Some(WaitKind::Breaker));
+    }
+
+    /// Shows when the rate that a call waits for allows the next call. Only for readers.
+    pub fn show_next_call(&mut self, step: StepIndex, at: Timestamp) {
+        self.next_calls.insert(step, at);
+    }
+
+    /// The time that [`Run::show_next_call`] has set.
+    pub fn next_call_at(&self, step: StepIndex) -> Option<Timestamp> {
+        self.next_calls.get(&step).copied()
+    }
+
+    /// When a step that readers see as waiting for its tool fails if the tool still refuses it; `None` without a limit.
+    pub fn gives_up_at(&self, step: StepIndex) -> Option<Timestamp> {
+        let is_waiting = |state: &&StepState| state.status == StepStatus::Waiting;
+        let state = self.step(step).filter(is_waiting)?;
+        let kind = state.waits_for();
+        // A wait for the next attempt has no limit, also if it is shown as one for a breaker.
+        let is_retry = kind == WaitKind::Retry || state.held_up.and(state.retry_at).is_some();
+        if is_retry || self.hold(step).is_some() || self.is_paused() {
+            return None;
+        }
+        // A step sleeps only for a breaker, or for a pause that its endpoint has asked for.
+        let is_cut_off = kind == WaitKind::Breaker || state.held_up.is_none();
+        let own = self.definition(step)?.start_within;
+        let limit = own.or(is_cut_off.then_some(BREAKER_WAIT))?;
+        Some(
+            state
+                .refused_since
+                .unwrap_or(state.attempted_at)
+                .after(limit),
+        )
+    }
+}

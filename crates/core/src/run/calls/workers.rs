@@ -1,0 +1,205 @@
+//! Attempts that workers carry out, as far as the journal knows of them.
+//!
+//! ```text
+//!   step_started ──┬──────────────────────────────────┬──> the outcome      a quick task has no other event
+//!                  ├──> step_waiting ──┬──────────────┤                     no worker has taken it for a while
+//!                  └───────────────────┴> step_taken ─┘                     long, or at most once
+//! ```
+//!
+//! After either event the attempt needs no actor, and it outlives its node.
+
+use std::sync::Arc;
+
+use crate::event::{Event, TaskLease, WaitKind};
+use crate::ids::{Attempt, StepIndex};
+use crate::json::Json;
+use crate::limits::Limits;
+use crate::payload::Payload;
+use crate::run::machine::report::cancelled;
+use crate::run::{Decision, Input, Phase, Rejected, Rest, Run, StartStep, StepState, StepStatus};
+use crate::time::Timestamp;
+
+impl Run {
+    /// An attempt waits for a worker or in the queue of its tool, has got its permit, or continues outside the node.
+    pub(in crate::run) fn moved(
+        &self,
+        input: Input,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        let has_actor = matches!(input, Input::CallQueued { .. } | Input::CallAdmitted { .. });
+        let Some((step, attempt, event)) = self.event_of_move(input) else {
+            return Ok(());
+        };
+        self.check_current(step, attempt)?;
+        match (self.phase, event) {
+            // Its actor is being killed, and that cancels the step.
+            (Phase::Cancelling, _) if has_actor => return Err(Rejected::Stale { step, attempt }),
+            // It was to be aborted, and its report would come to nothing.
+            (Phase::Cancelling, _) => decision.note(cancelled(step, attempt)),
+            (_, None) => {}
+            (_, Some(event)) => {
+                let is_later = !has_actor && matches!(event, Event::StepTaken { lease: None, .. });
+                if is_later && self.is_in_tool_queue(step) {
+                    // The end of its actor has overtaken `CallAdmitted`. The first such event only ends the wait.
+                    decision.note(event.clone().of(step, attempt));
+                }
+                decision.note(event.of(step, attempt));
+            }
+        }
+        Ok(())
+    }
+
+    /// The attempt that an input moves, and its event. What is known already has no event, and neither has a new reason
+    /// to wait for a worker: that would wake every run that waits. Readers get the current one from the board.
+    fn event_of_move(&self, input: Input) -> Option<(StepIndex, Attempt, Option<Event>)> {
+        let queued = |step: StepIndex| self.step(step).and_then(|state| state.queued);
+        let waiting =
+            |kind, text: Option<Arc<str>>, until| Event::StepWaiting { kind, text, until };
+        Some(match input {
+            Input::StepQueued {
+                step,
+                attempt,
+                kind,
+            } => {
+                let event = queued(step).is_none().then(|| waiting(kind, None, None));
+                (step, attempt, event)
+            }
+            Input::CallQueued {
+                step,
+                attempt,
+                kind,
+                next_call_at,
+            } => {
+                let tool = self.tool(step).filter(|_| queued(step) != Some(kind));
+                let event =
+                    tool.map(|tool| waiting(kind, Some(tool.as_str().into()), next_call_at));
+                (step, attempt, event)
+            }
+            Input::StepTaken {
+                step,
+                attempt,
+                until,
+                worker,
+                lease,
+            } => {
+                // The time of a task moves while its input or output waits for memory.
+                let is_same =
+                    |state: &StepState| state.lease == lease && state.until >= Some(until);
+                let is_known = lease.is_some() && self.step(step).is_some_and(is_same);
+                let event = Event::StepTaken {
+                    until,
+                    worker,
+                    lease,
+                };
+                (step, attempt, (!is_known).then_some(event))
+            }
+            Input::CallAdmitted {
+                step,
+                attempt,
+                until,
+            } => {
+                let event = Event::StepTaken {
+                    until,
+                    worker: None,
+                    lease: None,
+                };
+                (step, attempt, self.is_in_tool_queue(step).then_some(event))
+            }
+            _ => return None,
+        })
+    }
+
+    /// The fold of an attempt that waits for a worker.
+    pub(in crate::run) fn enqueue(&mut self, step: StepIndex, kind: WaitKind) {
+        self.running += 1;
+        self.queued += 1;
+        self.change(step, |state| {
+            state.queued = Some(kind);
+            state.lease = None;
+        });
+    }
+
+    /// The fold of an attempt that continues outside the node.
+    pub(in crate::run) fn give_out(
+        &mut self,
+        step: StepIndex,
+        until: Timestamp,
+        lease: Option<Arc<TaskLease>>,
+    ) {
+        self.running += 1;
+        self.outside += 1;
+        self.deadlines.insert((until, step));
+        self.change(step, |state| {
+            (state.until, state.lease) = (Some(until), lease)
+        });
+    }
+
+    /// The running attempt of a step as it was started. Only for a copy of the run that takes no turns.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first: see [`Run::lend`].
+    pub fn running_attempt(
+        &mut self,
+        step: StepIndex,
+    ) -> Result<Option<Box<StartStep>>, Vec<Json>> {
+        let start = self.step(step).and_then(|state| {
+            let input = self.payloads.value(state.input.as_ref()?)?;
+            self.start_of(step, state.attempt, input.clone())
+        });
+        let missing = self.payloads.take_missing(self.seq.next());
+        if missing.is_empty() {
+            Ok(start)
+        } else {
+            Err(missing)
+        }
+    }
+
+    /// Gives such a copy the payloads that it has asked for.
+    pub fn lend(&mut self, payloads: Vec<Payload>) {
+        self.payloads.loaded(payloads, self.seq.next());
+    }
+
+    /// Whether nothing new may begin in the part of this step, for good or during a pause.
+    pub fn is_given_up(&self, step: StepIndex) -> bool {
+        self.part_of(step).is_stopped || self.is_paused()
+    }
+
+    /// Whether as many calls run as the run may have, and none of them on this node.
+    pub fn is_full_elsewhere(&self, limits: &Limits) -> bool {
+        self.phase == Phase::Running
+            && self.running >= limits.parallel_steps
+            && self.running == self.outside + self.queued
+            && self.unsettled.is_empty()
+    }
+
+    /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers or tools,
+    /// since their queues are in memory; if it has children to ask; and if calls ran during its pause.
+    pub fn restore_at(&self) -> Option<Timestamp> {
+        let was_busy = self.is_paused() && (self.rest() == Rest::Busy || self.is_queued());
+        match self.queued > 0 || self.children.are_open() || was_busy {
+            true => Some(self.created_at),
+            false => self.wake_at(),
+        }
+    }
+
+    /// Shows an attempt that had to wait as running, since a worker has just taken it. Only for readers.
+    pub fn show_taken(&mut self, step: StepIndex) {
+        if let Some(state) = self.steps.get_mut(step.position())
+            && state.status == StepStatus::Running
+        {
+            self.queued -= usize::from(state.queued.take().is_some());
+        }
+    }
+
+    /// Shows the attempts that wait for workers or tools as waiting, with the recorded reason. Only for readers.
+    pub fn show_queued(&mut self) {
+        if self.queued == 0 {
+            return;
+        }
+        let calls = self.running_calls();
+        let queued = calls.filter_map(|(step, state)| Some((step, state.queued?)));
+        for (step, kind) in queued.collect::<Vec<_>>() {
+            self.show_waiting(step, kind);
+        }
+    }
+}

@@ -1,0 +1,354 @@
+//! The fold of what makes a run grow: steps that come into it, and how a part that has failed, or that
+//! somebody has given up, stops all that is inside of it.
+//!
+//! ```text
+//!   a step ends ──> its part has nothing left ──> the step around it has one part less ──> it follows up
+//!        └─ failed ──> the part is stopped: nothing new begins in it, what waits is given up, calls end
+//! ```
+
+use crate::event::{AgentCall, Numbers};
+use crate::ids::{PartIndex, StepIndex};
+use crate::json::Json;
+use crate::plan::{Action, Repeat, Step};
+use crate::run::state::part::{Group, Items, Progress};
+use crate::run::{Run, StepState, StepStatus};
+use crate::time::Timestamp;
+
+impl Run {
+    /// The steps of a part that has just begun come into the run.
+    pub(in crate::run) fn enter(&mut self, index: PartIndex) {
+        let Some(plan) = self.plan.clone() else {
+            return;
+        };
+        let Some((first, body)) = self.graph.steps_of(&plan, index) else {
+            return;
+        };
+        self.parts.push(Progress {
+            open: u32::try_from(body.steps.len()).unwrap_or(u32::MAX),
+            ..Progress::default()
+        });
+        self.steps.extend(body.steps.iter().map(|step| StepState {
+            blocked_by: u32::try_from(step.depends_on.len()).unwrap_or(u32::MAX),
+            ..StepState::default()
+        }));
+        for (step, offset) in body.steps.iter().zip(0..) {
+            if step.depends_on.is_empty() {
+                self.release(first.plus(StepIndex(offset)));
+            }
+        }
+    }
+
+    /// A step may start: a call when there is a place for it, all others at once.
+    pub(in crate::run) fn release(&mut self, step: StepIndex) {
+        let part = self.part_of(step);
+        let is_call = self.definition(step).is_some_and(Step::is_call);
+        if !is_call || part.is_stopped {
+            self.note(step);
+        } else if !part.is_held {
+            self.ready.push_back(step);
+        }
+    }
+
+    /// Takes the calls from the front of the queue that cannot start any more. Those behind one that can are left
+    /// for later: so what ends or is stopped costs no search, and the queue is empty when nothing can start.
+    fn trim_ready(&mut self) {
+        while let Some(step) = self.ready.front().copied()
+            && !self.can_start(step)
+        {
+            self.ready.pop_front();
+        }
+    }
+
+    /// Whether a call that was released has neither started nor been given up.
+    fn can_start(&self, step: StepIndex) -> bool {
+        let status = self.step(step).map(|state| state.status);
+        status == Some(StepStatus::Pending) && !self.part_of(step).is_stopped
+    }
+
+    /// A group, a loop or another plan begins.
+    pub(in crate::run) fn begin_group(&mut self, step: StepIndex, input: &Json) {
+        let repeat = self
+            .definition(step)
+            .and_then(|step| step.repeat.as_deref());
+        let is_each = matches!(repeat, Some(Repeat::Each { .. }));
+        let size = self
+            .plan
+            .as_ref()
+            .zip(self.definition(step))
+            .map_or(1, |(plan, step)| plan.slice_size(step));
+        let group = Group {
+            items: is_each.then(|| Items::of(input).in_slices(size)),
+            ..Group::default()
+        };
+        self.groups.insert(step, group);
+        // It has parts already if it begins again after undos.
+        match self.is_agent(step) {
+            true => self.graph.detach(step),
+            false => self.graph.rewind(step),
+        }
+        self.promised += self.promised_by(step);
+        self.limit_group(step);
+    }
+
+    /// How many steps a loop will bring into the run for items that have not begun, at least.
+    pub(in crate::run) fn promised_by(&self, step: StepIndex) -> usize {
+        let group = self.groups.get(&step);
+        let Some(items) = group.and_then(|group| group.items.as_ref()) else {
+            return 0;
+        };
+        let left = (items.count() as usize).saturating_sub(self.graph.ever_inside(step).len());
+        let body = self.definition(step).and_then(Step::body);
+        let plan = self.plan.as_deref();
+        let each = plan
+            .zip(body)
+            .map_or(0, |(plan, body)| plan.body(body).least_steps);
+        left.saturating_mul(each as usize)
+    }
+
+    /// Notes when a group has taken too long. (The limit of a loop is one of each item or turn.)
+    pub(in crate::run) fn limit_group(&mut self, step: StepIndex) {
+        let timeout = self.definition(step).and_then(|step| step.timeout);
+        let until = (timeout.zip(self.step(step)))
+            .map(|(timeout, state)| state.attempted_at.after(timeout));
+        self.deadlines.extend(until.map(|until| (until, step)));
+        self.change(step, |state| state.until = until);
+    }
+
+    /// Items or turns of this step begin.
+    pub(in crate::run) fn add_parts(
+        &mut self,
+        step: StepIndex,
+        numbers: Numbers,
+        calls: &[AgentCall],
+        at: Timestamp,
+    ) {
+        let Some(plan) = self.plan.clone() else {
+            return;
+        };
+        self.promised -= self.promised_by(step);
+        let parts = self.graph.add(&plan, step, numbers, calls);
+        self.promised += self.promised_by(step);
+        self.limit_group(step);
+        self.change(step, |state| state.status = StepStatus::Running);
+        if let Some(group) = self.groups.get_mut(&step) {
+            group.open += u32::try_from(parts.len()).unwrap_or(u32::MAX);
+        }
+        for part in parts {
+            match (part.0 as usize) < self.parts.len() {
+                true => self.admit(part, at),
+                false => self.enter(part),
+            }
+        }
+    }
+
+    /// The step is not done; its next call or turn begins at `next`.
+    pub(in crate::run) fn repeat(&mut self, step: StepIndex, at: Timestamp, next: Timestamp) {
+        self.change(step, |state| state.repeat(at));
+        match self.groups.contains_key(&step) {
+            true => {
+                self.deadlines.insert((next, step));
+                self.change(step, |state| state.until = Some(next));
+            }
+            false => {
+                self.agents.start_over(step);
+
+                self.timers.insert((next, step));
+                self.change(step, |state| state.retry_at = Some(next));
+            }
+        }
+    }
+
+    /// Keeps the counts of the step's part, and notes what follows from its event.
+    pub(in crate::run) fn account(&mut self, step: StepIndex, was_active: bool, at: Timestamp) {
+        let Some(state) = self.step(step) else { return };
+        let (is_active, status) = (state.is_active(), state.status);
+        let index = self.graph.part_of(step);
+        if let Some(part) = self.parts.get_mut(index.0 as usize) {
+            part.active += u32::from(is_active);
+            part.active -= u32::from(was_active);
+            part.open -= u32::from(status.is_ended() && status != StepStatus::Cancelled);
+        }
+        if status.is_ended() {
+            self.close_part(index);
+            if let Some(around) = self.graph.part(index).and_then(|part| part.parent) {
+                self.fill_places(around, at);
+            }
+        }
+        self.note(step);
+        self.trim_ready();
+    }
+
+    /// Notes whether something follows of this step without an input.
+    pub(in crate::run) fn note(&mut self, step: StepIndex) {
+        self.update_command(step);
+        match self.follows(step) {
+            true => _ = self.unsettled.insert(step),
+            false => _ = self.unsettled.remove(&step),
+        }
+    }
+
+    /// Whether something follows of this step without an input: it may begin, grow, or has to end.
+    fn follows(&self, step: StepIndex) -> bool {
+        let (Some(definition), Some(state)) = (self.definition(step), self.step(step)) else {
+            return false;
+        };
+        let part = self.part_of(step);
+        let is_stopped = part.is_stopped;
+        // What a retry has opened again begins with its part, and behind the steps that it waits for.
+        if !is_stopped && (part.is_held || state.blocked_by > 0) {
+            return false;
+        }
+        if self.held.contains_key(&step) {
+            return is_stopped || self.is_hold_answered(step);
+        }
+        match (&definition.action, state.status) {
+            (
+                _,
+                StepStatus::Completed
+                | StepStatus::Failed
+                | StepStatus::Skipped
+                | StepStatus::Cancelled,
+            ) => false,
+            (Action::Call(_), StepStatus::Waiting) => is_stopped,
+            (Action::Call(_), StepStatus::Pending) => is_stopped && state.is_lost(),
+            (Action::Call(_), StepStatus::Running)
+            | (Action::Child(..), StepStatus::Running | StepStatus::Waiting) => false,
+            (Action::Wait(_) | Action::Steps(_) | Action::Child(..), StepStatus::Pending) => {
+                !is_stopped
+            }
+            (Action::Wait(_), StepStatus::Running | StepStatus::Waiting) => {
+                is_stopped || self.signal_for(step).is_some()
+            }
+            (Action::Steps(_), StepStatus::Running | StepStatus::Waiting) => {
+                self.group_follows(step, definition, state, is_stopped)
+            }
+        }
+    }
+
+    /// The same for a step that has begun and has steps of its own.
+    fn group_follows(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        state: &StepState,
+        is_stopped: bool,
+    ) -> bool {
+        let Some(group) = self.groups.get(&step) else {
+            return false;
+        };
+        if is_stopped || group.is_stopped || group.open == 0 {
+            // A loop that pauses between two turns has its own time.
+            let pauses = state.status == StepStatus::Waiting && !is_stopped;
+            return group.open == 0 && !pauses;
+        }
+        let Some(Repeat::Each { max_parallel, .. }) = definition.repeat.as_deref() else {
+            return false;
+        };
+        let begun = self.graph.inside(step).len();
+        let items = group.items.as_ref().map_or(0, Items::count);
+        group.open < *max_parallel && begun < items as usize
+    }
+
+    /// Counts the part as over when nothing is left to do in it.
+    pub(in crate::run) fn close_part(&mut self, index: PartIndex) {
+        let parent = self.graph.part(index).and_then(|part| part.parent);
+        let (Some(parent), Some(part)) = (parent, self.parts.get_mut(index.0 as usize)) else {
+            return;
+        };
+        if part.is_over || !part.is_done() {
+            return;
+        }
+        part.is_over = true;
+        let part = *part;
+        let is_fatal = part
+            .failed
+            .is_some_and(|step| self.ledger.fatal.contains(&step));
+        // A slice fails only if more items have failed than the loop tolerates.
+        let tolerated = if is_fatal || self.is_sliced(parent) {
+            0
+        } else {
+            self.tolerated(parent)
+        };
+        let Some(group) = self.groups.get_mut(&parent) else {
+            return;
+        };
+        group.open -= 1;
+        group.failed += u32::from(part.failed.is_some());
+        if part.failed.is_some() && group.failed > tolerated && group.cause.is_none() {
+            group.cause = part.failed;
+            self.stop_inside(parent);
+        }
+        self.note(parent);
+    }
+
+    /// How many items of this step may fail.
+    pub(in crate::run) fn tolerated(&self, step: StepIndex) -> u32 {
+        let repeat = self
+            .definition(step)
+            .and_then(|step| step.repeat.as_deref());
+        let items = self
+            .groups
+            .get(&step)
+            .and_then(|group| group.items.as_ref());
+        match (repeat, items) {
+            (Some(Repeat::Each { tolerate, .. }), Some(items)) => tolerate.of(items.length()),
+            _ => 0,
+        }
+    }
+
+    /// Whether the output of this step follows from the steps inside of it.
+    pub(in crate::run) fn is_output_inside(&self, step: StepIndex) -> bool {
+        let (Some(plan), Some(definition)) = (&self.plan, self.definition(step)) else {
+            return false;
+        };
+        plan.is_output_inside(definition)
+    }
+
+    /// Nothing new begins in this part.
+    pub(in crate::run) fn stop(&mut self, index: PartIndex) {
+        let Some(part) = self.parts.get_mut(index.0 as usize) else {
+            return;
+        };
+        if std::mem::replace(&mut part.is_stopped, true) {
+            return;
+        }
+        let Some(plan) = self.plan.clone() else {
+            return;
+        };
+        let Some((first, body)) = self.graph.steps_of(&plan, index) else {
+            return;
+        };
+        for offset in 0..body.steps.len() {
+            let step = first.plus(StepIndex::from_position(offset));
+            let is_active = self.step(step).is_some_and(StepState::is_active);
+            if is_active {
+                self.stop_group(step);
+            }
+            self.note(step);
+        }
+    }
+
+    /// Nothing new begins inside of this step.
+    pub(in crate::run) fn stop_inside(&mut self, step: StepIndex) {
+        let has_open = self.groups.get(&step).is_some_and(|group| group.open > 0);
+        if has_open {
+            self.stop_group(step);
+        }
+        if let Some(group) = self.groups.get_mut(&step) {
+            group.is_stopped = true;
+        }
+    }
+
+    fn stop_group(&mut self, step: StepIndex) {
+        let Some(group) = self.groups.get_mut(&step) else {
+            return;
+        };
+        group.is_stopped = true;
+        for part in self.graph.inside(step).to_vec() {
+            if !self.part(part).is_over {
+                self.stop(part);
+                self.close_part(part);
+            }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! The state machine that every run passes through. It calls the features beside it where a plan uses them.
+//!
+//! ```text
+//!   Input ──> decide ──> events ──> check, fold ──> state
+//!               │          ▲                          │
+//!               │     start, advance, ending <────────┘   what may start, grow or end next
+//!               └──> effects
+//!   turn: all of the above for a batch of inputs, numbered and ready to be appended
+//! ```
+
+pub(super) mod advance;
+mod attempts;
+pub(super) mod check;
+mod decide;
+mod durability;
+mod ending;
+pub(super) mod fold;
+pub(super) mod hold;
+pub(super) mod messages;
+mod overdue;
+mod pause;
+mod queue;
+pub(super) mod report;
+pub(super) mod rest;
+pub mod sequence_check;
+mod start;
+mod turn;
+pub(super) mod unknown;
+mod waiting;

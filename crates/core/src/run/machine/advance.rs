@@ -1,0 +1,341 @@
+//! What follows of steps without an input and without a place to run: groups and loops begin, grow and
+//! end, waits begin and end, and what was stopped is given up.
+//!
+//! ```text
+//!   group    StepStarted ─> StepsAdded ──────────────────────────────────> StepCompleted
+//!   for_each StepStarted ─> StepsAdded, one more as soon as one is over ─> StepCompleted
+//!   until    StepStarted ─> StepsAdded ─> done? ─ no ─> (StepRepeats) ─> StepsAdded ...
+//!   wait     StepWaiting ─> SignalReceived ──────────────────────────────> StepCompleted, StepFailed
+//! ```
+
+use serde_json::{Map, Value};
+
+use super::messages::Decision;
+use super::report::{bounded, cancelled};
+use crate::cause::NOT_DONE;
+use crate::event::{Event, Numbers};
+use crate::expr::items;
+use crate::ids::{Attempt, BodyIndex, StepIndex};
+use crate::json::{Json, kind};
+use crate::limits::Limits;
+use crate::plan::{Action, BodyKind, Repeat, Step};
+use crate::run::state::part::Items;
+use crate::run::{Phase, Run, StepState, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// Decides what follows of this step.
+    pub(in crate::run) fn follow(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
+            return;
+        };
+        let cause = self.groups.get(&step).and_then(|group| group.cause);
+        if let Some(cause) = cause.filter(|_| self.phase != Phase::Cancelling) {
+            return self.fail_with(step, state, cause, decision);
+        }
+        if self.part_of(step).is_stopped {
+            return decision.note(cancelled(step, state.attempt));
+        }
+        if let Some(hold) = self.hold(step) {
+            return self.follow_hold(step, hold, limits, decision);
+        }
+        match (&definition.action, state.status) {
+            (Action::Call(_), _) => {}
+            (_, StepStatus::Pending) => {
+                if let Err(error) = self.begin(step, definition, state, now, limits, decision) {
+                    decision.note(failed(step, Attempt(0), error));
+                }
+            }
+            (Action::Child(..), _) => {}
+            (Action::Wait(wait), _) => self.answered(step, wait, state, decision),
+            (Action::Steps(_), _) if self.is_agent(step) => {
+                decision.note(match self.continue_agent(step, now, limits) {
+                    Ok(event) => event.of(step, state.attempt),
+                    Err(error) => failed(step, state.attempt, error),
+                })
+            }
+            (Action::Steps(body), _) => {
+                if let Err(error) =
+                    self.continue_group(step, definition, *body, now, limits, decision)
+                {
+                    decision.note(failed(step, state.attempt, error));
+                }
+            }
+        }
+    }
+
+    /// A wait, a group, a loop or another plan begins, or is skipped.
+    fn begin(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        state: &StepState,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        if !self.is_wanted(step)? {
+            decision.note(Event::StepSkipped.of(step, Attempt(0)));
+            return Ok(());
+        }
+        if self.memory.is_some() && self.try_keep(step, limits, decision) {
+            return Ok(());
+        }
+        let attempt = state.attempt.next();
+        let event = match &definition.action {
+            Action::Wait(wait) => {
+                let event = self.begin_wait(step, definition, wait, now)?;
+                self.check_room(&event, limits)?;
+                event
+            }
+            Action::Steps(body) => {
+                let Some(input) = self.input_of_group(step, definition, *body, limits, decision)?
+                else {
+                    return Ok(());
+                };
+                self.check_value("input", &input, limits)?;
+                Event::StepStarted { input }
+            }
+            Action::Child(..) => return self.start_child(step, now, limits, decision),
+            Action::Call(_) => return Ok(()),
+        };
+        decision.note(
+            self.kept_instead(step, &event)
+                .unwrap_or_else(|| event.of(step, attempt)),
+        );
+        Ok(())
+    }
+
+    /// The items of a loop, the input of another plan, or of an agent; `None` if the step waits for approval instead.
+    fn input_of_group(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        body: BodyIndex,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<Option<Json>, ToolError> {
+        if let Some(Repeat::Each { items, .. }) = definition.repeat.as_deref() {
+            let list = self.resolve(step, "for_each", items)?;
+            let size = self
+                .plan
+                .as_ref()
+                .map_or(1, |plan| plan.slice_size(definition));
+            let parts = count_items(&list)?.div_ceil(size as usize);
+            // After an undo it has parts already.
+            self.check_growth(
+                parts.saturating_sub(self.graph.ever_inside(step).len()),
+                body,
+                limits,
+            )?;
+            return Ok(Some(list));
+        }
+        self.check_growth(1, body, limits)?;
+        let input = match self.graph.call(step) {
+            Some(_) => self.input_of_call(step, limits, decision)?,
+            None => {
+                Some(self.input_of_agent(step, self.resolve(step, "input", &definition.input)?)?)
+            }
+        };
+        Ok(match self.plan.as_ref().map(|plan| &plan.body(body).kind) {
+            Some(BodyKind::Plan(called)) if definition.repeat.is_none() => {
+                input.map(|input| with_defaults(&called.input, &input))
+            }
+            _ => input,
+        })
+    }
+
+    /// Whether the run may have these steps once more for each of `times`. What its loops will add is counted.
+    pub(super) fn check_growth(
+        &self,
+        times: usize,
+        body: BodyIndex,
+        limits: &Limits,
+    ) -> Result<(), ToolError> {
+        let plan = self.plan.as_deref();
+        let each = plan.map_or(0, |plan| plan.body(body).least_steps as usize);
+        self.check_steps(times.saturating_mul(each), limits)
+    }
+
+    /// Whether the run may have so many more steps.
+    pub(in crate::run) fn check_steps(
+        &self,
+        more: usize,
+        limits: &Limits,
+    ) -> Result<(), ToolError> {
+        let others = self.steps.len().saturating_add(self.promised);
+        let total = more.saturating_add(others);
+        if total <= limits.steps {
+            return Ok(());
+        }
+        let most = limits.steps;
+        let problem = format!(
+            "the run would have {total} steps, and the limit is {most}: raise limits.steps, or split the work with child_runs"
+        );
+        Err(ToolError::new(ErrorKind::Limit, problem))
+    }
+
+    /// A step with steps of its own begins the next of them, or ends.
+    fn continue_group(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        body: BodyIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        let Some((group, state)) = self.groups.get(&step).zip(self.step(step)) else {
+            return Ok(());
+        };
+        let parts = self.graph.inside(step);
+        let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
+        let next = match (definition.repeat.as_deref(), parts.last()) {
+            (Some(Repeat::Each { max_parallel, .. }), _) => {
+                let items = group.items.as_ref().map_or(0, Items::count);
+                let places = if self.is_preview() {
+                    items
+                } else {
+                    max_parallel.saturating_sub(group.open)
+                };
+                Numbers {
+                    first: self.first_index(step).saturating_add(begun),
+                    count: places.min(items.saturating_sub(begun)),
+                }
+            }
+            (Some(Repeat::Until { .. }), None) => Numbers { first: 1, count: 1 },
+            (None, None) => Numbers { first: 0, count: 1 },
+            (None, Some(_)) => Numbers { first: 0, count: 0 },
+            (
+                Some(Repeat::Until {
+                    condition,
+                    every,
+                    max_turns,
+                }),
+                Some(last),
+            ) => {
+                if self.is_loop_done(*last, condition)? {
+                    Numbers { first: 0, count: 0 }
+                } else if begun - group.turns_before >= *max_turns {
+                    return Err(not_done(*max_turns));
+                } else if every.is_zero() || !self.is_fresh(step) {
+                    self.next_turn(step)
+                } else {
+                    let at = now.after(*every);
+                    decision.note(Event::StepRepeats { at }.of(step, state.attempt));
+                    return Ok(());
+                }
+            }
+        };
+        let event = if next.count > 0 {
+            // The items of a list were counted when the loop began, and others may be in progress.
+            if group.items.is_none() {
+                self.check_growth(1, body, limits)?;
+            }
+            Event::StepsAdded {
+                numbers: next,
+                calls: Vec::new(),
+            }
+        } else {
+            let output = match (definition.repeat.as_deref(), parts.last()) {
+                (None, Some(part)) => self.output_of_plan(*part)?,
+                _ => self.joined_slices(step)?,
+            };
+            if let Some(output) = &output {
+                self.check_value("output", output, limits)?;
+            }
+            self.group_done(step, output.unwrap_or_else(Json::null), now)
+        };
+        decision.note(event.of(step, state.attempt));
+        Ok(())
+    }
+
+    /// The end of a step with steps of its own.
+    pub(in crate::run) fn group_done(
+        &self,
+        step: StepIndex,
+        output: Json,
+        now: Timestamp,
+    ) -> Event {
+        let started_at = self.step(step).and_then(|state| state.started_at);
+        let took = now.since(started_at.unwrap_or(now)).as_micros();
+        Event::StepCompleted {
+            output,
+            duration_us: u64::try_from(took).unwrap_or(u64::MAX),
+        }
+    }
+
+    /// The number of the turn that comes next.
+    pub(super) fn next_turn(&self, step: StepIndex) -> Numbers {
+        let begun = u32::try_from(self.graph.inside(step).len()).unwrap_or(u32::MAX);
+        Numbers {
+            first: begun.saturating_add(1),
+            count: 1,
+        }
+    }
+
+    /// Fails a step with the failure of a step inside of it.
+    fn fail_with(
+        &self,
+        step: StepIndex,
+        state: &StepState,
+        cause: StepIndex,
+        decision: &mut Decision,
+    ) {
+        let error = self.step(cause).and_then(|state| state.error.as_ref());
+        let (kind, message) = match error {
+            Some(error) => (error.kind, &*error.message),
+            None => (ErrorKind::Permanent, "failed"),
+        };
+        let error = ToolError::new(kind, self.blame(cause, message));
+        decision.note(failed(step, state.attempt, error));
+    }
+}
+
+/// The length of the list of a `for_each`.
+fn count_items(list: &Json) -> Result<usize, ToolError> {
+    let text = list.as_str().trim_ascii();
+    if !text.starts_with('[') {
+        let problem = format!("for_each needs a list, not {}", kind(&list.to_value()));
+        return Err(ToolError::new(ErrorKind::Expression, problem));
+    }
+    Ok(items(text).count())
+}
+
+/// The input of a plan: what it is given, over its own.
+pub(in crate::run) fn with_defaults(defaults: &Value, given: &Json) -> Json {
+    let mut merged = defaults.as_object().cloned().unwrap_or_default();
+    if let Value::Object(given) = given.to_value() {
+        merged.extend::<Map<String, Value>>(given);
+    }
+    Json::from_value(&Value::Object(merged))
+}
+
+/// The error of a loop or poll that has had all its turns.
+pub(in crate::run) fn not_done(turns: u32) -> ToolError {
+    let turns = match turns {
+        1 => "1 turn".to_owned(),
+        turns => format!("{turns} turns"),
+    };
+    ToolError::permanent(format!("{NOT_DONE} {turns}"))
+}
+
+/// The end of a step with this error.
+pub(in crate::run) fn failed(
+    step: StepIndex,
+    attempt: Attempt,
+    error: ToolError,
+) -> crate::event::Fact {
+    let event = Event::StepFailed {
+        error: bounded(error),
+        duration_us: 0,
+    };
+    event.of(step, attempt)
+}

@@ -1,0 +1,131 @@
+//! Whether and when a call is repeated: by its own `retry` and `delivery`, or those of a loop around it.
+
+use std::time::Duration;
+
+use super::advance::failed;
+use crate::event::{Event, Fact};
+use crate::ids::{Attempt, StepIndex};
+use crate::limits::LONGEST_DURATION;
+use crate::plan::{Delivery, Step};
+use crate::retry::RetryPolicy;
+use crate::run::{Run, StepState};
+use crate::tool::ToolError;
+
+impl Run {
+    /// Whether an attempt of unknown outcome may be repeated: by the plan, or by the declaration of its tool at the
+    /// time when a worker took it.
+    pub fn delivery(&self, step: StepIndex) -> Delivery {
+        let lease = self.step(step).and_then(|state| state.lease.as_ref());
+        match lease.is_some_and(|lease| lease.is_once) {
+            true => Delivery::AtMostOnce,
+            false => self.planned_delivery(step).unwrap_or_default(),
+        }
+    }
+
+    /// The delivery that the plan sets for a call, if any. In a loop that is `at_most_once`, only pure calls may be
+    /// repeated.
+    pub fn planned_delivery(&self, step: StepIndex) -> Option<Delivery> {
+        if self.definition(step)?.is_model_call() && self.agent_of(step).is_some() {
+            // What an agent sets is meant for its tools.
+            return Some(Delivery::AtLeastOnce);
+        }
+        if let Some(delivery) = self.step(step)?.delivery {
+            return Some(delivery);
+        }
+        let is_once = |step: &Step| step.delivery == Delivery::AtMostOnce;
+        let is_inherited =
+            self.parent().is_some_and(|order| order.is_at_most_once) && !self.is_undoing();
+        if (is_inherited || self.outwards(step).any(is_once))
+            && !self.definition(step).is_some_and(Step::is_pure)
+        {
+            return Some(Delivery::AtMostOnce);
+        }
+        let is_set = self.outwards(step).any(|step| step.sets_delivery);
+        is_set.then_some(Delivery::AtLeastOnce)
+    }
+
+    /// The step and those around it, as the plan has them.
+    fn outwards(&self, step: StepIndex) -> impl Iterator<Item = &Step> {
+        self.outward_steps(step)
+            .filter_map(|step| self.definition(step))
+    }
+
+    /// The delivery that a call gets from its agent or its tool, if that is not recorded yet.
+    pub(super) fn new_delivery(&self, step: StepIndex) -> Option<Delivery> {
+        if self.step(step)?.delivery.is_some() || self.definition(step)?.is_pure() {
+            return None;
+        }
+        self.granted_delivery(step).or_else(|| {
+            let is_once = self
+                .catalog
+                .get()?
+                .spec(self.tool(step)?.as_str())?
+                .at_most_once;
+            (is_once && self.lacks_delivery(step)).then_some(Delivery::AtMostOnce)
+        })
+    }
+
+    /// Whether the plan leaves the delivery of a call to its tool, and the tool's is not recorded.
+    pub fn lacks_delivery(&self, step: StepIndex) -> bool {
+        self.planned_delivery(step).is_none() && !self.definition(step).is_some_and(Step::is_pure)
+    }
+
+    /// The longest time of one attempt; `None` means what the tool declares.
+    pub fn timeout(&self, step: StepIndex) -> Option<Duration> {
+        match self.graph.call(step) {
+            Some(call) => call.timeout_ms.map(Duration::from_millis),
+            None => self.definition(step)?.timeout,
+        }
+    }
+
+    /// When and how often a failed attempt of the step is repeated.
+    pub(in crate::run) fn retry_policy(&self, step: StepIndex) -> Option<&RetryPolicy> {
+        let written = self.outwards(step).find(|step| step.has_retry);
+        Some(&written.or(self.definition(step))?.retry)
+    }
+
+    /// The step's last attempt; 0 before its first.
+    pub(in crate::run) fn last_attempt(&self, step: StepIndex) -> Attempt {
+        self.step(step).map_or(Attempt(0), |state| state.attempt)
+    }
+
+    /// This event of the step's last attempt.
+    pub(in crate::run) fn about(&self, step: StepIndex, event: Event) -> Fact {
+        event.of(step, self.last_attempt(step))
+    }
+
+    /// The failure of a step of which no attempt runs.
+    pub(in crate::run) fn failure(&self, step: StepIndex, error: ToolError) -> Fact {
+        failed(step, self.last_attempt(step), error)
+    }
+
+    /// How long to wait for the next attempt; `None` when no attempt follows.
+    pub(super) fn retry_delay(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        state: &StepState,
+        error: &ToolError,
+    ) -> Option<Duration> {
+        let retry = self.retry_policy(step)?;
+        let failed = state.failed_attempts + 1;
+        let again = !self.part_of(step).is_stopped
+            && self.delivery(step) == Delivery::AtLeastOnce
+            && error.kind.is_retryable()
+            && failed < retry.max_attempts;
+        if !again {
+            return None;
+        }
+        let seed = self.seed(step, definition, state.attempt);
+        let delay = retry.delay(failed, seed);
+        let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
+        Some(delay.max(asked))
+    }
+
+    /// A number that differs between runs, steps and attempts, and is the same on every node.
+    pub(in crate::run) fn seed(&self, step: StepIndex, definition: &Step, attempt: Attempt) -> u64 {
+        let run = xxhash_rust::xxh3::xxh3_64(&self.id.to_bytes());
+        let seed = run ^ u64::from(attempt.0) ^ (u64::from(step.0) << 32);
+        xxhash_rust::xxh3::xxh3_64_with_seed(definition.id.as_str().as_bytes(), seed)
+    }
+}

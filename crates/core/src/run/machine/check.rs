@@ -1,0 +1,286 @@
+//! Which records may follow on a run as it is. The rest is refused before anything has changed.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use super::messages::first_finding;
+use super::waiting::WaitingFor;
+use crate::event::{Event, Record};
+use crate::ids::{Attempt, PartIndex, Seq, StepIndex};
+use crate::plan::{Finding, Step};
+use crate::run::{Phase, Run, StepState, StepStatus};
+
+/// Why a record does not fit the run; the run is as it was.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FoldError {
+    /// A record is missing, or comes twice.
+    #[error("event {found} does not follow event {last}")]
+    OutOfSequence {
+        /// The run's last event.
+        last: Seq,
+        /// The record's place.
+        found: Seq,
+    },
+    /// The event cannot happen to a run or step in this state.
+    #[error("event {seq} ({event}) is not possible: {detail}")]
+    Illegal {
+        /// The record's place.
+        seq: Seq,
+        /// The event's type.
+        event: &'static str,
+        /// What stands against it.
+        detail: String,
+    },
+    /// The plan in the event does not load.
+    #[error("plan in event {seq} does not load: {}", first_finding(.findings))]
+    Plan {
+        /// The record's place.
+        seq: Seq,
+        /// What is wrong with the plan.
+        findings: Vec<Finding>,
+    },
+}
+
+/// How a step stands to an event about one of its attempts.
+#[derive(Clone, Copy)]
+struct Standing {
+    index: StepIndex,
+    /// It waits for nothing but a place.
+    released: bool,
+    /// It is between two attempts.
+    waiting: bool,
+    /// It runs, and the event is about that attempt.
+    running: bool,
+    /// The event is about its last attempt.
+    current: bool,
+    /// The event is about the attempt after that.
+    next: bool,
+    /// The event is about no attempt.
+    unstarted: bool,
+    /// It has had an attempt.
+    tried: bool,
+    /// It starts over in another round, and may be assumed to be done.
+    reopened: bool,
+    /// It calls a tool.
+    is_call: bool,
+}
+
+impl Standing {
+    fn of(index: StepIndex, state: &StepState, attempt: Attempt, is_call: bool) -> Self {
+        let current = attempt == state.attempt;
+        Self {
+            index,
+            released: state.status == StepStatus::Pending && state.blocked_by == 0,
+            waiting: state.status == StepStatus::Waiting,
+            running: state.status == StepStatus::Running && current,
+            current,
+            next: attempt == state.attempt.next(),
+            unstarted: attempt == Attempt(0),
+            tried: state.attempt > Attempt(0),
+            reopened: state.status == StepStatus::Pending && state.started_at.is_none(),
+            is_call,
+        }
+    }
+}
+
+impl Run {
+    /// Whether the record may follow.
+    pub(super) fn check(&self, record: &Record) -> Result<(), FoldError> {
+        if record.seq != self.seq.next() {
+            return Err(FoldError::OutOfSequence {
+                last: self.seq,
+                found: record.seq,
+            });
+        }
+        let illegal = |detail| FoldError::Illegal {
+            seq: record.seq,
+            event: record.event.name(),
+            detail,
+        };
+        let Some((step, attempt)) = record.step else {
+            return match self.may_follow(&record.event) {
+                true => Ok(()),
+                false => Err(illegal(self.standing())),
+            };
+        };
+        let Some(state) = self.step(step) else {
+            return Err(illegal(format!("there is no step {step}")));
+        };
+        let is_call = self.definition(step).is_some_and(Step::is_call);
+        match self.may_follow_step(&record.event, Standing::of(step, state, attempt, is_call)) {
+            true => Ok(()),
+            false => Err(illegal(self.standing_of(step, state, attempt))),
+        }
+    }
+
+    /// Whether this event may happen to the run as it is.
+    fn may_follow(&self, event: &Event) -> bool {
+        let open = matches!(self.phase, Phase::Running | Phase::Failing);
+        let quiet = self.part(PartIndex(0)).active == 0;
+        match event {
+            Event::RunAccepted(_) => self.phase == Phase::Empty,
+            Event::RunPlanned { .. } | Event::ModelCalled(_) | Event::ModelSettled(_) => {
+                self.phase == Phase::Pending && self.plan.is_none()
+            }
+            Event::RunForked { .. } => self.phase == Phase::Pending && self.memory.is_none(),
+            Event::RunRemembered(_) => self.phase == Phase::Pending && self.memory.is_some(),
+            Event::RunAdmitted { .. } => self.is_queued(),
+            Event::RunStarted => {
+                !self.is_queued() && self.phase == Phase::Pending && self.plan.is_some()
+            }
+            Event::RunCancelRequested => open || self.phase == Phase::Pending,
+            Event::RunReopened { round, .. } => {
+                (matches!(self.phase, Phase::Failed | Phase::Cancelled)
+                    || self.phase == Phase::Completed && self.parent().is_some())
+                    && *round == self.round.next()
+            }
+            Event::RunPaused => (open || self.phase == Phase::Pending) && !self.is_paused(),
+            Event::RunResumed => self.is_paused(),
+            Event::ParentOrdered(_) => {
+                open || matches!(self.phase, Phase::Pending | Phase::Cancelling)
+            }
+            Event::RunCompleted { .. } => {
+                self.phase == Phase::Running && self.part(PartIndex(0)).open == 0
+            }
+            Event::RunFailed { .. } | Event::RunUndoing { .. } => {
+                quiet && (open || matches!(self.phase, Phase::Pending | Phase::Cancelling))
+            }
+            Event::RunCancelled => {
+                quiet
+                    && (self.phase == Phase::Cancelling
+                        || self.is_undoing()
+                        || self.is_stopped_by_parent())
+            }
+            Event::BudgetSet { .. }
+            | Event::BudgetExhausted { .. }
+            | Event::SignalReceived { .. } => open || self.phase == Phase::Pending,
+            // These are about a step.
+            Event::StepStarted { .. }
+            | Event::StepAttemptFailed { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepCompleted { .. }
+            | Event::StepFailed { .. }
+            | Event::StepSkipped
+            | Event::StepCancelled { .. }
+            | Event::StepTaken { .. }
+            | Event::StepsAdded { .. }
+            | Event::StepWaiting { .. }
+            | Event::StepRepeats { .. }
+            | Event::StepReleased { .. }
+            | Event::DeliverySet { .. }
+            | Event::StepKept { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::StepRetryRequested => false,
+        }
+    }
+
+    /// The same for an event of a step.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
+    fn may_follow_step(&self, event: &Event, step: Standing) -> bool {
+        let open = matches!(self.phase, Phase::Running | Phase::Failing);
+        match event {
+            Event::StepStarted { .. } => {
+                self.phase == Phase::Running && (step.released || step.waiting) && step.next
+            }
+            Event::StepAttemptFailed { .. } => {
+                self.phase == Phase::Running && step.running && step.is_call
+            }
+            Event::StepAttemptLost { .. } | Event::StepTaken { .. } => {
+                open && step.running && step.is_call
+            }
+            Event::StepCompleted { .. } => {
+                let assumed = step.reopened && step.current && step.tried;
+                let answered = step.waiting && step.current && !step.is_call;
+                // A child may have completed before the cancel reached it.
+                (open && (step.running || assumed))
+                    || (answered && (open || self.phase == Phase::Cancelling))
+            }
+            Event::StepFailed { .. } => {
+                let idle = (step.released || step.waiting) && (step.current || step.unstarted);
+                open && (step.running || idle)
+            }
+            Event::StepKept { source, .. } => {
+                self.phase == Phase::Running && step.released && self.is_remembered(*source)
+            }
+            Event::StepSkipped => self.phase == Phase::Running && step.released,
+            Event::StepCancelled { .. } => {
+                let idle = step.current
+                    && (step.waiting || (step.released && (step.tried || !step.reopened)));
+                (open || self.phase == Phase::Cancelling) && (step.running || idle)
+            }
+            Event::StepsAdded { .. } => {
+                let between = step.waiting && step.current;
+                self.phase == Phase::Running && !step.is_call && (step.running || between)
+            }
+            Event::StepWaiting { kind, text, .. } => {
+                self.may_wait(self.waiting_for(step.index, *kind, text.is_some()), step)
+            }
+            Event::StepReleased { .. } => {
+                let is_named_by_retry = step.tried && !step.running;
+                open && step.current && (step.waiting || is_named_by_retry)
+            }
+            Event::StepRetryRequested => open && step.waiting && step.current,
+            Event::ModelCalled(_) | Event::ModelSettled(_) | Event::DeliverySet { .. } => {
+                step.running && step.is_call
+            }
+            Event::BudgetSet { .. } | Event::BudgetExhausted { .. } => open,
+            Event::StepUndoing => self.is_undoing(),
+            Event::ChildRequested { .. } => step.waiting && step.current && !step.is_call,
+            Event::ChildAccepted | Event::ChildEnded(_) => {
+                (open || self.phase == Phase::Cancelling) && !step.is_call
+            }
+            Event::StepRepeats { .. } => open && step.running,
+            Event::SignalReceived { .. } => open && step.waiting,
+            // These are about the run.
+            Event::RunAccepted(_)
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. } => false,
+        }
+    }
+
+    /// The same for a step that begins to wait.
+    fn may_wait(&self, waiting_for: WaitingFor, step: Standing) -> bool {
+        let open = matches!(self.phase, Phase::Running | Phase::Failing);
+        match waiting_for {
+            WaitingFor::Release => open && step.current && (step.released || step.waiting),
+            WaitingFor::ToolQueue | WaitingFor::Worker => open && step.running,
+            WaitingFor::PlannedWait => self.phase == Phase::Running && step.released && step.next,
+        }
+    }
+
+    /// Where the run stands, for people.
+    fn standing(&self) -> String {
+        format!(
+            "run is {} in round {} with {} steps open, {} running",
+            self.phase.as_str(),
+            self.round,
+            self.part(PartIndex(0)).open,
+            self.running
+        )
+    }
+
+    /// Where a step stands, for people.
+    fn standing_of(&self, step: StepIndex, state: &StepState, attempt: Attempt) -> String {
+        format!(
+            "run is {}, step {step} is {} in attempt {} with {} dependencies open, the event is of \
+             attempt {attempt}",
+            self.phase.as_str(),
+            state.status.as_str(),
+            state.attempt,
+            state.blocked_by
+        )
+    }
+}

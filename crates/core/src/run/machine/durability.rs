@@ -1,0 +1,92 @@
+//! When each event must be on disk.
+//!
+//! What a crash may take back without harm is lazy: that an attempt failed which may be repeated, that a step was
+//! skipped, that a pure one started or completed, and that a run with a plan was accepted, as long as the caller has no
+//! response. A pure step may then run again, which nobody notices, since no event is published before it is durable.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use crate::event::{Event, Record};
+use crate::ids::Seq;
+use crate::plan::Step;
+use crate::run::{Phase, Run};
+
+/// When an event must be durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::run) enum Durability {
+    /// Before anything follows from it.
+    Eager,
+    /// Before a step with effects starts.
+    BeforeEffects,
+    /// With the next eager event.
+    Lazy,
+}
+
+impl Run {
+    /// When this record must be durable; it is not applied yet.
+    pub(super) fn durability(&self, record: &Record) -> Durability {
+        use Durability::{BeforeEffects, Eager, Lazy};
+        let step = || record.step.and_then(|(step, _)| self.definition(step));
+        let lazy_if = |is_lazy, lazy| if is_lazy { lazy } else { Eager };
+        match &record.event {
+            Event::RunAccepted(accepted) => lazy_if(
+                accepted.plan.is_some() && accepted.claims.is_empty(),
+                BeforeEffects,
+            ),
+            // Of a run that was accepted earlier it must be on disk, or a step that kills the process
+            // could do so for ever.
+            Event::RunStarted => lazy_if(self.unsaved != Seq(0), Lazy),
+            Event::StepStarted { .. } => {
+                lazy_if(step().is_some_and(|step| self.starts_lazily(step)), Lazy)
+            }
+            // That of a group follows from its steps.
+            Event::StepCompleted { .. } => {
+                let is_repeatable = |step: &Step| step.is_pure() || step.body().is_some();
+                lazy_if(step().is_some_and(is_repeatable), BeforeEffects)
+            }
+            Event::StepAttemptFailed { .. }
+            | Event::StepSkipped
+            | Event::StepsAdded { .. }
+            | Event::StepRepeats { .. } => Lazy,
+            // The default of the node would be set again.
+            Event::BudgetSet { .. } => lazy_if(self.phase == Phase::Pending, Lazy),
+            Event::RunPlanned { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepFailed { .. }
+            | Event::StepCancelled { .. }
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled
+            | Event::StepTaken { .. }
+            | Event::StepWaiting { .. }
+            | Event::SignalReceived { .. }
+            | Event::ModelCalled(_)
+            | Event::ModelSettled(_)
+            | Event::BudgetExhausted { .. }
+            | Event::StepReleased { .. }
+            | Event::DeliverySet { .. }
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::StepKept { .. }
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. }
+            | Event::StepRetryRequested => Eager,
+        }
+    }
+
+    /// A call with effects that went out must be known after a crash: its idempotency key depends on it. So must a pure
+    /// one where nothing else on disk shows that the run was at work, or that could crash its process for ever; and
+    /// each one once a crash was counted, so that the next is counted against the right step.
+    fn starts_lazily(&self, step: &Step) -> bool {
+        let is_alone = self.running == 0 && self.unsaved == Seq(0);
+        !step.is_call() || step.is_pure() && !is_alone && !self.is_suspect
+    }
+}

@@ -1,0 +1,153 @@
+//! How a run comes to its end: steps that still run or wait are cancelled, and exactly one terminal
+//! event closes the round.
+
+use std::sync::Arc;
+
+use super::messages::{Decision, Effect};
+use super::report::cancelled;
+use crate::cause::Cause;
+use crate::event::{Event, FailureReason};
+use crate::ids::{PartIndex, StepIndex};
+use crate::json::Json;
+use crate::limits::Limits;
+use crate::run::values::payloads::over_payload;
+use crate::run::{Phase, Run};
+use crate::tool::ErrorKind;
+
+impl Run {
+    /// The innermost step whose failure has failed the run; `None` unless the run has failed because of a step.
+    pub fn failed_step(&self) -> Option<StepIndex> {
+        let is_of_step = matches!(self.failure?, FailureReason::Step | FailureReason::Budget);
+        let outermost = self.first_failure().filter(|_| is_of_step);
+        std::iter::successors(outermost, |step| self.groups.get(step)?.cause).last()
+    }
+
+    /// The step whose rejection has failed the run.
+    pub fn rejected_step(&self) -> Option<StepIndex> {
+        self.failed_step().filter(|step| self.is_rejected(*step))
+    }
+
+    /// What has caused the failure of the run; `None` unless it has failed.
+    pub fn failure_cause(&self) -> Option<Cause<'_>> {
+        let of_step = self
+            .failed_step()
+            .and_then(|step| self.step(step)?.error.as_ref());
+        let message = of_step.map(|error| &error.message).or(self.error.as_ref());
+        message.map(|message| Cause::of(message))
+    }
+
+    /// The end of a run in which nothing is left to do.
+    pub(super) fn ending(&self, limits: &Limits, decision: &mut Decision) {
+        let root = self.part(PartIndex(0));
+        match self.phase {
+            Phase::Running if self.is_undoing() => decision.events.extend(self.next_undo()),
+            Phase::Failing if root.active == 0 && self.is_stopped_by_parent() => {
+                decision.note(Event::RunCancelled)
+            }
+            Phase::Running if root.open == 0 && !self.children.are_open() => {
+                decision.note(self.completion(limits))
+            }
+            Phase::Failing if root.active == 0 => decision.note(self.step_failure()),
+            Phase::Cancelling if root.active == 0 => decision.note(Event::RunCancelled),
+            Phase::Running
+            | Phase::Failing
+            | Phase::Cancelling
+            | Phase::Empty
+            | Phase::Pending
+            | Phase::Completed
+            | Phase::Failed
+            | Phase::Cancelled => {}
+        }
+    }
+
+    /// Fails the run here and now. Running steps are aborted, but for the step `except`, whose end is
+    /// decided already.
+    pub(in crate::run) fn end_at_once(
+        &self,
+        reason: FailureReason,
+        error: Arc<str>,
+        except: Option<StepIndex>,
+        decision: &mut Decision,
+    ) {
+        self.abort_running(except, decision);
+        self.cancel_active(|step| Some(step) != except, decision);
+        decision.note(Event::run_failed(reason, error));
+    }
+
+    /// Asks for every running attempt to be aborted, but for that of `except`.
+    pub(super) fn abort_running(&self, except: Option<StepIndex>, decision: &mut Decision) {
+        if self.running == 0 {
+            return;
+        }
+        for (step, state) in self.running_calls() {
+            if Some(step) != except {
+                decision.effects.push(Effect::AbortStep {
+                    step,
+                    attempt: state.attempt,
+                });
+            }
+        }
+    }
+
+    /// Cancels what has begun and not ended, as far as it `is_meant`: first calls and waits, then the steps
+    /// around them from the inside out.
+    pub(in crate::run) fn cancel_active(
+        &self,
+        is_meant: impl Fn(StepIndex) -> bool,
+        decision: &mut Decision,
+    ) {
+        let steps = self.steps.iter().enumerate();
+        let active = steps.filter(|(_, state)| state.is_active());
+        let active = active.map(|(position, state)| (StepIndex::from_position(position), state));
+        let (groups, leaves): (Vec<_>, Vec<_>) = active
+            .filter(|(step, _)| is_meant(*step))
+            .partition(|(step, _)| self.groups.contains_key(step));
+        for (step, state) in leaves.into_iter().chain(groups.into_iter().rev()) {
+            decision.note(cancelled(step, state.attempt));
+        }
+    }
+
+    fn completion(&self, limits: &Limits) -> Event {
+        let result = self.output_of_plan(PartIndex(0)).and_then(|output| {
+            let result = output.unwrap_or_else(|| self.default_result());
+            match over_payload("output", &result, limits) {
+                // The output of a loop is not stored as a whole so far.
+                None if result.reference().is_some_and(|list| !list.is_stored()) => Ok(self
+                    .payloads
+                    .value(&result)
+                    .cloned()
+                    .unwrap_or_else(Json::null)),
+                None => Ok(result),
+                Some(error) => Err(error),
+            }
+        });
+        match result {
+            Ok(result) => Event::RunCompleted { result },
+            Err(error) if error.kind == ErrorKind::Limit => {
+                Event::run_failed(FailureReason::Limit, error.message)
+            }
+            Err(error) => Event::run_failed(FailureReason::Output, error.message),
+        }
+    }
+
+    /// The output of the last step in the plan; null if it was skipped or failed.
+    fn default_result(&self) -> Json {
+        let result = self.result_of(PartIndex(0));
+        result.cloned().unwrap_or_else(Json::null)
+    }
+
+    fn step_failure(&self) -> Event {
+        let step = self.first_failure();
+        let cause = step.and_then(|step| self.step(step)?.error.as_ref());
+        let error = match step {
+            Some(step) => self.blame(step, cause.map_or("failed", |error| &error.message)),
+            None => "a step failed".into(),
+        };
+        let reason = match cause.map(|error| error.kind) {
+            Some(ErrorKind::Poisoned) => FailureReason::Poisoned,
+            Some(ErrorKind::Budget) => FailureReason::Budget,
+            _ => FailureReason::Step,
+        };
+        Event::run_failed(reason, error)
+    }
+}

@@ -1,0 +1,208 @@
+//! The fold: how each event changes a run, the same live and on replay.
+//!
+//! ```text
+//!   apply(record) = check (may refuse, changes nothing)  then  absorb (cannot fail)
+//! ```
+//!
+//! Nothing is decided here and nothing is evaluated: what a template came to is in the event. When an
+//! event may happen is in [`super::check`].
+#![deny(clippy::wildcard_enum_match_arm)]
+
+mod step;
+
+use std::borrow::Borrow;
+use std::sync::Arc;
+
+use super::check::FoldError;
+use crate::event::{Accepted, Event, Record};
+use crate::ids::{PartIndex, RunId};
+use crate::json::Json;
+use crate::plan::Plan;
+use crate::run::graph::Graph;
+use crate::run::{Phase, Run};
+use crate::time::Timestamp;
+
+/// What an event costs beside its payload, in bytes: frame, numbers, and its share of the state.
+pub(in crate::run) const EVENT_BYTES: usize = 48;
+
+impl Run {
+    /// The run that these records tell of. `plan` gives the compiled form of a plan's text when the
+    /// caller has it (a cache); otherwise the text is compiled here.
+    ///
+    /// # Errors
+    /// As [`Run::apply`], for the first record that does not fit.
+    pub fn fold<R: Borrow<Record>>(
+        id: RunId,
+        records: impl IntoIterator<Item = R>,
+        mut plan: impl FnMut(&Json) -> Option<Arc<Plan>>,
+    ) -> Result<Self, FoldError> {
+        let mut run = Self::empty(id);
+        for record in records {
+            run.apply_with(record.borrow(), &mut plan)?;
+        }
+        Ok(run)
+    }
+
+    /// As [`Run::apply`], with the compiled form of a plan's text from `plan` when the caller has it
+    /// (a cache).
+    ///
+    /// # Errors
+    /// As [`Run::apply`].
+    pub fn apply_with(
+        &mut self,
+        record: &Record,
+        plan: impl FnOnce(&Json) -> Option<Arc<Plan>>,
+    ) -> Result<(), FoldError> {
+        if let Some(compiled) = record.event.plan().and_then(plan) {
+            self.attached = Some(compiled);
+        }
+        self.apply(record)
+    }
+
+    /// Changes the run as the record describes.
+    ///
+    /// # Errors
+    /// When the record is out of sequence, cannot happen to the run as it is, or brings a plan that
+    /// does not load. The run is then as it was.
+    pub fn apply(&mut self, record: &Record) -> Result<(), FoldError> {
+        self.check(record)?;
+        if let Some(text) = record.event.plan()
+            && !self.has_attached(text)
+        {
+            let plan = Plan::load(text).map_err(|findings| FoldError::Plan {
+                seq: record.seq,
+                findings,
+            })?;
+            self.attached = Some(Arc::new(plan));
+        }
+        self.absorb(record);
+        Ok(())
+    }
+
+    /// Whether the attached plan was compiled from this text.
+    fn has_attached(&self, text: &Json) -> bool {
+        self.attached
+            .as_ref()
+            .is_some_and(|plan| plan.source == *text)
+    }
+
+    /// Changes the run by a record that was checked, or that was decided on this very state.
+    pub(in crate::run) fn absorb(&mut self, record: &Record) {
+        self.seq = record.seq;
+        self.bytes += EVENT_BYTES + record.event.content_bytes();
+        self.payloads.absorb(record);
+        match record.step {
+            Some((step, attempt)) => self.absorb_of_step(step, attempt, record),
+            None => self.absorb_of_run(record),
+        }
+    }
+
+    /// Changes the run by a record that is about no step.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
+    fn absorb_of_run(&mut self, record: &Record) {
+        let at = record.at;
+        match &record.event {
+            Event::RunAccepted(accepted) => self.accept(accepted, at),
+            Event::ModelCalled(request) => self.reserve_planning(request),
+            Event::ModelSettled(end) => self.settle_planning(end),
+            Event::RunForked { source } => self.begin_memory(*source),
+            Event::RunRemembered(step) => self.remember(record.seq, step),
+            Event::RunPlanned { plan } => self.adopt_plan(plan),
+            Event::RunAdmitted { .. } => {
+                self.open_claims -= 1;
+                if self.phase == Phase::Running {
+                    self.started_at = self.started_at.or(Some(at));
+                }
+            }
+            Event::RunStarted => {
+                self.phase = Phase::Running;
+                self.started_at = self.started_at.or(Some(at));
+            }
+            Event::RunCancelRequested => {
+                self.phase = Phase::Cancelling;
+                self.stop(PartIndex(0));
+                self.end_pause(at);
+            }
+            Event::RunPaused => self.begin_pause(at),
+            Event::RunResumed => self.end_pause(at),
+            Event::RunUndoing { reason, error } => {
+                self.begin_undoing(reason.zip(error.clone()), false)
+            }
+            Event::ParentOrdered(order) => self.take_order(order, at),
+            Event::RunReopened {
+                round, undo: true, ..
+            } => self.reopen_undos(*round, at),
+            Event::RunReopened { round, restart, .. } => {
+                self.reopen(*round, restart.as_deref(), at)
+            }
+            Event::RunCompleted { result } => {
+                self.result = Some(result.clone());
+                self.end(Phase::Completed, at);
+            }
+            Event::RunFailed { reason, error, .. } => {
+                self.error = Some(Arc::clone(error));
+                self.failure = Some(*reason);
+                self.end(Phase::Failed, at);
+            }
+            Event::RunCancelled => self.end(Phase::Cancelled, at),
+            Event::SignalReceived { name, data, key } => {
+                self.receive(name, None, data, *key, record);
+            }
+            Event::BudgetSet {
+                budget,
+                max_time_us,
+            } => {
+                self.ledger.max_time = *max_time_us;
+                self.set_budget(None, **budget);
+            }
+            // That its time is over changes nothing yet.
+            Event::BudgetExhausted { .. } => {}
+            // The check refuses these without a step.
+            Event::StepStarted { .. }
+            | Event::StepAttemptFailed { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepCompleted { .. }
+            | Event::StepFailed { .. }
+            | Event::StepSkipped
+            | Event::StepCancelled { .. }
+            | Event::StepTaken { .. }
+            | Event::StepsAdded { .. }
+            | Event::StepWaiting { .. }
+            | Event::StepRepeats { .. }
+            | Event::StepReleased { .. }
+            | Event::DeliverySet { .. }
+            | Event::StepKept { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::StepRetryRequested => {}
+        }
+    }
+
+    fn accept(&mut self, accepted: &Accepted, at: Timestamp) {
+        self.phase = Phase::Pending;
+        self.created_at = at;
+        self.accepted = Some(Arc::new(accepted.clone()));
+        self.begin_queuing();
+        if let Some(text) = &accepted.plan {
+            self.adopt_plan(text);
+        }
+    }
+
+    fn adopt_plan(&mut self, text: &Json) {
+        let Some(plan) = self.attached.take().filter(|plan| plan.source == *text) else {
+            return;
+        };
+        self.graph = Graph::of(&plan);
+        self.plan = Some(plan);
+        self.enter(PartIndex(0));
+    }
+
+    fn end(&mut self, phase: Phase, at: Timestamp) {
+        self.phase = phase;
+        self.undos.stop();
+        self.end_pause(at);
+        self.completed_at = Some(at);
+    }
+}

@@ -1,0 +1,302 @@
+//! The fold of the events about a step. Most of them move it to another status, and release the steps that depend on it.
+
+use crate::event::{Event, Record};
+use crate::ids::{Attempt, PartIndex, StepIndex};
+use crate::json::Json;
+use crate::plan::{Action, OnError, Step};
+use crate::run::machine::waiting::WaitingFor;
+use crate::run::{Phase, Run, StepState, StepStatus};
+use crate::time::Timestamp;
+
+impl Run {
+    /// Changes the run by a record about one of its steps.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
+    pub(super) fn absorb_of_step(&mut self, step: StepIndex, attempt: Attempt, record: &Record) {
+        let at = record.at;
+        match &record.event {
+            Event::StepStarted { input } => {
+                self.move_step(step, at, |run| run.begin_step(step, attempt, input, at))
+            }
+            Event::StepAttemptFailed {
+                error,
+                retry_at,
+                duration_us,
+            } => self.move_step(step, at, |run| {
+                run.timers.insert((*retry_at, step));
+                run.change(step, |state| state.wait(error, at, *retry_at, *duration_us));
+            }),
+            Event::StepAttemptLost { suspected } => {
+                self.move_step(step, at, |run| run.lose_attempt(step, *suspected))
+            }
+            Event::StepCompleted {
+                output,
+                duration_us,
+            } => self.move_step(step, at, |run| {
+                run.restore_kept(step);
+                let output = (!run.is_output_inside(step)).then_some(output);
+                run.finish(step, at, |state| state.complete(output, *duration_us, at));
+            }),
+            Event::StepFailed { error, duration_us } => self.move_step(step, at, |run| {
+                run.finish(step, at, |state| state.fail(error, *duration_us, at))
+            }),
+            Event::StepCancelled { late } => {
+                let may_have_run = !self.is_in_tool_queue(step) || late.is_some();
+                self.move_step(step, at, |run| {
+                    run.finish(step, at, |state| state.cancel(may_have_run, at));
+                    run.keep_late_output(step, late.as_ref());
+                });
+            }
+            Event::StepKept { input, source } => {
+                self.move_without_work(step, at, |run| run.keep(step, input, *source, at))
+            }
+            Event::StepSkipped => {
+                self.move_without_work(step, at, |run| run.finish(step, at, |state| state.skip(at)))
+            }
+            Event::StepsAdded { numbers, calls } => {
+                self.move_step(step, at, |run| run.add_parts(step, *numbers, calls, at))
+            }
+            Event::StepRepeats { at: next } => {
+                self.move_step(step, at, |run| run.repeat(step, at, *next))
+            }
+            Event::StepWaiting { kind, text, until } => {
+                let (kind, text) = (*kind, text.as_ref());
+                match self.waiting_for(step, kind, text.is_some()) {
+                    WaitingFor::ToolQueue => self.enter_tool_queue(step, kind),
+                    WaitingFor::Worker => self.move_step(step, at, |run| run.enqueue(step, kind)),
+                    WaitingFor::Release => {
+                        self.move_step(step, at, |run| run.begin_hold(step, kind, text, at))
+                    }
+                    WaitingFor::PlannedWait => self.move_step(step, at, |run| {
+                        run.deadlines.extend(until.map(|until| (until, step)));
+                        run.asking
+                            .extend(kind.is_answerable().then_some((step, kind)));
+                        run.change(step, |state| state.ask(attempt, text, *until, at));
+                    }),
+                }
+            }
+            Event::StepTaken { lease: None, .. } if self.is_in_tool_queue(step) => {
+                self.leave_tool_queue(step)
+            }
+            Event::StepTaken { until, lease, .. } => {
+                self.move_step(step, at, |run| run.give_out(step, *until, lease.clone()))
+            }
+            Event::StepReleased { input } => {
+                match self.status_of(step) == Some(StepStatus::Waiting) {
+                    true => self.move_step(step, at, |run| run.end_hold(step, input.as_ref())),
+                    // A retry has named it.
+                    false => _ = self.undos.released.insert(step),
+                }
+            }
+
+            // The step stays where it is.
+            Event::ModelCalled(request) => self.reserve(step, request, at),
+            Event::ModelSettled(end) => self.settle_call(step, end, at),
+            Event::BudgetSet { budget, .. } => self.set_budget(Some(step), **budget),
+            Event::BudgetExhausted {
+                kind,
+                action,
+                levels_up,
+            } => self.exhaust(step, *kind, *action, *levels_up),
+            Event::DeliverySet { delivery } => {
+                self.change(step, |state| state.delivery = Some(*delivery))
+            }
+            Event::SignalReceived { name, data, key } => {
+                self.receive(name, Some(step), data, *key, record);
+                self.note(step);
+            }
+            Event::StepUndoing => self.begin_undo(step),
+            Event::StepRetryRequested => self.make_due(step, at),
+            Event::ChildRequested {
+                child_run,
+                budget,
+                source,
+                items,
+            } => {
+                let sources = self.take_source_children(*source, items);
+                self.request_child(step, *child_run, **budget, sources, at)
+            }
+            Event::ChildAccepted => self.accept_child(step),
+            Event::ChildEnded(end) => self.close_child(step, end, at),
+
+            // The check refuses these with a step.
+            Event::RunAccepted(_)
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. } => {}
+        }
+    }
+
+    /// Takes a step from where it is, lets `arrive` put it elsewhere, and updates all that counts it.
+    fn move_step(&mut self, step: StepIndex, at: Timestamp, arrive: impl FnOnce(&mut Self)) {
+        if self.memory.is_some() {
+            self.note_fresh(step);
+        }
+        self.move_without_work(step, at, arrive);
+    }
+
+    /// The same for a step that is kept or skipped: a fork has not done it anew.
+    fn move_without_work(
+        &mut self,
+        step: StepIndex,
+        at: Timestamp,
+        arrive: impl FnOnce(&mut Self),
+    ) {
+        let was_active = self.step(step).is_some_and(StepState::is_active);
+        let took_time = self.takes_time(step);
+        self.forfeit(step, at);
+        self.leave(step);
+        arrive(self);
+        self.keep_time(step, took_time, at);
+        self.account(step, was_active, at);
+    }
+
+    fn lose_attempt(&mut self, step: StepIndex, suspected: bool) {
+        self.is_suspect |= suspected || self.step(step).is_some_and(|state| state.losses > 0);
+        self.change(step, |state| state.lose(suspected));
+        self.release(step);
+    }
+
+    fn begin_step(&mut self, step: StepIndex, attempt: Attempt, input: &Json, at: Timestamp) {
+        self.change(step, |state| state.start(attempt, input, at));
+        match self.definition(step).map(|step| &step.action) {
+            Some(Action::Call(_)) => {
+                self.running += 1;
+                self.count_call(step, at);
+            }
+            Some(Action::Child(..)) => {
+                self.change(step, |state| state.status = StepStatus::Waiting);
+                self.limit_group(step);
+            }
+            Some(Action::Steps(_) | Action::Wait(_)) | None => self.begin_group(step, input),
+        }
+    }
+
+    pub(in crate::run) fn change(&mut self, step: StepIndex, change: impl FnOnce(&mut StepState)) {
+        if let Some(state) = self.steps.get_mut(step.position()) {
+            change(state);
+            self.had_unanswered |= state.has_ended_unanswered();
+        }
+    }
+
+    /// A change after which the step has ended.
+    pub(in crate::run) fn finish(
+        &mut self,
+        step: StepIndex,
+        at: Timestamp,
+        change: impl FnOnce(&mut StepState),
+    ) {
+        self.change(step, change);
+        self.promised -= self.promised_by(step);
+        let status = self.step(step).map(|state| state.status);
+        if matches!(status, Some(StepStatus::Completed | StepStatus::Failed)) {
+            self.take_signal(step);
+        }
+        self.track_undo(step);
+        self.agents.recalled.remove(&step);
+        self.keep_room(step, None, at);
+        self.stop_inside(step);
+        self.release_dependents(step, at);
+        if status == Some(StepStatus::Failed) {
+            self.note_failure(step);
+        }
+    }
+
+    /// Takes the step out of the list that its status put it in.
+    pub(in crate::run) fn leave(&mut self, step: StepIndex) {
+        let Some(state) = self.steps.get_mut(step.position()) else {
+            return;
+        };
+        let until = state.until.take();
+        if let Some(until) = until {
+            self.deadlines.remove(&(until, step));
+        }
+        match state.status {
+            StepStatus::Running if self.groups.contains_key(&step) => {}
+            StepStatus::Running => {
+                self.running -= 1;
+                self.outside -= usize::from(until.is_some());
+                self.queued -= usize::from(state.queued.take().is_some());
+                state.is_in_tool_queue = false;
+            }
+            StepStatus::Waiting => {
+                self.asking.remove(&step);
+                if self.held.remove(&step).is_some() {
+                    state.question = None;
+                }
+                if let Some(at) = state.retry_at.take() {
+                    self.timers.remove(&(at, step));
+                }
+            }
+            // The queue of calls that may start is cleared from its front, when the event is counted.
+            StepStatus::Pending
+            | StepStatus::Completed
+            | StepStatus::Failed
+            | StepStatus::Skipped
+            | StepStatus::Cancelled => {}
+        }
+    }
+
+    /// Makes those ready that waited for the step last.
+    fn release_dependents(&mut self, step: StepIndex, at: Timestamp) {
+        let part = self.graph.part(self.graph.part_of(step));
+        let first = part.map_or(StepIndex(0), |part| part.first);
+        // By position: a clone of the plan would write to a counter that all threads share.
+        for position in 0.. {
+            let Some(dependent) = self
+                .definition(step)
+                .and_then(|step| step.dependents.get(position))
+            else {
+                break;
+            };
+            let dependent = first.plus(*dependent);
+            let Some(state) = self.steps.get_mut(dependent.position()) else {
+                continue;
+            };
+            let was_last = state.blocked_by == 1;
+            state.blocked_by = state.blocked_by.saturating_sub(1);
+            match state.status {
+                StepStatus::Pending if was_last => self.release(dependent),
+                // It had begun before the retry that started the step over.
+                StepStatus::Running if was_last => self.resume_group(dependent, at),
+                StepStatus::Pending
+                | StepStatus::Running
+                | StepStatus::Waiting
+                | StepStatus::Completed
+                | StepStatus::Failed
+                | StepStatus::Skipped
+                | StepStatus::Cancelled => {}
+            }
+        }
+    }
+
+    /// The first failure that the plan does not allow for stops the part of the step from starting
+    /// anything.
+    fn note_failure(&mut self, step: StepIndex) {
+        let is_fatal = |step: &Step| step.on_error == OnError::Fail;
+        if !self.definition(step).is_some_and(is_fatal) && !self.ledger.fatal.contains(&step) {
+            return;
+        }
+        let index = self.graph.part_of(step);
+        let Some(part) = self.parts.get_mut(index.0 as usize) else {
+            return;
+        };
+        if part.failed.is_none() {
+            part.failed = Some(step);
+            if index == PartIndex(0) && self.phase == Phase::Running {
+                self.phase = Phase::Failing;
+            }
+            self.stop(index);
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Calls that wait before they start: for a person's approval, or for room in a budget.
+//!
+//! ```text
+//!   step_waiting ──> signal_received ─┬─ yes ──> step_released ──> step_started
+//!                                     └─ no ───> step_failed
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
+
+use super::messages::{Decision, Turn};
+use crate::budget::{Budget, BudgetKind, OnExhausted};
+use crate::event::{Event, WaitKind};
+use crate::expr::Template;
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::Limits;
+use crate::plan::{Action, Step, Wait, WaitFor};
+use crate::run::state::ledger::BudgetOwner;
+use crate::run::waits::signal::rejection;
+use crate::run::{Run, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+/// Why a call has not started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hold {
+    /// A person must approve it.
+    Approval,
+    /// A person must raise this limit of this step, or for `None` of the run.
+    Raise(Option<StepIndex>, BudgetKind),
+    /// Other calls must settle, or get their answer from a person.
+    Room,
+}
+
+impl Hold {
+    /// As users see it.
+    pub(in crate::run) fn kind(self) -> WaitKind {
+        match self {
+            Self::Approval => WaitKind::Approval,
+            Self::Raise(..) | Self::Room => WaitKind::Budget,
+        }
+    }
+}
+
+/// What a held call waits for, to those who answer it.
+static APPROVAL: LazyLock<Wait> = LazyLock::new(|| Wait {
+    on: WaitFor::Approval(Template::nothing()),
+    schema: None,
+    default: None,
+});
+
+impl Run {
+    /// Why a call has not started, if it is held.
+    pub fn hold(&self, step: StepIndex) -> Option<Hold> {
+        self.held.get(&step).copied()
+    }
+
+    /// The wait of a step: that of the plan, or the approval that a call asks for or has got.
+    pub fn wait(&self, step: StepIndex) -> Option<&Wait> {
+        match &self.definition(step)?.action {
+            Action::Wait(wait) => Some(wait),
+            Action::Call(_) | Action::Steps(_) | Action::Child(..) => {
+                (self.asking.contains_key(&step) || self.signals.answer(step).is_some())
+                    .then(|| &*APPROVAL)
+            }
+        }
+    }
+
+    /// The fold of a call that begins to wait.
+    pub(super) fn begin_hold(
+        &mut self,
+        step: StepIndex,
+        kind: WaitKind,
+        question: Option<&Arc<str>>,
+        at: Timestamp,
+    ) {
+        let Some(state) = self.steps.get_mut(step.position()) else {
+            return;
+        };
+        let hold = match kind {
+            WaitKind::Budget => self.ledger.question.take().unwrap_or(Hold::Room),
+            _ => Hold::Approval,
+        };
+        state.ask(state.attempt, question, None, at);
+        self.held.insert(step, hold);
+        if hold != Hold::Room {
+            self.signals.ask_again(step);
+            self.asking.insert(step, WaitKind::Approval);
+        }
+    }
+
+    /// The fold of a call that may start now. Its approval holds for all attempts and rounds.
+    pub(super) fn end_hold(&mut self, step: StepIndex, input: Option<&Json>) {
+        if self.graph.call(step).is_some() {
+            self.agents
+                .approved
+                .entry(step)
+                .or_insert_with(|| input.cloned());
+        }
+        let is_call = self.definition(step).is_some_and(Step::is_call);
+        self.change(step, |state| {
+            state.status = StepStatus::Pending;
+            state.started_at = state.started_at.filter(|_| is_call);
+        });
+        self.release(step);
+    }
+
+    /// Whether a person has let this call of an agent start.
+    pub fn is_call_approved(&self, step: StepIndex) -> bool {
+        self.agents.approved.contains_key(&step)
+    }
+
+    /// Whether the step has failed because its approval was refused.
+    pub fn is_rejected(&self, step: StepIndex) -> bool {
+        let error = self.step(step).and_then(|state| state.error.as_ref());
+        // Groups and calls that have asked nobody can fail with this kind, too.
+        error.is_some_and(|error| error.kind == ErrorKind::Rejected) && self.wait(step).is_some()
+    }
+
+    /// Whether a person has answered the question of a held call.
+    pub(in crate::run) fn is_hold_answered(&self, step: StepIndex) -> bool {
+        self.asking.contains_key(&step) && self.signals.sent_to(step).is_some()
+    }
+
+    /// Lets a held call start or fail, as the person has decided.
+    pub(super) fn follow_hold(
+        &self,
+        step: StepIndex,
+        hold: Hold,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let Some(given) = self.signals.sent_to(step) else {
+            return;
+        };
+        let said = self
+            .payloads
+            .value(&given.data)
+            .unwrap_or(&given.data)
+            .to_value();
+        let input = Some(&said["input"]).filter(|input| !input.is_null());
+        let release = |input| self.about(step, Event::StepReleased { input });
+        let error = rejection(given.by.as_deref(), said["comment"].as_str());
+        let facts = match (hold, said["approved"] == true) {
+            (Hold::Raise(owner, _), true) => {
+                let more = input.and_then(|input| Budget::read(input).ok());
+                vec![
+                    self.budget_set(owner, self.raised(owner, more, limits), limits),
+                    release(None),
+                ]
+            }
+            (Hold::Raise(owner, kind), false) => {
+                let problem = format!(
+                    "budget exhausted ({}), and a higher one was {error}",
+                    kind.as_str()
+                );
+                let failure = self.failure(step, ToolError::new(ErrorKind::Budget, problem));
+                vec![
+                    self.exhaustion(step, owner, kind, OnExhausted::Fail),
+                    failure,
+                ]
+            }
+            (Hold::Approval | Hold::Room, true) => vec![release(input.map(Json::from_value))],
+            (Hold::Approval | Hold::Room, false) => vec![self.failure(step, error)],
+        };
+        decision
+            .events
+            .extend(facts.into_iter().map(|fact| fact.by(given.by.clone())));
+    }
+
+    /// Starts the calls that have room in their budgets by now. Under the same budgets they keep their order.
+    pub(super) fn start_held(
+        &mut self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        let mut full: BTreeSet<Vec<BudgetOwner>> = BTreeSet::new();
+        for step in self.held_for_room().collect::<Vec<_>>() {
+            let owners = self
+                .budget_owners(step)
+                .filter(|owner| self.budget(*owner).is_some())
+                .collect();
+            if self.has_place(limits, turn)
+                && self.hold(step) == Some(Hold::Room)
+                && !full.contains(&owners)
+            {
+                self.try_start(step, now, limits, decision, turn);
+                full.extend(self.hold(step).map(|_| owners));
+            }
+        }
+    }
+
+    fn held_for_room(&self) -> impl Iterator<Item = StepIndex> {
+        self.held
+            .iter()
+            .filter_map(|(step, hold)| (*hold == Hold::Room).then_some(*step))
+    }
+
+    /// Whether a held call may get room in its budgets without a person or a child run.
+    pub(super) fn may_get_room(&self) -> bool {
+        if self.held.is_empty() || self.children.are_open() {
+            return false;
+        }
+        let asked: BTreeSet<BudgetOwner> =
+            self.budget_questions().map(|(_, owner)| owner).collect();
+        self.held_for_room()
+            .any(|step| !self.budget_owners(step).any(|owner| asked.contains(&owner)))
+    }
+}

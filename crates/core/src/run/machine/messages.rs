@@ -1,0 +1,361 @@
+//! What goes into a run and what comes out: inputs, effects, refusals, and the outcome of a turn.
+//!
+//! Data only; which input leads to what is in [`super::decide`].
+
+mod rejected;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::budget::Budget;
+use crate::event::{
+    Accepted, Fact, ParentOrder, Record, Reservation, Settlement, TaskLease, WaitKind,
+};
+use crate::expr::SecretRef;
+use crate::ids::{Address, Attempt, Round, Seq, StepIndex, ToolName};
+use crate::json::Json;
+use crate::limits;
+use crate::model::{Completion, EarlierStep, Message, ModelCall, ModelFailure};
+use crate::payload::Payload;
+use crate::plan::{Delivery, Plan};
+use crate::run::{ChildOrder, ChildReport, ChildRetry, Inheritance, LinkRef, LinkTarget};
+use crate::time::Timestamp;
+use crate::tool::ToolError;
+use crate::trace::Span;
+pub use rejected::Rejected;
+pub(in crate::run) use rejected::first_finding;
+
+/// What may arrive at a run.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// The run is submitted. Only for an empty run.
+    Submit(Box<Submission>),
+    /// The planner is done with the run's prompt.
+    Planned(Result<Arc<Plan>, Arc<str>>),
+    /// The planner calls a model.
+    Planning(PlannerCall),
+    /// The run got a slot.
+    Start,
+    /// The run got a place in this line, for this round.
+    Admit(crate::RunId, Round),
+    /// An attempt ended.
+    StepReported {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// How.
+        outcome: Outcome,
+        /// How long it took, in microseconds.
+        duration_us: u64,
+    },
+    /// An attempt continues outside the node, and fails at this time if it is not reported.
+    StepTaken {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// The time.
+        until: Timestamp,
+        /// The label of the worker that has taken it.
+        worker: Option<Arc<str>>,
+        /// On which terms a worker holds it.
+        lease: Option<Arc<TaskLease>>,
+    },
+    /// An attempt has been waiting for a worker for a while.
+    StepQueued {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// Why.
+        kind: WaitKind,
+    },
+    /// A call has been waiting in the queue of a tool of this node for a while.
+    CallQueued {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// Why.
+        kind: WaitKind,
+        /// When its rate allows the next call, if it waits for that.
+        next_call_at: Option<Timestamp>,
+    },
+    /// Such a call has got its permit. If it [needs that](crate::run::Run::needs_durable_permit), it begins only once this
+    /// is accepted and durable.
+    CallAdmitted {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+        /// When its timeout ends.
+        until: Timestamp,
+    },
+    /// Somebody has sent something to the run, or to a step that asked for it.
+    Signal(Box<Signal>),
+    /// The payloads that [`Effect::Load`] has asked for, each under the hash of its reference.
+    Loaded(Vec<Payload>),
+    /// The messages that [`Effect::Recall`] has asked for, for this agent.
+    Recalled(StepIndex, Result<Arc<[Message]>, ToolError>),
+    /// The earliest timer is due.
+    TimerFired,
+    /// Somebody wants the run cancelled.
+    Cancel,
+    /// Somebody wants it paused, resumed or undone.
+    Control(Control),
+    /// Somebody wants the next attempt of this step now.
+    TryNow(Address),
+    /// Its parent has sent an order, with what the run needs to begin again.
+    Order(Box<ParentOrder>, Option<ChildRetry>),
+    /// The response to an [`Effect::OrderChild`] of this step, with the `seq` of the order.
+    ChildReported(StepIndex, Seq, ChildReport),
+    /// The child of this step seems to have ended. It is only a hint: the run asks for itself.
+    ChildChanged(Address),
+    /// Somebody wants the ended run to continue.
+    Retry(Box<RetryOptions>),
+    /// The run was loaded from the store after its process or actor died.
+    Recovered {
+        /// Whether nothing else was running there that could have caused it, or it was on [trial](crate::quarantine).
+        alone: bool,
+    },
+    /// The supervisor gives the run up: its actor failed too often.
+    Poison(Arc<str>),
+}
+
+/// An order of an operator that needs no data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Control {
+    /// Start nothing more, and stop all timers.
+    Pause,
+    /// End the pause.
+    Resume,
+    /// Repeat the undos that have failed.
+    Undo,
+}
+
+/// A request of the planner to a model.
+#[derive(Clone, Debug)]
+pub enum PlannerCall {
+    /// It is sent once this is durable.
+    Begins(Box<Reservation>),
+    /// It has ended.
+    Ends(Box<Settlement>),
+}
+
+/// What the user knows about steps that may have had their effect.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RetryOptions {
+    /// Steps that are done, by id, with their outputs; they do not run again.
+    pub assume: BTreeMap<String, Json>,
+    /// Steps that run again, by id. After undos also completed `at_most_once` steps, if their input changes.
+    pub repeat: BTreeSet<String>,
+    /// What is added to the budget of the run, and to those of steps that are used up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Budget>,
+}
+
+/// Something that was sent to a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Signal {
+    /// The receiver.
+    pub to: SignalTo,
+    /// What (JSON text); to an approval `{"approved": true, "comment": "..."}`.
+    pub data: Json,
+    /// Who has sent it, if the sender has a name.
+    pub by: Option<Arc<str>>,
+    /// Hash of the request's idempotency key: a repeated one counts once.
+    pub key: Option<u128>,
+    /// Which waits it may end.
+    #[serde(default)]
+    pub kind: SignalKind,
+}
+
+/// Which waits a signal may end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SignalKind {
+    /// Any.
+    #[default]
+    Any,
+    /// Only approvals: it is a person's yes or no.
+    Decision,
+    /// Any but approvals, which its sender may not give.
+    Data,
+}
+
+/// The receiver of something that was sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SignalTo {
+    /// The next wait for the signal of this name, or the step of this id that asks a person.
+    Name(Arc<str>),
+    /// This very step.
+    Step(Address),
+    /// The wait that a link leads to.
+    Link(Box<LinkTarget>),
+    /// The question that this step has asked at this time, and no later one.
+    Question(Address, Timestamp),
+}
+
+impl SignalTo {
+    /// The name or address.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Name(name) => name,
+            Self::Step(address) | Self::Question(address, _) => address.as_str(),
+            Self::Link(link) => &link.place.name,
+        }
+    }
+}
+
+/// What is submitted.
+#[derive(Clone, Debug)]
+pub struct Submission {
+    /// What becomes the first event.
+    pub accepted: Accepted,
+    /// The compiled plan, when the run is submitted as one and the caller has it at hand; it counts
+    /// only if it was compiled from the very text in `accepted`.
+    pub plan: Option<Arc<Plan>>,
+    /// What it takes over, if it is a fork.
+    pub inheritance: Option<Box<Inheritance>>,
+}
+
+/// How an attempt ended.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Outcome {
+    /// With this output.
+    Completed(Json),
+    /// With this error.
+    Failed(ToolError),
+    /// The tool was not called: it is cut off for a while. The step tries again after the error's
+    /// `retry_after`, and this attempt does not count.
+    Refused(ToolError),
+    /// The tool was not called, for a reason of the node, such as a shutdown. The step tries again at once, and this
+    /// attempt does not count.
+    Withdrawn(ToolError),
+    /// Aborted on request, without an outcome.
+    Aborted,
+    /// Cut off, without an outcome, because its node is being stopped.
+    Interrupted,
+    /// Its worker has been silent for too long.
+    Lost,
+    /// Its worker has given it back.
+    Released,
+    /// A model has answered.
+    Answered(Arc<Completion>),
+    /// A model has not.
+    Unanswered(ModelFailure),
+}
+
+/// Something to do once the events it follows from are durable.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Effect {
+    /// Ask the planner for a plan.
+    MakePlan {
+        /// The goal in words.
+        prompt: Arc<str>,
+    },
+    /// Start an attempt of a step.
+    StartStep(Box<StartStep>),
+    /// Abort a running attempt.
+    AbortStep {
+        /// The step.
+        step: StepIndex,
+        /// The attempt.
+        attempt: Attempt,
+    },
+    /// Wake the run at this time with `TimerFired`; replaces an earlier one.
+    SetTimer {
+        /// When.
+        at: Timestamp,
+    },
+    /// Read the values of these references once all events so far are durable, and bring them as [`Input::Loaded`].
+    /// No step starts until then.
+    Load(Vec<Json>),
+    /// As [`Effect::Load`], for the conversation that this agent continues, with all that it continues itself.
+    Recall(StepIndex, EarlierStep),
+    /// Send this to the child of a step once all events so far are durable, and bring [`Input::ChildReported`].
+    OrderChild(StepIndex, Box<ChildOrder>),
+    /// The run has ended: its actor may go.
+    Close,
+}
+
+/// An attempt that is to be started.
+#[derive(Clone, Debug, PartialEq)]
+pub struct StartStep {
+    /// The step.
+    pub step: StepIndex,
+    /// Its name for people and services.
+    pub address: Address,
+    /// Which call of a poll it is, from 1; `None` for a step that is called once.
+    pub turn: Option<u32>,
+    /// The attempt.
+    pub attempt: Attempt,
+    /// The round whose idempotency key it uses: run, step and this round.
+    pub round: Round,
+    /// The tool to call.
+    pub tool: ToolName,
+    /// The resolved input.
+    pub input: Json,
+    /// The places of the input that secrets replace, in order.
+    pub secrets: Vec<SecretRef>,
+    /// The places of the input that links replace, in order.
+    pub links: Vec<LinkRef>,
+    /// Longest time; `None` means what the tool declares.
+    pub timeout: Option<Duration>,
+    /// How long it may wait until the tool is called; `None` means as long as it takes, but behind an
+    /// open breaker.
+    pub start_within: Option<Duration>,
+    /// Since when it has been waiting for that, if its tool has refused it before.
+    pub refused_since: Option<Timestamp>,
+    /// Whether an attempt of unknown outcome may be repeated.
+    pub delivery: Delivery,
+    /// The request, if a model is called in place of a tool.
+    pub model: Option<Box<ModelCall>>,
+}
+
+/// What one input leads to.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Decision {
+    /// The facts, in order.
+    pub events: Vec<Fact>,
+    /// What to do once they are durable.
+    pub effects: Vec<Effect>,
+}
+
+impl Decision {
+    /// Adds what happens next.
+    pub(in crate::run) fn note(&mut self, fact: impl Into<Fact>) {
+        self.events.push(fact.into());
+    }
+}
+
+/// What a turn of a run came to: its events and what follows from them.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Turn {
+    /// The events, already applied.
+    pub records: Vec<Record>,
+    /// The spans that they end, if the run makes spans; to be exported once the events are durable.
+    pub spans: Vec<Span>,
+    /// What to do once they are durable, or at once when the turn is not eager.
+    pub effects: Vec<Effect>,
+    /// Whether its events must be durable before anything follows from them. Those of a lazy turn
+    /// may wait for the next eager one and be appended with it; until then they must not be published.
+    pub eager: bool,
+    /// Bytes of the large inputs of the steps that it starts.
+    pub(in crate::run) input_bytes: usize,
+}
+
+impl Turn {
+    /// Whether it has as many events or large inputs as a turn may have. What else follows is decided in the next turn, for which
+    /// [`Input::TimerFired`] is enough.
+    pub fn is_full(&self) -> bool {
+        self.records.len() >= limits::TURN_RECORDS || self.input_bytes >= limits::TURN_INPUT_BYTES
+    }
+}

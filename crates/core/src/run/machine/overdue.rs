@@ -1,0 +1,104 @@
+//! What happens when the time of a step is over.
+
+use super::advance::failed;
+use super::messages::{Decision, Effect, Outcome};
+use super::report::cancelled;
+use crate::event::Event;
+use crate::ids::StepIndex;
+use crate::limits::Limits;
+use crate::plan::Action;
+use crate::run::{Phase, Run, StepState, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// The time of a step is over for which no call runs here.
+    pub(super) fn time_is_over(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
+            return;
+        };
+        match (&definition.action, state.status) {
+            (Action::Wait(wait), _) => {
+                self.end_wait(step, definition, wait, state, limits, decision)
+            }
+            (Action::Steps(body), StepStatus::Waiting) => {
+                let numbers = self.next_turn(step);
+                decision.note(match self.check_growth(1, *body, limits) {
+                    Ok(()) => Event::StepsAdded {
+                        numbers,
+                        calls: Vec::new(),
+                    }
+                    .of(step, state.attempt),
+                    Err(error) => failed(step, state.attempt, error),
+                });
+            }
+            (Action::Steps(_) | Action::Child(..), _) => {
+                let inside = self.active_inside(step);
+                self.give_up(&inside, decision);
+                if self.phase == Phase::Cancelling {
+                    decision.note(cancelled(step, state.attempt));
+                    return;
+                }
+                let limit = definition.timeout.unwrap_or_default();
+                let problem = format!("not done within its timeout of {limit:?}");
+                let error = ToolError::new(ErrorKind::Timeout, problem);
+                decision.note(failed(step, state.attempt, error));
+            }
+            (Action::Call(_), _) => {
+                let error =
+                    ToolError::new(ErrorKind::Timeout, "no report within the step's timeout");
+                let took = now.since(state.started_at.unwrap_or(now)).as_micros();
+                let took = u64::try_from(took).unwrap_or(u64::MAX);
+                self.reported(step, Outcome::Failed(error), took, now, limits, decision);
+            }
+        }
+    }
+
+    /// The steps inside of this one that have begun and not ended, each behind those inside of it.
+    pub(in crate::run) fn active_inside(&self, step: StepIndex) -> Vec<StepIndex> {
+        let mut active = Vec::new();
+        let mut around = vec![step];
+        while let Some(step) = around.pop() {
+            let open = self.graph.inside(step).iter();
+            for part in open.filter(|part| !self.part(**part).is_over) {
+                let plan = self.plan.as_deref();
+                let Some((first, body)) = plan.and_then(|plan| self.graph.steps_of(plan, *part))
+                else {
+                    continue;
+                };
+                for offset in 0..body.steps.len() {
+                    let step = first.plus(StepIndex::from_position(offset));
+                    if self.step(step).is_some_and(StepState::is_active) {
+                        active.push(step);
+                        around.push(step);
+                    }
+                }
+            }
+        }
+        // What came into the run later is further inside.
+        active.sort_unstable_by(|a, b| b.cmp(a));
+        active
+    }
+
+    /// Ends these steps here and now, and aborts what runs of them.
+    pub(in crate::run) fn give_up(&self, steps: &[StepIndex], decision: &mut Decision) {
+        for step in steps {
+            let Some(state) = self.step(*step) else {
+                continue;
+            };
+            if state.status == StepStatus::Running && !self.groups.contains_key(step) {
+                decision.effects.push(Effect::AbortStep {
+                    step: *step,
+                    attempt: state.attempt,
+                });
+            }
+            decision.note(cancelled(*step, state.attempt));
+        }
+    }
+}

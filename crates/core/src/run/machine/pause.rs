@@ -1,0 +1,74 @@
+//! A paused run starts nothing, and its time stands still. Running calls end and count, and signals are kept.
+
+use super::messages::Decision;
+use crate::event::Event;
+use crate::ids::StepIndex;
+use crate::plan::{Action, Step, WaitFor};
+use crate::run::{Run, StepStatus};
+use crate::time::Timestamp;
+
+impl Run {
+    /// Whether the run is paused.
+    pub fn is_paused(&self) -> bool {
+        self.paused_at.is_some()
+    }
+
+    /// Pauses or resumes the run, unless it is in that state already.
+    pub(in crate::run) fn set_paused(&self, is_wanted: bool, decision: &mut Decision) {
+        match (self.is_paused(), is_wanted) {
+            (false, true) => decision.note(Event::RunPaused),
+            (true, false) => decision.note(Event::RunResumed),
+            (true, true) | (false, false) => {}
+        }
+    }
+
+    /// The earliest deadline of a step. During a pause only those of running calls count.
+    pub(super) fn first_deadline(&self) -> Option<(Timestamp, StepIndex)> {
+        let mut deadlines = self.deadlines.iter().copied();
+        deadlines.find(|(_, step)| {
+            !self.is_paused() || self.definition(*step).is_some_and(Step::is_call)
+        })
+    }
+
+    /// The fold of a pause.
+    pub(super) fn begin_pause(&mut self, at: Timestamp) {
+        self.paused_at = Some(at);
+        self.update_commands();
+    }
+
+    /// The fold of an event after which the run is not paused.
+    pub(in crate::run) fn end_pause(&mut self, at: Timestamp) {
+        if let Some(since) = self.paused_at {
+            self.resume_clocks(at);
+            self.paused_at = None;
+            self.postpone(|time| time.after(at.since(since)));
+        }
+        self.update_commands();
+    }
+
+    /// Moves the end of every duration. A point in time stays, and so does the timeout of a running call.
+    fn postpone(&mut self, later: impl Fn(Timestamp) -> Timestamp) {
+        for (until, step) in std::mem::take(&mut self.deadlines) {
+            let until = match self.definition(step).map(|step| &step.action) {
+                Some(Action::Call(_)) => until,
+                Some(Action::Wait(wait)) if matches!(wait.on, WaitFor::Time(_)) => until,
+                _ => later(until),
+            };
+            self.deadlines.insert((until, step));
+            self.change(step, |state| state.until = Some(until));
+        }
+        self.timers = self
+            .timers
+            .iter()
+            .map(|(at, step)| (later(*at), *step))
+            .collect();
+        for state in self
+            .steps
+            .iter_mut()
+            .filter(|state| state.status == StepStatus::Waiting)
+        {
+            state.retry_at = state.retry_at.map(&later);
+            state.refused_since = state.refused_since.map(&later);
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! A run that is queued for a place of a concurrency key: it is pending, and nothing of it starts.
+//!
+//! The runtime decides which run gets a place. The run keeps it until its round ends.
+
+use super::messages::Decision;
+use crate::concurrency::Claim;
+use crate::event::Event;
+use crate::ids::{Round, RunId};
+use crate::limits::Limits;
+use crate::run::{Phase, Run};
+
+impl Run {
+    /// The places that it needs in a round. A retry is not a tick, so `overlap` does not apply to it.
+    pub fn claims(&self, round: Round) -> impl Iterator<Item = &Claim> {
+        let claims = self.accepted.iter().flat_map(|accepted| &accepted.claims);
+        claims.filter(move |claim| round == Round(1) || !claim.of_schedule)
+    }
+
+    /// Whether it waits for a place.
+    pub fn is_queued(&self) -> bool {
+        self.open_claims > 0 && matches!(self.phase, Phase::Pending | Phase::Running)
+    }
+
+    /// The place that it waits for.
+    pub fn queued_for(&self) -> Option<&Claim> {
+        let accepted = self.accepted.as_ref().filter(|_| self.is_queued())?;
+        accepted.claims.iter().nth_back(self.open_claims - 1)
+    }
+
+    /// Its tick in the zone of its plan's schedule; its start, if it was started by hand. `None` without a schedule, and
+    /// before that start.
+    pub fn scheduled_at(&self) -> Option<String> {
+        let schedule = self.plan.as_ref()?.schedule.as_ref()?;
+        let tick = self.accepted.as_ref()?.scheduled_at;
+        Some(schedule.local(tick.or(self.started_at)?))
+    }
+
+    /// A round begins without any place.
+    pub(in crate::run) fn begin_queuing(&mut self) {
+        self.open_claims = self.claims(self.round).count();
+    }
+
+    /// The run has got a slot.
+    pub(super) fn start_unless_queued(&self, limits: &Limits, decision: &mut Decision) {
+        if !self.is_queued() {
+            self.start(self.plan.as_deref(), limits, decision);
+        }
+    }
+
+    /// The run has got a place in a line. A repeated or late message changes nothing.
+    pub(in crate::run) fn admitted(
+        &self,
+        line: RunId,
+        round: Round,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let Some(claim) = self
+            .queued_for()
+            .filter(|claim| round == self.round && claim.line() == line)
+        else {
+            return;
+        };
+        decision.note(Event::RunAdmitted {
+            key: claim.key.clone(),
+        });
+        if self.open_claims == 1 && self.phase == Phase::Pending && self.slot {
+            self.start(self.plan.as_deref(), limits, decision);
+        }
+    }
+}

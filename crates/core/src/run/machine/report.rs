@@ -1,0 +1,384 @@
+//! The end of an attempt: it reported an outcome, or ended without one.
+
+use std::sync::Arc;
+
+use super::advance::not_done;
+use super::messages::{Decision, Outcome, Rejected};
+use crate::event::{Event, Fact, FailureReason};
+use crate::ids::{Attempt, StepIndex};
+use crate::json::Json;
+use crate::limits::{ERROR_BYTES, LONGEST_DURATION, Limits};
+use crate::plan::{Delivery, Repeat, Step};
+use crate::retry;
+use crate::run::values::payloads::over_payload;
+use crate::run::{Phase, Run, StepState, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, RELEASED, ToolError};
+
+impl Run {
+    /// Whether this very attempt is running.
+    pub(in crate::run) fn check_current(
+        &self,
+        step: StepIndex,
+        attempt: Attempt,
+    ) -> Result<(), Rejected> {
+        match self.step(step) {
+            Some(state) if state.status == StepStatus::Running && state.attempt == attempt => {
+                Ok(())
+            }
+            Some(_) | None => Err(Rejected::Stale { step, attempt }),
+        }
+    }
+
+    /// The current attempt of `step` ended.
+    pub(in crate::run) fn reported(
+        &self,
+        step: StepIndex,
+        outcome: Outcome,
+        duration_us: u64,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
+            return;
+        };
+        let attempt = state.attempt;
+        let Some(outcome) = self.settle_model(step, outcome, duration_us, now, decision) else {
+            return;
+        };
+        if self.phase == Phase::Cancelling {
+            let late = self.late(outcome, limits);
+            decision.note(Event::StepCancelled { late }.of(step, attempt));
+            return;
+        }
+        match outcome {
+            Outcome::Completed(output) => {
+                let done = self.completed(step, output, duration_us, now, limits, decision);
+                if let Err(error) = done {
+                    let event = Event::StepFailed { error, duration_us };
+                    decision.note(event.of(step, attempt));
+                }
+            }
+            Outcome::Failed(error) => {
+                let error = bounded(of_tool(error));
+                let event = match self.retry_delay(step, definition, state, &error) {
+                    Some(delay) => Event::StepAttemptFailed {
+                        error,
+                        retry_at: now.after(delay),
+                        duration_us,
+                    },
+                    None => Event::StepFailed {
+                        error: for_good(self.delivery(step), error),
+                        duration_us,
+                    },
+                };
+                decision.note(event.of(step, attempt));
+            }
+            Outcome::Refused(error) | Outcome::Withdrawn(error) => {
+                decision.note(match self.part_of(step).is_stopped {
+                    false => self.refused(step, definition, state, error, now),
+                    true => cancelled(step, attempt),
+                })
+            }
+            // Only steps without a model get here with the outcome of one.
+            Outcome::Aborted | Outcome::Answered(_) | Outcome::Unanswered(_) => {
+                self.lost(step, CRASHED, state, limits, decision)
+            }
+            Outcome::Lost => self.lost(step, SILENT, state, limits, decision),
+            Outcome::Released => {
+                decision.note(self.interrupted(step, RELEASED, attempt, now, duration_us))
+            }
+            Outcome::Interrupted => {
+                decision.note(self.interrupted(step, STOPPED, attempt, now, duration_us))
+            }
+        }
+    }
+
+    /// A call gave this output. With an error the step fails.
+    fn completed(
+        &self,
+        step: StepIndex,
+        output: Json,
+        duration_us: u64,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        let attempt = self.last_attempt(step);
+        let too_long = over_payload("output", &output, limits);
+        // What is too long to be kept is not looked into either.
+        if too_long.is_none()
+            && let Some(next) = self.next_call(step, &output, now)?
+        {
+            decision.note(match self.part_of(step).is_stopped {
+                true => cancelled(step, attempt),
+                false => Event::StepRepeats { at: next }.of(step, attempt),
+            });
+            return Ok(());
+        }
+        let too_much = self.over_run(&output, limits);
+        let whole_run = self.phase == Phase::Running && too_long.is_none() && too_much.is_some();
+        match too_long.or(too_much) {
+            None => {
+                let event = Event::StepCompleted {
+                    output,
+                    duration_us,
+                };
+                decision.note(event.of(step, attempt));
+            }
+            Some(error) => {
+                let text = self.blame(step, &error.message);
+                let event = Event::StepFailed { error, duration_us };
+                decision.note(event.of(step, attempt));
+                if whole_run {
+                    self.end_at_once(FailureReason::Limit, text, Some(step), decision);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// When a poll is called again that has given this output; `None` when it is done, and for all other
+    /// steps.
+    fn next_call(
+        &self,
+        step: StepIndex,
+        output: &Json,
+        now: Timestamp,
+    ) -> Result<Option<Timestamp>, ToolError> {
+        let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
+            return Ok(None);
+        };
+        let Some(Repeat::Until {
+            condition,
+            every,
+            max_turns,
+        }) = definition.repeat.as_deref()
+        else {
+            return Ok(None);
+        };
+        if self.is_poll_done(step, condition, output)? {
+            return Ok(None);
+        }
+        match state.turns + 1 >= *max_turns {
+            true => Err(not_done(*max_turns)),
+            false => Ok(Some(now.after(*every))),
+        }
+    }
+
+    /// The attempt of one step ended with its actor or worker; the rest of the run lives.
+    fn lost(
+        &self,
+        step: StepIndex,
+        how: &str,
+        state: &StepState,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let attempt = state.attempt;
+        decision.note(Event::StepAttemptLost { suspected: true }.of(step, attempt));
+        if self.delivery(step) == Delivery::AtMostOnce {
+            decision.note(unknown(step, attempt, how));
+        } else if !self.part_of(step).is_stopped && is_poison(state, limits) {
+            if how == SILENT {
+                // It cannot harm the node, so the plan decides what its failure means.
+                return decision.note(poisoned(step, state));
+            }
+            let error = self.poison(step, state, decision);
+            self.end_at_once(FailureReason::Poisoned, error, Some(step), decision);
+        }
+    }
+
+    /// The tool was not called. Those that wait for the same tool come back one after the other.
+    fn refused(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        state: &StepState,
+        error: ToolError,
+        now: Timestamp,
+    ) -> Fact {
+        let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
+        let seed = self.seed(step, definition, state.attempt);
+        let spread = retry::scale(asked, retry::fraction(seed.wrapping_add(self.seq.0)) / 2.0);
+        let error = ToolError {
+            kind: ErrorKind::Unavailable,
+            ..error
+        };
+        let event = Event::StepAttemptFailed {
+            error: bounded(error),
+            retry_at: now.after(asked + spread),
+            duration_us: 0,
+        };
+        event.of(step, state.attempt)
+    }
+
+    /// The attempt was cut off because its node or worker stops: nobody's failure, so that neither the
+    /// step's tries nor its losses count it, and the next attempt is due at once.
+    fn interrupted(
+        &self,
+        step: StepIndex,
+        how: &str,
+        attempt: Attempt,
+        now: Timestamp,
+        duration_us: u64,
+    ) -> Fact {
+        match self.delivery(step) {
+            Delivery::AtMostOnce => unknown(step, attempt, how),
+            Delivery::AtLeastOnce if self.part_of(step).is_stopped => cancelled(step, attempt),
+            Delivery::AtLeastOnce => Event::StepAttemptFailed {
+                error: ToolError::new(
+                    ErrorKind::Interrupted,
+                    match how {
+                        STOPPED => "the node was stopped before the attempt had ended",
+                        how => how,
+                    },
+                ),
+                retry_at: now,
+                duration_us,
+            }
+            .of(step, attempt),
+        }
+    }
+
+    /// Fails the step that was lost too often; the run's error in words.
+    pub(in crate::run) fn poison(
+        &self,
+        step: StepIndex,
+        state: &StepState,
+        decision: &mut Decision,
+    ) -> Arc<str> {
+        let lost = state.lost_attempts + 1;
+        let message = format!("lost {lost} attempts to crashes");
+        let text = self.blame(step, &message);
+        let event = Event::StepFailed {
+            error: ToolError::new(ErrorKind::OutcomeUnknown, message),
+            duration_us: 0,
+        };
+        decision.note(event.of(step, state.attempt));
+        text
+    }
+
+    /// What is kept of an outcome that came after the cancellation: of an output that does not fit
+    /// any more only its size.
+    fn late(&self, outcome: Outcome, limits: &Limits) -> Option<Json> {
+        match outcome {
+            Outcome::Completed(output) if self.check_value("output", &output, limits).is_err() => {
+                Some(Json::from_trusted(format!(
+                    r#"{{"status":"completed","output_bytes":{}}}"#,
+                    output.size()
+                )))
+            }
+            Outcome::Completed(output) => Some(Json::from_trusted(format!(
+                r#"{{"status":"completed","output":{}}}"#,
+                output.as_str()
+            ))),
+            Outcome::Failed(error) => {
+                let error = bounded(error);
+                Some(Json::from_value(
+                    &serde_json::json!({ "status": "failed", "error": error }),
+                ))
+            }
+            Outcome::Refused(_)
+            | Outcome::Withdrawn(_)
+            | Outcome::Aborted
+            | Outcome::Interrupted
+            | Outcome::Lost
+            | Outcome::Answered(_)
+            | Outcome::Unanswered(_)
+            | Outcome::Released => None,
+        }
+    }
+
+    /// The error of what fails with this step: `STEP: message`. That of a step that has failed with one
+    /// inside of it names that one already.
+    pub(in crate::run) fn blame(&self, step: StepIndex, message: &str) -> Arc<str> {
+        let is_named = self
+            .groups
+            .get(&step)
+            .is_some_and(|group| group.cause.is_some())
+            || self.names_item(step, message);
+        match self.address(step).filter(|_| !is_named) {
+            Some(address) => format!("{address}: {message}").into(),
+            None => message.into(),
+        }
+    }
+}
+
+/// The failure of a step whose attempts were lost with their workers too often.
+fn poisoned(step: StepIndex, state: &StepState) -> Fact {
+    let lost = state.lost_attempts + 1;
+    let message = format!("poisoned: lost {lost} attempts in a row with their workers");
+    let event = Event::StepFailed {
+        error: ToolError::new(ErrorKind::Poisoned, message),
+        duration_us: 0,
+    };
+    event.of(step, state.attempt)
+}
+
+pub(in crate::run) fn is_poison(state: &StepState, limits: &Limits) -> bool {
+    state.lost_attempts + 1 >= limits.lost_attempts
+}
+
+/// How an attempt ended that nobody could stop.
+pub(in crate::run) const CRASHED: &str = "lost to a crash";
+const SILENT: &str = "lost with its worker";
+const STOPPED: &str = "cut off by the stop of its node";
+
+/// The failure of a step that must not be repeated, by an attempt that ended without an outcome.
+pub(in crate::run) fn unknown(step: StepIndex, attempt: Attempt, how: &str) -> Fact {
+    let event = Event::StepFailed {
+        error: ToolError::new(
+            ErrorKind::OutcomeUnknown,
+            format!(
+                "attempt was {how} and may have had its effect; it is not repeated because the \
+                 step is at_most_once"
+            ),
+        ),
+        duration_us: 0,
+    };
+    event.of(step, attempt)
+}
+
+pub(in crate::run) fn cancelled(step: StepIndex, attempt: Attempt) -> Fact {
+    Event::StepCancelled { late: None }.of(step, attempt)
+}
+
+/// The error of a tool as it counts. A tool that reports an interruption would be tried for ever.
+fn of_tool(error: ToolError) -> ToolError {
+    let kind = match error.kind {
+        ErrorKind::Interrupted => ErrorKind::Transient,
+        kind => kind,
+    };
+    ToolError { kind, ..error }
+}
+
+/// The error as it is kept when no attempt follows. Of a call that must not be repeated, and that
+/// may have had its effect, that is what users must know first.
+fn for_good(delivery: Delivery, error: ToolError) -> ToolError {
+    let kind = match (delivery, error.kind) {
+        (Delivery::AtMostOnce, ErrorKind::Timeout | ErrorKind::Panic | ErrorKind::Disconnected) => {
+            ErrorKind::OutcomeUnknown
+        }
+        (Delivery::AtMostOnce | Delivery::AtLeastOnce, kind) => kind,
+    };
+    ToolError { kind, ..error }
+}
+
+/// The error with a message that is no longer than a message may be.
+pub(in crate::run) fn bounded(error: ToolError) -> ToolError {
+    let length = error.message.len();
+    if length <= ERROR_BYTES {
+        return error;
+    }
+    let mut end = ERROR_BYTES;
+    while !error.message.is_char_boundary(end) {
+        end -= 1;
+    }
+    let message = format!("{}... ({length} bytes in all)", &error.message[..end]);
+    ToolError {
+        message: message.into(),
+        ..error
+    }
+}

@@ -1,0 +1,68 @@
+//! Whether a run has something to do, and what will wake it when it has not.
+
+use crate::ids::PartIndex;
+use crate::run::{Phase, Run};
+use crate::time::Timestamp;
+
+/// What a run waits for. One that rests needs neither an actor nor a slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rest {
+    /// Something runs, or could start.
+    Busy,
+    /// Nothing happens before this time, unless a user asks for something.
+    Until(Timestamp),
+    /// Nothing happens before somebody asks for something.
+    UntilTold,
+}
+
+impl Run {
+    /// What the run waits for.
+    pub fn rest(&self) -> Rest {
+        // What continues outside the node needs no actor here.
+        let is_outside = self.running == self.outside + self.queued;
+        let is_settled = self.ready.is_empty() && self.unsettled.is_empty() && !self.may_get_room();
+        let has_work =
+            self.part(PartIndex(0)).open > 0 || self.children.are_open() || self.is_undoing();
+        let awaits_children = self.children.are_open() && self.unsettled.is_empty();
+        let asleep = || self.wake_at().map_or(Rest::UntilTold, Rest::Until);
+        match self.phase {
+            _ if self.is_queued() => Rest::UntilTold,
+            Phase::Running if is_outside && (self.is_paused() || is_settled && has_work) => {
+                asleep()
+            }
+            Phase::Failing if is_outside && (self.running > 0 || awaits_children) => asleep(),
+            // Its children may need its slot to undo their steps.
+            Phase::Cancelling if self.running == 0 && awaits_children => asleep(),
+            Phase::Empty | Phase::Pending | Phase::Running | Phase::Failing | Phase::Cancelling => {
+                Rest::Busy
+            }
+            Phase::Completed | Phase::Failed | Phase::Cancelled => Rest::UntilTold,
+        }
+    }
+
+    /// When the earliest timer of the run is due; `None` when nothing waits.
+    pub fn wake_at(&self) -> Option<Timestamp> {
+        let retry = self
+            .timers
+            .first()
+            .filter(|_| !self.is_paused())
+            .map(|(at, _)| *at);
+        retry
+            .into_iter()
+            .chain(self.next_deadline())
+            .chain(self.children.check_at())
+            .min()
+    }
+
+    /// When the time of a step or of a budget is over next.
+    pub(super) fn next_deadline(&self) -> Option<Timestamp> {
+        if self.is_queued() {
+            return None;
+        }
+        let of_step = self.first_deadline().map(|(at, _)| at);
+        of_step
+            .into_iter()
+            .chain(self.time_limit().map(|(at, _)| at))
+            .min()
+    }
+}

@@ -1,0 +1,282 @@
+//! What may start next, and what follows from a run's state without any input.
+//!
+//! ```text
+//!   due timers ──┐
+//!                ├──> when? ── false ──> StepSkipped
+//!   ready queue ─┘     │ true            (dependents become ready)
+//!                      └──> input ─────> StepStarted + StartStep
+//! ```
+//!
+//! Every step is looked at once per release: the queue and the timers are kept by the fold, and no
+//! path here walks over all steps of a plan unless the run is ending.
+
+use super::advance::failed;
+use super::durability::Durability;
+use super::messages::{Decision, Effect, StartStep, Turn};
+use crate::event::{Event, FailureReason};
+use crate::ids::{Address, Attempt, StepIndex};
+use crate::json::Json;
+use crate::limits::{Limits, UNCOUNTED_BYTES};
+use crate::plan::Step;
+use crate::run::values::payloads::over_payload;
+use crate::run::{Phase, Run};
+use crate::time::Timestamp;
+use crate::tool::ToolError;
+
+impl Run {
+    /// Starts what may start, until the run's share of steps is running.
+    pub(super) fn start_ready(
+        &mut self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        if !self.held.is_empty() {
+            self.start_held(now, limits, decision, turn);
+        }
+        while self.has_place(limits, turn)
+            && let Some(step) = self.next_to_start(now)
+        {
+            self.try_start(step, now, limits, decision, turn);
+        }
+    }
+
+    /// Whether another call may start in this turn.
+    pub(super) fn has_place(&self, limits: &Limits, turn: &Turn) -> bool {
+        self.phase == Phase::Running
+            && !self.is_paused()
+            && !self.is_queued()
+            && self.running < limits.parallel_steps
+            && !self.must_pause(turn)
+    }
+
+    /// A call starts, is skipped, is held, or fails.
+    pub(super) fn try_start(
+        &mut self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        if let Err(error) = self.decide_start(step, now, limits, decision) {
+            decision.note(failed(step, Attempt(0), error));
+        }
+        self.commit(decision, now, limits, turn);
+        self.settle(now, limits, decision, turn);
+    }
+
+    /// Steps whose back-off is over come before those that never ran.
+    fn next_to_start(&self, now: Timestamp) -> Option<StepIndex> {
+        match self.timers.first() {
+            Some((at, step)) if *at <= now => Some(*step),
+            Some(_) | None => self.ready.front().copied(),
+        }
+    }
+
+    fn decide_start(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        if self.memory.is_some() && self.try_keep(step, limits, decision) {
+            return Ok(());
+        }
+        if self.definition(step).is_some_and(Step::is_child) {
+            return self.start_child(step, now, limits, decision);
+        }
+        let Some(input) = self.input_of_attempt(step, limits, decision)? else {
+            return Ok(());
+        };
+        if let Some(error) = over_payload("input", &input, limits) {
+            return Err(error);
+        }
+        if let Some(kept) = self.kept_for_input(step, &input) {
+            decision.note(kept);
+        } else if let Some(error) = self.refused_repeat(step) {
+            return Err(error);
+        } else if let Some(error) = self.over_run(&input, limits) {
+            let text = self.blame(step, &error.message);
+            decision.note(failed(step, Attempt(0), error));
+            self.end_at_once(FailureReason::Limit, text, Some(step), decision);
+        } else if self.definition(step).is_some_and(Step::is_model_call) {
+            self.start_model(step, input, now, limits, decision)?;
+        } else if let Some(short) = self.tool_shortfall(step, now) {
+            self.lack_budget(step, short, now, limits, decision);
+        } else {
+            let delivery = self.new_delivery(step);
+            let terms = delivery.map(|delivery| Event::DeliverySet { delivery });
+            self.start_call(step, input, terms, decision, |start| {
+                start.delivery = delivery.unwrap_or(start.delivery)
+            });
+        }
+        Ok(())
+    }
+
+    /// Starts the next attempt. Its `terms` are recorded behind its start, and `adjust` puts them into the call.
+    pub(in crate::run) fn start_call(
+        &self,
+        step: StepIndex,
+        input: Json,
+        terms: Option<Event>,
+        decision: &mut Decision,
+        adjust: impl FnOnce(&mut StartStep),
+    ) {
+        let attempt = self.last_attempt(step).next();
+        if let Some(mut start) = self.start_of(step, attempt, input.clone()) {
+            adjust(&mut start);
+            decision.effects.push(Effect::StartStep(start));
+        }
+        decision.note(Event::StepStarted { input }.of(step, attempt));
+        decision
+            .events
+            .extend(terms.map(|terms| terms.of(step, attempt)));
+    }
+
+    /// What the call of an attempt is made with.
+    pub(in crate::run) fn start_of(
+        &self,
+        step: StepIndex,
+        attempt: Attempt,
+        input: Json,
+    ) -> Option<Box<StartStep>> {
+        let (definition, state) = (self.definition(step)?, self.step(step)?);
+        let tool = self.tool(step).filter(|_| definition.is_call())?;
+        let is_poll = definition.repeat.is_some();
+        Some(Box::new(StartStep {
+            step,
+            address: self
+                .address(step)
+                .unwrap_or_else(|| Address::from(&definition.id)),
+            turn: is_poll.then_some(state.turns_before + state.turns + 1),
+            attempt,
+            round: state.key_round.unwrap_or(self.round),
+            tool: tool.clone(),
+            secrets: self.secrets(step, &input),
+            links: self.links(step, &input),
+            input,
+            timeout: self.timeout(step),
+            start_within: definition.start_within,
+            refused_since: state.refused_since,
+            delivery: self.delivery(step),
+            model: None,
+        }))
+    }
+
+    /// The input of the next attempt; `None` if the step is skipped or held instead.
+    fn input_of_attempt(
+        &self,
+        step: StepIndex,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<Option<Json>, ToolError> {
+        // A further attempt of a round gets what the first got: nothing it depends on has changed.
+        if let Some(input) = self.step(step).and_then(|state| state.input.as_ref()) {
+            return Ok(Some(
+                self.payloads
+                    .value(input)
+                    .cloned()
+                    .unwrap_or_else(Json::null),
+            ));
+        }
+        if self.graph.call(step).is_some() {
+            return self.input_of_call(step, limits, decision);
+        }
+        if self.agent_of(step).is_some() {
+            return Ok(Some(self.input_of_turn(step)));
+        }
+        if !self.is_wanted(step)? {
+            decision.note(Event::StepSkipped.of(step, Attempt(0)));
+            return Ok(None);
+        }
+        self.definition(step)
+            .map(|definition| self.resolve(step, "input", &definition.input))
+            .transpose()
+    }
+
+    /// Carries out what follows from the run's state without an input, as far as the turn has room for it.
+    pub(super) fn settle(
+        &mut self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        loop {
+            self.ending(limits, decision);
+            // A node that goes down begins nothing new.
+            let may_follow = match self.phase {
+                Phase::Running => {
+                    limits.parallel_steps > 0 && !self.is_paused() && !self.is_queued()
+                }
+                phase => matches!(phase, Phase::Failing | Phase::Cancelling),
+            };
+            if decision.events.is_empty()
+                && may_follow
+                && !self.must_pause(turn)
+                && let Some(step) = self.unsettled.first().copied()
+            {
+                self.follow(step, now, limits, decision);
+                debug_assert!(
+                    !decision.events.is_empty(),
+                    "nothing follows of step {step}"
+                );
+            }
+            if decision.events.is_empty() || !self.commit(decision, now, limits, turn) {
+                return;
+            }
+        }
+    }
+
+    /// Turns what was decided into records of the turn and leaves the decision empty. Returns false if it was
+    /// decided without a payload that it needs: then the turn asks for that instead.
+    pub(super) fn commit(
+        &mut self,
+        decision: &mut Decision,
+        now: Timestamp,
+        limits: &Limits,
+        turn: &mut Turn,
+    ) -> bool {
+        let was_loading = self.payloads.is_loading();
+        let missing = self.payloads.take_missing(self.seq.next());
+        if !missing.is_empty() {
+            *decision = Decision::default();
+            // One request at a time: this decision is made again, and asks again.
+            turn.effects
+                .extend((!was_loading).then_some(Effect::Load(missing)));
+            return false;
+        }
+        for fact in decision.events.drain(..) {
+            let mut record = fact.record(self.seq.next(), now);
+            self.defer_end(&mut record.event);
+            if let Event::StepStarted { input } = &record.event
+                && input.size() > UNCOUNTED_BYTES
+            {
+                turn.input_bytes += input.size();
+            }
+            let inline_bytes = self.inline_bytes(&record, limits);
+            self.payloads.set_apart(&mut record, inline_bytes);
+            // What is decided on a state always fits it; the tests hold this for every event.
+            debug_assert_eq!(self.check(&record), Ok(()));
+            match self.durability(&record) {
+                Durability::Eager => turn.eager = true,
+                Durability::BeforeEffects => self.unsaved = record.seq,
+                Durability::Lazy => {}
+            }
+            if self.makes_spans {
+                turn.spans
+                    .extend(self.span_ended_by(&record, &turn.records));
+            }
+            self.absorb(&record);
+            turn.records.push(record);
+        }
+        if matches!(decision.effects.last(), Some(Effect::Recall(..))) {
+            self.payloads.pause();
+        }
+        turn.effects.append(&mut decision.effects);
+        true
+    }
+}

@@ -1,0 +1,249 @@
+//! A turn: a batch of inputs becomes one batch of records and the effects that follow from it.
+//!
+//! ```text
+//!   for each input: decide ──> absorb ──> settle (a run with nothing left to do ends)
+//!   then once:      start what may start
+//!   then:           leave out what is superfluous by now; timer, close
+//! ```
+//!
+//! Steps start once per turn, after the last input: a run that is started and cancelled in the same
+//! turn starts nothing.
+//!
+//! A turn has a bound: what follows of its inputs may be decided in further turns ([`Turn::is_full`]).
+
+use std::sync::Arc;
+
+use super::messages::{Decision, Effect, Input, Rejected, Submission, Turn};
+use crate::ids::StepIndex;
+use crate::limits::Limits;
+use crate::plan::Plan;
+use crate::run::{Phase, Run};
+use crate::time::Timestamp;
+
+/// What an input brings beside what is decided on it.
+#[derive(Default)]
+struct Aside {
+    /// The compiled plan that the event brings.
+    plan: Option<Arc<Plan>>,
+    /// The run has a slot.
+    slot: bool,
+}
+
+impl Run {
+    /// Decides and applies `inputs` in order, starts what may start, and numbers what came of it.
+    /// The answers are those to the inputs, in order; a refused input changes nothing.
+    ///
+    /// The run is then ahead of the store: the records are to be appended in order, and nothing of
+    /// them may leave the node before they are durable ([`Run::saved`]). When that fails, this value
+    /// is to be dropped.
+    pub fn turn(
+        &mut self,
+        inputs: impl IntoIterator<Item = Input>,
+        now: Timestamp,
+        limits: &Limits,
+    ) -> (Turn, Vec<Result<(), Rejected>>) {
+        let inputs = inputs.into_iter().map(|input| (None, input));
+        self.turn_by(inputs, now, limits)
+    }
+
+    /// As [`Run::turn`], with the name of the person or client that each input comes from, if it has one.
+    /// The events that are decided on the input alone have that name.
+    pub fn turn_by(
+        &mut self,
+        inputs: impl IntoIterator<Item = (Option<Arc<str>>, Input)>,
+        now: Timestamp,
+        limits: &Limits,
+    ) -> (Turn, Vec<Result<(), Rejected>>) {
+        let mut turn = Turn::default();
+        let mut decision = Decision::default();
+        let mut answers = Vec::new();
+        let timer = self.next_timer(now);
+        for input in inputs {
+            answers.push(self.take(input, now, limits, &mut decision, &mut turn));
+        }
+        loop {
+            self.end_overdue(now, limits, &mut decision, &mut turn);
+            self.start_ready(now, limits, &mut decision, &mut turn);
+            // A wait may have begun just now whose time is over already.
+            let next = self.next_deadline();
+            if self.must_pause(&turn) || next.is_none_or(|until| until > now) {
+                break;
+            }
+        }
+        self.order_children(now, &mut turn);
+        // The next turn continues when this one is on disk, so that no batch grows without end.
+        turn.eager |= turn.is_full();
+        self.revise(timer, now, &mut turn);
+        self.close_ended(&mut turn);
+        (turn, answers)
+    }
+
+    /// Ends what has taken too long, and lets those continue whose time has come, of all steps for which no
+    /// call runs here.
+    fn end_overdue(
+        &mut self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        while let Some(due) = self.next_deadline()
+            && due <= now
+            && !self.must_pause(turn)
+        {
+            match self.first_deadline().filter(|(until, _)| *until == due) {
+                Some((_, step)) => self.time_is_over(step, now, limits, decision),
+                None => self.run_out_of_time(
+                    self.time_limit().and_then(|(_, owner)| owner),
+                    now,
+                    decision,
+                ),
+            }
+            self.commit(decision, now, limits, turn);
+            self.settle(now, limits, decision, turn);
+        }
+    }
+
+    /// Whether what follows from the run's state must wait for the next turn.
+    pub(super) fn must_pause(&self, turn: &Turn) -> bool {
+        turn.is_full() || self.payloads.is_loading()
+    }
+
+    /// Decides and applies one input.
+    fn take(
+        &mut self,
+        (by, mut input): (Option<Arc<str>>, Input),
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) -> Result<(), Rejected> {
+        if let Input::Loaded(payloads) = &mut input {
+            self.payloads
+                .loaded(std::mem::take(payloads), self.seq.next());
+        }
+        if let Input::Recalled(agent, messages) = &input {
+            self.agents.recalled.insert(*agent, messages.clone());
+            self.payloads.loaded(Vec::new(), self.seq.next());
+        }
+        self.note_child_input(&input, now);
+        let aside = self.prepare(&input)?;
+        self.decide_into(input, now, limits, decision)?;
+        if let Some(by) = by {
+            for fact in &mut decision.events {
+                fact.by = Some(Arc::clone(&by));
+            }
+        }
+        if aside.plan.is_some() {
+            self.attached = aside.plan;
+        }
+        self.slot |= aside.slot;
+        if !self.commit(decision, now, limits, turn) {
+            return Err(Rejected::NotLoaded);
+        }
+        self.settle(now, limits, decision, turn);
+        Ok(())
+    }
+
+    /// What of an input concerns the actor and not the state. A submitted plan that the caller did
+    /// not compile is compiled here, before anything has changed.
+    fn prepare(&self, input: &Input) -> Result<Aside, Rejected> {
+        let mut aside = Aside::default();
+        match input {
+            Input::Submit(submission) if self.phase == Phase::Empty => {
+                aside.plan = compiled(submission)?;
+            }
+            Input::Planned(Ok(plan)) => aside.plan = Some(Arc::clone(plan)),
+            Input::Start | Input::Retry(_) => aside.slot = true,
+            Input::Submit(_)
+            | Input::Admit(..)
+            | Input::Planned(Err(_))
+            | Input::StepReported { .. }
+            | Input::StepTaken { .. }
+            | Input::StepQueued { .. }
+            | Input::CallQueued { .. }
+            | Input::CallAdmitted { .. }
+            | Input::Signal(_)
+            | Input::Planning(_)
+            | Input::Loaded(_)
+            | Input::Recalled(..)
+            | Input::TimerFired
+            | Input::Cancel
+            | Input::Control(_)
+            | Input::TryNow(_)
+            | Input::Order(..)
+            | Input::ChildReported(..)
+            | Input::ChildChanged(_)
+            | Input::Recovered { .. }
+            | Input::Poison(_) => {}
+        }
+        Ok(aside)
+    }
+
+    /// Takes out of the effects what the turn as a whole makes superfluous: a question that is asked
+    /// twice or answered, a timer that is not the next one any more. The next one is set when it was
+    /// not before, or when an input found the one that was set gone.
+    fn revise(&self, before: Option<Timestamp>, now: Timestamp, turn: &mut Turn) {
+        let mut answered = self.plan.is_some() || self.phase != Phase::Pending;
+        let mut gone = false;
+        turn.effects.retain(|effect| match effect {
+            Effect::MakePlan { .. } => !std::mem::replace(&mut answered, true),
+            Effect::SetTimer { .. } => {
+                gone = true;
+                false
+            }
+            Effect::Load(_)
+            | Effect::Recall(..)
+            | Effect::OrderChild(..)
+            | Effect::StartStep(_)
+            | Effect::AbortStep { .. }
+            | Effect::Close => true,
+        });
+        if let Some(at) = self.next_timer(now)
+            && at > now
+            && (gone || before != Some(at))
+        {
+            turn.effects.push(Effect::SetTimer { at });
+        }
+    }
+
+    /// The earliest timer that is not due yet; what is due only waits for a free place, and a report
+    /// will bring that.
+    fn next_timer(&self, now: Timestamp) -> Option<Timestamp> {
+        let later = (Timestamp(now.0.saturating_add(1)), StepIndex(0));
+        let next = self
+            .timers
+            .range(later..)
+            .next()
+            .filter(|_| !self.is_paused())
+            .into_iter();
+        next.map(|(at, _)| *at)
+            .chain(self.next_deadline())
+            .chain(self.children.check_at())
+            .min()
+    }
+
+    /// Closes the run if it has ended. An end that a later input of the same turn took back does not count.
+    fn close_ended(&self, turn: &mut Turn) {
+        let closing = turn.effects.contains(&Effect::Close);
+        turn.effects.retain(|effect| *effect != Effect::Close);
+        let ended = turn.records.iter().any(|record| record.event.is_terminal());
+        if (closing || ended) && self.status().is_ended() {
+            turn.effects.push(Effect::Close);
+        }
+    }
+}
+
+fn compiled(submission: &Submission) -> Result<Option<Arc<Plan>>, Rejected> {
+    let given = submission.plan.clone();
+    let Some(text) = &submission.accepted.plan else {
+        return Ok(given);
+    };
+    if let Some(plan) = given.filter(|plan| plan.source == *text) {
+        return Ok(Some(plan));
+    }
+    match Plan::load(text) {
+        Ok(plan) => Ok(Some(Arc::new(plan))),
+        Err(findings) => Err(Rejected::Plan { findings }),
+    }
+}

@@ -1,0 +1,81 @@
+//! Calls whose outcome is unknown, and the record that a person has checked them.
+//!
+//! A check is not an event, since nothing follows the end of a round. The store keeps it beside the run, and readers
+//! add it to their copy. No decision of the run depends on it.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::StepIndex;
+use crate::plan::{Delivery, Step};
+use crate::run::{Run, StepState, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::ErrorKind;
+
+/// The record that a person has checked all unknown outcomes of an ended run. It is stored as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutcomeCheck {
+    /// The name of the person or token, if there is one.
+    pub by: Option<Arc<str>>,
+    /// When it was recorded.
+    pub at: Timestamp,
+    /// What the person has found.
+    pub comment: Option<String>,
+    /// Whether this record withdraws the mark, so that the run is not checked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub withdrawn: bool,
+}
+
+impl StepState {
+    /// Whether the step has failed or was cancelled, and its last call got no answer.
+    pub(in crate::run) fn has_ended_unanswered(&self) -> bool {
+        self.is_unanswered && matches!(self.status, StepStatus::Failed | StepStatus::Cancelled)
+    }
+}
+
+impl Run {
+    /// Whether the step is a call that has ended with an unknown outcome: it is `at_most_once` and got no answer, or
+    /// it has failed with `outcome_unknown`. Unlike [`Self::unknown_outcomes`], this includes the calls inside of
+    /// completed steps.
+    pub fn is_outcome_unknown(&self, step: StepIndex) -> bool {
+        self.step(step).is_some_and(|state| {
+            let kind = state.error.as_ref().map(|error| error.kind);
+            state.has_ended_unanswered()
+                && self.definition(step).is_some_and(Step::is_call)
+                && (kind == Some(ErrorKind::OutcomeUnknown)
+                    || self.delivery(step) == Delivery::AtMostOnce)
+        })
+    }
+
+    /// All steps for which [`Self::is_outcome_unknown`] holds. A run can complete with such calls.
+    pub fn unknown_calls(&self) -> impl Iterator<Item = StepIndex> {
+        let candidates = match self.had_unanswered {
+            true => self.steps.len(),
+            false => 0,
+        };
+        let steps = (0..candidates).map(StepIndex::from_position);
+        steps.filter(|step| self.is_outcome_unknown(*step))
+    }
+
+    /// False only if [`Self::unknown_calls`] has none. It looks at the steps only of a run that has ended.
+    pub fn may_have_unknown_calls(&self) -> bool {
+        self.had_unanswered && (!self.status().is_ended() || self.unknown_calls().next().is_some())
+    }
+
+    /// The calls with an unknown outcome, unless a person has checked them.
+    pub fn unchecked_calls(&self) -> impl Iterator<Item = StepIndex> {
+        self.unknown_calls()
+            .filter(|_| self.outcomes_checked().is_none())
+    }
+
+    /// The latest check of the unknown outcomes, unless it withdraws the mark.
+    pub fn outcomes_checked(&self) -> Option<&OutcomeCheck> {
+        self.outcome_checks.last().filter(|check| !check.withdrawn)
+    }
+
+    /// Whether the run has ended with an unknown outcome. Only such a run can have an [`OutcomeCheck`].
+    pub fn has_ended_with_unknown_calls(&self) -> bool {
+        self.status().is_ended() && self.unknown_calls().next().is_some()
+    }
+}

@@ -1,0 +1,6 @@
+//! What a user can repeat: an ended run in a new round, or the next attempt of a call before its time.
+
+pub(super) mod once;
+mod redo;
+mod reopen;
+mod try_now;

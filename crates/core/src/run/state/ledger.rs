@@ -1,0 +1,328 @@
+//! The fold of what a run has spent: an account for the run, and one for each step with a budget.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::ser::SerializeMap;
+use serde::{Serialize, Serializer};
+
+use super::status::Phase;
+use super::step::StepStatus;
+use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
+use crate::event::WaitKind;
+use crate::ids::StepIndex;
+use crate::plan::Step;
+use crate::run::{Hold, Run};
+use crate::time::Timestamp;
+
+/// The step that has a budget; `None` for the run.
+pub(in crate::run) type BudgetOwner = Option<StepIndex>;
+
+/// What was used under one budget.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(in crate::run) struct Account {
+    /// By calls that have ended, and the time until `since`.
+    pub(in crate::run) spent: Amounts,
+    /// For calls in progress.
+    pub(in crate::run) reserved: Amounts,
+    /// For the last answers of agents.
+    pub(in crate::run) kept: Amounts,
+    /// Whether a model without a price was called.
+    pub(in crate::run) is_unpriced: bool,
+    /// What happened when it was used up last.
+    pub(in crate::run) exhausted: Option<OnExhausted>,
+    /// Steps that run, or wait for something other than a person. The time runs while there are any.
+    busy: u32,
+    since: Timestamp,
+    deadline: Option<Timestamp>,
+}
+
+impl Account {
+    /// What was spent, with the time until now.
+    pub(in crate::run) fn spent_at(&self, now: Timestamp) -> Amounts {
+        let mut spent = self.spent;
+        spent[BudgetKind::Time] = self.time_at(now);
+        spent
+    }
+
+    fn time_at(&self, now: Timestamp) -> u64 {
+        let micros = u64::try_from(now.0 - self.since.0)
+            .ok()
+            .filter(|_| self.busy > 0);
+        self.spent[BudgetKind::Time].saturating_add(micros.unwrap_or(0))
+    }
+}
+
+/// What a run or a step has spent, up to its last event.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Spent(Account);
+
+impl Spent {
+    /// The amount of one kind; `None` for money if a model had no price.
+    pub fn of(&self, kind: BudgetKind) -> Option<u64> {
+        (kind != BudgetKind::Usd || !self.0.is_unpriced).then_some(self.0.spent[kind])
+    }
+}
+
+impl Serialize for Spent {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        for kind in BudgetKind::ALL {
+            map.serialize_entry(
+                kind.as_str(),
+                &self.of(kind).map(|amount| kind.write(amount)),
+            )?;
+        }
+        map.end()
+    }
+}
+
+/// The accounts of a run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Ledger {
+    run: Account,
+    steps: BTreeMap<StepIndex, Account>,
+    /// Budgets that differ from those in the plan.
+    pub(in crate::run) changed: BTreeMap<BudgetOwner, Budget>,
+    /// When budgets run out of time.
+    deadlines: BTreeSet<(Timestamp, BudgetOwner)>,
+    /// What each agent keeps for its last answer.
+    pub(in crate::run) kept: BTreeMap<StepIndex, Amounts>,
+    /// The time after which the run fails with any `on_exhausted`, in microseconds.
+    pub(in crate::run) max_time: Option<u64>,
+    /// The reservation of the planner's last call.
+    pub(in crate::run) planning: Amounts,
+    /// What the next event asks a person.
+    pub(in crate::run) question: Option<Hold>,
+    /// Steps that fail for a budget further out: neither `on_error` nor `tolerate` allows for that.
+    pub(in crate::run) fatal: BTreeSet<StepIndex>,
+}
+
+impl Ledger {
+    pub(in crate::run) fn account(&self, owner: BudgetOwner) -> Account {
+        owner.map_or(self.run, |step| {
+            self.steps.get(&step).copied().unwrap_or_default()
+        })
+    }
+
+    pub(in crate::run) fn account_mut(&mut self, owner: BudgetOwner) -> &mut Account {
+        match owner {
+            Some(step) => self.steps.entry(step).or_default(),
+            None => &mut self.run,
+        }
+    }
+
+    /// The steps whose own budgets are used up.
+    pub(in crate::run) fn exhausted_steps(&self) -> impl Iterator<Item = StepIndex> {
+        self.steps
+            .iter()
+            .filter_map(|(step, account)| account.exhausted.map(|_| *step))
+    }
+
+    /// Another round begins; what was spent still counts.
+    pub(in crate::run) fn reopen(&mut self) {
+        self.fatal.clear();
+        for account in self.steps.values_mut().chain([&mut self.run]) {
+            account.exhausted = None;
+        }
+    }
+}
+
+impl Run {
+    /// The budget of a step, or for `None` that of the run.
+    pub fn budget(&self, owner: Option<StepIndex>) -> Option<Budget> {
+        self.ledger
+            .changed
+            .get(&owner)
+            .copied()
+            .or_else(|| self.planned_budget(owner))
+    }
+
+    /// What an agent or a step with a budget has spent, or for `None` the run.
+    pub fn spent(&self, owner: Option<StepIndex>) -> Option<Spent> {
+        owner
+            .is_none_or(|step| self.has_account(step))
+            .then(|| Spent(self.ledger.account(owner)))
+    }
+
+    pub(in crate::run) fn planned_budget(&self, owner: BudgetOwner) -> Option<Budget> {
+        let plan = self.plan.as_deref()?;
+        owner.map_or(plan.budget, |step| plan.budget_of(self.definition(step)?))
+    }
+
+    fn has_account(&self, step: StepIndex) -> bool {
+        match self.definition(step) {
+            Some(call) if call.is_call() => call.budget.is_some(),
+            _ => self.is_agent(step) || self.planned_budget(Some(step)).is_some(),
+        }
+    }
+
+    /// The accounts that a step is charged to, from the inside out.
+    pub(in crate::run) fn budget_owners(
+        &self,
+        step: StepIndex,
+    ) -> impl Iterator<Item = BudgetOwner> {
+        self.outward_steps(step)
+            .filter(|step| self.has_account(*step))
+            .map(Some)
+            .chain([None])
+    }
+
+    /// Changes the accounts that a step is charged to.
+    pub(in crate::run) fn charge(
+        &mut self,
+        step: StepIndex,
+        at: Timestamp,
+        change: impl Fn(&mut Account),
+    ) {
+        let mut next = Some(step);
+        while let Some(step) = next {
+            if self.has_account(step) {
+                self.charge_account(Some(step), at, &change);
+            }
+            next = self
+                .graph
+                .part(self.graph.part_of(step))
+                .and_then(|part| part.parent);
+        }
+        self.charge_account(None, at, change);
+    }
+
+    /// Changes one account. Its clock stands still during a pause.
+    pub(in crate::run) fn charge_account(
+        &mut self,
+        owner: BudgetOwner,
+        at: Timestamp,
+        change: impl FnOnce(&mut Account),
+    ) {
+        let at = self.paused_at.unwrap_or(at);
+        let account = self.ledger.account_mut(owner);
+        account.spent[BudgetKind::Time] = account.time_at(at);
+        account.since = at;
+        change(account);
+        if owner.is_some() || self.budget(None).is_some() {
+            self.set_deadline(owner);
+        }
+    }
+
+    /// Lets all clocks continue at the end of a pause.
+    pub(in crate::run) fn resume_clocks(&mut self, at: Timestamp) {
+        let steps: Vec<StepIndex> = self.ledger.steps.keys().copied().collect();
+        for owner in steps.into_iter().map(Some).chain([None]) {
+            self.charge_account(owner, at, |account| account.since = at);
+        }
+    }
+
+    /// Changes what an agent keeps for its last answer.
+    pub(in crate::run) fn keep_room(
+        &mut self,
+        agent: StepIndex,
+        room: Option<Amounts>,
+        at: Timestamp,
+    ) {
+        let before = self.ledger.kept.remove(&agent);
+        self.ledger.kept.extend(room.map(|room| (agent, room)));
+        if before != room {
+            let (before, room) = (before.unwrap_or_default(), room.unwrap_or_default());
+            self.charge(agent, at, |account| {
+                account.kept = account.kept.minus(before).plus(room)
+            });
+        }
+    }
+
+    /// Counts the first attempt of a tool's call.
+    pub(in crate::run) fn count_call(&mut self, step: StepIndex, at: Timestamp) {
+        let is_new = self.step(step).is_some_and(|state| !state.is_counted);
+        if is_new && !self.is_undoing() && !self.definition(step).is_some_and(Step::is_model_call) {
+            self.change(step, |state| state.is_counted = true);
+            self.charge(step, at, |account| {
+                account.spent[BudgetKind::ToolCalls] += 1
+            });
+        }
+    }
+
+    /// Whether the time of the budgets around a step runs because of it.
+    pub(in crate::run) fn takes_time(&self, step: StepIndex) -> bool {
+        match self.step(step).map(|state| state.status) {
+            // No budget limits an undo, and a child has a clock of its own.
+            _ if self.is_undoing() => false,
+            Some(StepStatus::Waiting) if self.definition(step).is_some_and(Step::is_child) => false,
+            Some(StepStatus::Running) => !self.groups.contains_key(&step),
+            Some(StepStatus::Waiting) => {
+                !self.held.contains_key(&step)
+                    && self
+                        .asking
+                        .get(&step)
+                        .is_none_or(|kind| *kind == WaitKind::Signal)
+            }
+            _ => false,
+        }
+    }
+
+    /// Starts or stops the clocks around a step after an event.
+    pub(in crate::run) fn keep_time(&mut self, step: StepIndex, took_time: bool, at: Timestamp) {
+        match (took_time, self.takes_time(step)) {
+            (false, true) => self.charge(step, at, |account| account.busy += 1),
+            (true, false) => self.charge(step, at, |account| {
+                account.busy = account.busy.saturating_sub(1)
+            }),
+            _ => {}
+        }
+    }
+
+    /// Only `on_exhausted: fail` ends calls in progress; the others act before the next call.
+    fn set_deadline(&mut self, owner: BudgetOwner) {
+        let budget = self
+            .budget(owner)
+            .filter(|budget| budget.on_exhausted() == OnExhausted::Fail);
+        let max_time = self.ledger.max_time.filter(|_| owner.is_none());
+        let account = self.ledger.account_mut(owner);
+        let limit = budget
+            .and_then(|budget| budget.limit(BudgetKind::Time))
+            .or(max_time)
+            .filter(|_| account.busy > 0);
+        let left = limit.map(|limit| limit.saturating_sub(account.spent[BudgetKind::Time]));
+        let deadline = left.map(|left| account.since.after(Duration::from_micros(left)));
+        if let Some(before) = std::mem::replace(&mut account.deadline, deadline) {
+            self.ledger.deadlines.remove(&(before, owner));
+        }
+        self.ledger.deadlines.extend(deadline.map(|at| (at, owner)));
+    }
+
+    /// The budget that runs out of time first.
+    pub(in crate::run) fn time_limit(&self) -> Option<(Timestamp, BudgetOwner)> {
+        self.ledger
+            .deadlines
+            .first()
+            .copied()
+            .filter(|_| self.phase == Phase::Running && !self.is_paused())
+    }
+
+    /// The fold of a new budget.
+    pub(in crate::run) fn set_budget(&mut self, owner: BudgetOwner, budget: Budget) {
+        self.ledger.changed.insert(owner, budget);
+        self.ledger.account_mut(owner).exhausted = None;
+        self.set_deadline(owner);
+    }
+
+    /// The fold of a limit that a step has met.
+    pub(in crate::run) fn exhaust(
+        &mut self,
+        step: StepIndex,
+        kind: BudgetKind,
+        action: OnExhausted,
+        levels_up: Option<usize>,
+    ) {
+        let around: Vec<StepIndex> = self.outward_steps(step).collect();
+        let owner = levels_up.and_then(|levels| around.get(levels).copied());
+        self.ledger.account_mut(owner).exhausted = Some(action);
+        match action {
+            OnExhausted::Fail => self
+                .ledger
+                .fatal
+                .extend(around.into_iter().take_while(|step| Some(*step) != owner)),
+            OnExhausted::Ask => self.ledger.question = Some(Hold::Raise(owner, kind)),
+            OnExhausted::Finish => {}
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! How far the parts of a run are, and the steps that have parts.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::{Arc, OnceLock};
+
+use crate::expr::items;
+use crate::ids::{PartIndex, StepIndex};
+use crate::json::Json;
+use crate::model::task::ModelTask;
+
+/// How far a part is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::run) struct Progress {
+    /// Steps that have not come to an end of their own. One that was cancelled has not: it starts over with a
+    /// retry.
+    pub(in crate::run) open: u32,
+    /// Steps that have begun and not ended.
+    pub(in crate::run) active: u32,
+    /// The first failure that its plan does not allow for.
+    pub(in crate::run) failed: Option<StepIndex>,
+    /// Nothing new begins in it: it has failed, or something around it has ended.
+    pub(in crate::run) is_stopped: bool,
+    /// It was counted as over.
+    pub(in crate::run) is_over: bool,
+    /// A retry has opened it again, and nothing of it begins yet: its loop has no place for it, or the step
+    /// around it waits for another one.
+    pub(in crate::run) is_held: bool,
+}
+
+impl Progress {
+    /// Whether nothing is left to do.
+    pub(in crate::run) fn is_done(&self) -> bool {
+        let has_ended = self.open == 0 && !self.is_held;
+        has_ended || (self.is_stopped && self.active == 0)
+    }
+
+    /// Whether it came to a good end: nothing of it starts over with a retry.
+    pub(in crate::run) fn is_completed(&self) -> bool {
+        self.open == 0 && self.failed.is_none()
+    }
+}
+
+/// A step that has steps of its own, once it has begun.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Group {
+    /// Parts that are not over.
+    pub(in crate::run) open: u32,
+    /// Parts that failed, of those that count in this round.
+    pub(in crate::run) failed: u32,
+    /// The step whose failure was one too many.
+    pub(in crate::run) cause: Option<StepIndex>,
+    /// Nothing new begins in it.
+    pub(in crate::run) is_stopped: bool,
+    /// Turns of earlier rounds, which do not count any more.
+    pub(in crate::run) turns_before: u32,
+    /// The items of a `for_each`.
+    pub(in crate::run) items: Option<Items>,
+    /// Parts that a retry has opened again and that wait for a place, in their order.
+    pub(in crate::run) held: VecDeque<PartIndex>,
+    /// The input of an agent, once it was read.
+    pub(in crate::run) task: OnceLock<Arc<ModelTask>>,
+    /// The output, once somebody has asked for it: it follows from the steps.
+    pub(in crate::run) output: OnceLock<Json>,
+    /// The same of the error, which lists all items that have failed.
+    pub(in crate::run) error: OnceLock<Option<Json>>,
+}
+
+crate::run::state::equality::equal_by!(
+    Group,
+    folded: [open, failed, cause, is_stopped, turns_before, items, held],
+    ignored: [task, output, error],
+);
+
+/// The items of a list, each found without a look at those before it.
+#[derive(Clone, Debug)]
+pub(in crate::run) struct Items {
+    count: u32,
+    /// Items for each part.
+    size: u32,
+    /// Where each item begins and ends in the text, once one was needed. Shared, since readers get copies of a run.
+    places: OnceLock<Arc<[(u32, u32)]>>,
+    /// The hashes of all items, once a fork has needed them.
+    pub(in crate::run) digests: OnceLock<Arc<BTreeSet<u64>>>,
+}
+
+crate::run::state::equality::equal_by!(Items, folded: [count, size], ignored: [places, digests]);
+
+impl Items {
+    /// The items of a JSON array, which may be stored apart.
+    pub(in crate::run) fn of(list: &Json) -> Self {
+        let count = match list.reference() {
+            Some(payload) => payload.items,
+            None => items(list.as_str().trim_ascii()).count(),
+        };
+        Self {
+            count: u32::try_from(count).unwrap_or(u32::MAX),
+            size: 1,
+            places: OnceLock::new(),
+            digests: OnceLock::new(),
+        }
+    }
+
+    /// The same with so many items for each part.
+    pub(in crate::run) fn in_slices(self, size: u32) -> Self {
+        Self { size, ..self }
+    }
+
+    /// The parts that the loop needs.
+    pub(in crate::run) fn count(&self) -> u32 {
+        self.count.div_ceil(self.size)
+    }
+
+    /// Whether a part has more than one item.
+    pub(in crate::run) fn are_sliced(&self) -> bool {
+        self.size > 1
+    }
+
+    /// The length of the list.
+    pub(in crate::run) fn length(&self) -> u32 {
+        self.count
+    }
+
+    /// The JSON text of an item; `list` is the value of the list.
+    pub(in crate::run) fn get<'a>(&self, list: &'a Json, number: u32) -> Option<&'a str> {
+        let text = list.as_str();
+        let place = |item: &str| {
+            let offset = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
+            let at = item.as_ptr() as usize - text.as_ptr() as usize;
+            (offset(at), offset(at + item.len()))
+        };
+        let places = self
+            .places
+            .get_or_init(|| items(text.trim_ascii()).map(place).collect());
+        let (start, end) = places.get(number as usize)?;
+        text.get(*start as usize..*end as usize)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn items_are_found_by_their_number() {
+        let list = Json::from_trusted(r#" [1, {"a":[2]} ,"x,]"]"#);
+        let items = Items::of(&list);
+        assert_eq!(items.count(), 3);
+        assert_eq!(items.get(&list, 1), Some(r#"{"a":[2]}"#));
+        assert_eq!(items.get(&list, 2), Some(r#""x,]""#));
+        assert_eq!(items.get(&list, 3), None);
+        assert_eq!(Items::of(&Json::from_trusted("[]")).count(), 0);
+    }
+}

@@ -1,0 +1,358 @@
+//! A step of a run: where it stands, and how each event about it changes that.
+
+use std::sync::Arc;
+
+use crate::cause::Cause;
+use crate::event::{TaskLease, WaitKind};
+use crate::ids::{Attempt, Round};
+use crate::json::Json;
+use crate::names::named;
+use crate::plan::Delivery;
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+/// Where a step stands.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum StepStatus {
+    /// Not started.
+    #[default]
+    Pending,
+    /// An attempt is running.
+    Running,
+    /// Between two attempts or turns, or waiting for what it is there for.
+    Waiting,
+    /// Done.
+    Completed,
+    /// Failed for good.
+    Failed,
+    /// Its `when` was false.
+    Skipped,
+    /// Aborted with its run.
+    Cancelled,
+}
+
+named!(StepStatus);
+
+impl StepStatus {
+    /// All statuses.
+    pub const ALL: [Self; 7] = [
+        Self::Pending,
+        Self::Running,
+        Self::Waiting,
+        Self::Completed,
+        Self::Failed,
+        Self::Skipped,
+        Self::Cancelled,
+    ];
+
+    /// The status as users and expressions read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Running => "running",
+            Self::Waiting => "waiting",
+            Self::Completed => "completed",
+            Self::Failed => "failed",
+            Self::Skipped => "skipped",
+            Self::Cancelled => "cancelled",
+        }
+    }
+
+    /// Whether a step with this status has ended, for this round at least.
+    pub fn is_ended(self) -> bool {
+        match self {
+            Self::Completed | Self::Failed | Self::Skipped | Self::Cancelled => true,
+            Self::Pending | Self::Running | Self::Waiting => false,
+        }
+    }
+}
+
+/// State of one step.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StepState {
+    /// Where it stands.
+    pub status: StepStatus,
+    /// Last attempt started; 0 before the first.
+    pub attempt: Attempt,
+    /// Attempts of this round that failed; those that were interrupted do not count.
+    pub failed_attempts: u32,
+    /// Attempts lost to crashes that the step may have caused, in a row, over all rounds.
+    pub lost_attempts: u32,
+    /// Attempts of this round that were lost in a row, whether or not the step was blamed.
+    pub losses: u32,
+    /// Whether the attempt before the current one was lost to a crash.
+    pub was_lost: bool,
+    /// When its last attempt started.
+    pub attempted_at: Timestamp,
+    /// Whether the last call of the tool got no answer, or one that was not kept, and may have had its
+    /// effect.
+    pub is_unanswered: bool,
+    /// The round whose idempotency key the step still uses, since an earlier round left it without an
+    /// answer; `None` for the current round.
+    pub key_round: Option<Round>,
+    /// Dependencies that have not ended.
+    pub blocked_by: u32,
+    /// When the next attempt is due, while waiting.
+    pub retry_at: Option<Timestamp>,
+    /// Since when its tool has refused it, if it has done so since the last attempt.
+    pub refused_since: Option<Timestamp>,
+    /// Why its tool has not taken the call yet; only readers get to know that.
+    pub held_up: Option<WaitKind>,
+    /// Why its running attempt waits for a worker or its tool, once that is recorded.
+    pub queued: Option<WaitKind>,
+    /// Whether that attempt waits in the queue of a tool of the node, and not for a worker.
+    pub is_in_tool_queue: bool,
+    /// On which terms a worker has taken its last attempt, once that is recorded.
+    pub lease: Option<Arc<TaskLease>>,
+    /// When the step ends or continues without a call: an attempt outside the node or a group has taken
+    /// too long, a wait is over, the next turn begins.
+    pub until: Option<Timestamp>,
+    /// The question that it asks, or the name of the signal that it waits for.
+    pub question: Option<Arc<str>>,
+    /// How often it has shown in this round that it is not done yet.
+    pub turns: u32,
+    /// Turns of earlier rounds behind which its turns are numbered, as long as it uses the idempotency key of such
+    /// a round.
+    pub turns_before: u32,
+    /// Whether budgets have counted its call; further attempts are free.
+    pub is_counted: bool,
+    /// The delivery that it has from its tool or its agent.
+    pub delivery: Option<Delivery>,
+    /// Resolved input of the last attempt.
+    pub input: Option<Json>,
+    /// Output, once completed.
+    pub output: Option<Json>,
+    /// Why it failed, once failed; the last attempt's error while waiting.
+    pub error: Option<ToolError>,
+    /// When its first attempt of this round started.
+    pub started_at: Option<Timestamp>,
+    /// When it ended.
+    pub completed_at: Option<Timestamp>,
+    /// Time of the last attempt, in microseconds.
+    pub duration_us: u64,
+}
+
+impl StepState {
+    pub(in crate::run) fn start(&mut self, attempt: Attempt, input: &Json, at: Timestamp) {
+        self.status = StepStatus::Running;
+        self.attempt = attempt;
+        self.input = Some(input.clone());
+        self.lease = None;
+        self.error = None;
+        self.started_at = self.started_at.or(Some(at));
+        self.attempted_at = at;
+    }
+
+    /// The attempt failed at `at`, and another follows at `retry_at`. One that its tool has refused was
+    /// none: the next has the same number.
+    pub(in crate::run) fn wait(
+        &mut self,
+        error: &ToolError,
+        at: Timestamp,
+        retry_at: Timestamp,
+        duration_us: u64,
+    ) {
+        self.note_answer(error.kind);
+        self.was_lost = false;
+        self.status = StepStatus::Waiting;
+        match error.kind {
+            ErrorKind::Unavailable => {
+                self.attempt = Attempt(self.attempt.0.saturating_sub(1));
+                self.refused_since = self.refused_since.or(Some(at));
+            }
+            ErrorKind::Interrupted => self.refused_since = None,
+            _ => {
+                self.failed_attempts += 1;
+                self.lost_attempts = 0;
+                self.losses = 0;
+                self.refused_since = None;
+            }
+        }
+        self.retry_at = Some(retry_at);
+        self.error = Some(error.clone());
+        self.duration_us = duration_us;
+    }
+
+    /// The step waits for something other than a call.
+    pub(in crate::run) fn ask(
+        &mut self,
+        attempt: Attempt,
+        question: Option<&Arc<str>>,
+        until: Option<Timestamp>,
+        at: Timestamp,
+    ) {
+        self.status = StepStatus::Waiting;
+        self.attempt = attempt;
+        self.question = question.cloned();
+        self.until = until;
+        self.error = None;
+        self.started_at = self.started_at.or(Some(at));
+        self.attempted_at = at;
+    }
+
+    /// The step is not done, and the next call or turn is another one.
+    pub(in crate::run) fn repeat(&mut self, at: Timestamp) {
+        self.status = StepStatus::Waiting;
+        self.turns += 1;
+        self.is_counted = false;
+        self.failed_attempts = 0;
+        self.lost_attempts = 0;
+        self.losses = 0;
+        self.was_lost = false;
+        self.is_unanswered = false;
+        // The key was that of the call that has just been answered.
+        self.key_round = None;
+        self.refused_since = None;
+        self.error = None;
+        self.attempted_at = at;
+    }
+
+    /// A loss without suspicion shows that the step can run for a while, so the count starts again.
+    pub(in crate::run) fn lose(&mut self, suspected: bool) {
+        self.status = StepStatus::Pending;
+        self.lost_attempts = if suspected { self.lost_attempts + 1 } else { 0 };
+        self.losses += 1;
+        self.was_lost = true;
+        self.is_unanswered = true;
+    }
+
+    /// `output` is `None` when it follows from the steps inside.
+    pub(in crate::run) fn complete(
+        &mut self,
+        output: Option<&Json>,
+        duration_us: u64,
+        at: Timestamp,
+    ) {
+        self.output = output.cloned();
+        self.duration_us = duration_us;
+        self.is_unanswered = false;
+        // A step that is assumed to be done starts and ends at once.
+        self.started_at = self.started_at.or(Some(at));
+        self.end(StepStatus::Completed, at);
+    }
+
+    pub(in crate::run) fn fail(&mut self, error: &ToolError, duration_us: u64, at: Timestamp) {
+        if self.status == StepStatus::Running {
+            self.note_answer(error.kind);
+        }
+        self.failed_attempts += 1;
+        self.error = Some(error.clone());
+        self.duration_us = duration_us;
+        self.end(StepStatus::Failed, at);
+    }
+
+    pub(in crate::run) fn skip(&mut self, at: Timestamp) {
+        self.duration_us = 0;
+        self.end(StepStatus::Skipped, at);
+    }
+
+    /// `may_have_run` is false for a call that has not left the queue of its tool: what was unknown before still is.
+    pub(in crate::run) fn cancel(&mut self, may_have_run: bool, at: Timestamp) {
+        self.is_unanswered |= may_have_run && self.status == StepStatus::Running;
+        self.end(StepStatus::Cancelled, at);
+    }
+
+    /// The state at the start of another round. Attempts are numbered on and losses to crashes still
+    /// count. A call without an answer keeps its idempotency key, so that a service that has carried it
+    /// out does not do so twice; after an answer the next call is a new one. `ended` is the round before.
+    /// A step that `has_begun` its own steps continues with them, once it is resumed.
+    pub(in crate::run) fn reopened(&self, ended: Round, has_begun: bool) -> Self {
+        if has_begun {
+            return Self {
+                status: StepStatus::Running,
+                attempt: self.attempt,
+                input: self.input.clone(),
+                ..Self::default()
+            };
+        }
+        let turns_before = match self.is_unanswered {
+            true => self.turns_before + self.turns,
+            false => 0,
+        };
+        Self {
+            turns_before,
+            attempt: self.attempt,
+            lost_attempts: self.lost_attempts,
+            is_unanswered: self.is_unanswered,
+            key_round: self
+                .is_unanswered
+                .then_some(self.key_round.unwrap_or(ended)),
+            ..Self::default()
+        }
+    }
+
+    /// The delivery that its call has had from its worker, its tool or its agent.
+    pub(in crate::run) fn recorded_delivery(&self) -> Option<Delivery> {
+        let is_once = self.lease.as_ref().is_some_and(|lease| lease.is_once);
+        is_once.then_some(Delivery::AtMostOnce).or(self.delivery)
+    }
+
+    /// What a call waits for that has begun and not ended: its tool, or the next attempt.
+    pub(in crate::run) fn waits_for(&self) -> WaitKind {
+        let refusal = self.error.as_ref().filter(|_| self.refused_since.is_some());
+        let refused_by = refusal.and_then(|error| match error.cause() {
+            Cause::BreakerOpen => Some(WaitKind::Breaker),
+            // For nothing else a step sleeps.
+            Cause::Unavailable => Some(WaitKind::Rate),
+            _ => None,
+        });
+        self.held_up.or(refused_by).unwrap_or(WaitKind::Retry)
+    }
+
+    /// A step continues with its own steps in another round.
+    pub(in crate::run) fn resume(&mut self, at: Timestamp) {
+        self.started_at = Some(at);
+        self.attempted_at = at;
+    }
+
+    /// Whether it has begun and not ended; also when its attempt was lost and the next has not started.
+    pub(in crate::run) fn is_active(&self) -> bool {
+        match self.status {
+            StepStatus::Running | StepStatus::Waiting => true,
+            StepStatus::Pending => self.is_lost(),
+            StepStatus::Completed
+            | StepStatus::Failed
+            | StepStatus::Skipped
+            | StepStatus::Cancelled => false,
+        }
+    }
+
+    /// Whether its call has begun on the run's node, and so ends with that node.
+    pub(in crate::run) fn is_running_here(&self) -> bool {
+        self.status == StepStatus::Running && self.until.is_none() && self.queued.is_none()
+    }
+
+    /// Whether its attempt was lost and the next has not started.
+    pub(in crate::run) fn is_lost(&self) -> bool {
+        self.status == StepStatus::Pending && self.started_at.is_some()
+    }
+
+    fn note_answer(&mut self, kind: ErrorKind) {
+        match kind {
+            ErrorKind::Timeout
+            | ErrorKind::Panic
+            | ErrorKind::Poisoned | ErrorKind::OutcomeUnknown
+            | ErrorKind::Interrupted
+            | ErrorKind::Disconnected
+            // The output was too large to be kept, and the call succeeded.
+            | ErrorKind::Limit => self.is_unanswered = true,
+            ErrorKind::InvalidInput
+            | ErrorKind::Transient
+            | ErrorKind::Permanent
+            | ErrorKind::OutOfMoney
+            | ErrorKind::ContextFull
+            | ErrorKind::InvalidAnswer => self.is_unanswered = false,
+            // The tool was not called, so what was unknown before still is.
+            ErrorKind::Unavailable
+            | ErrorKind::RateLimited
+            | ErrorKind::Expression
+            | ErrorKind::Budget
+            | ErrorKind::Rejected => {}
+        }
+    }
+
+    fn end(&mut self, status: StepStatus, at: Timestamp) {
+        self.status = status;
+        self.completed_at = Some(at);
+    }
+}

@@ -1,0 +1,153 @@
+//! Which effects of a run stand, and which were taken back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use super::step::StepState;
+use crate::event::FailureReason;
+use crate::ids::{Round, Seq, StepIndex};
+use crate::json::Json;
+
+/// Why a run fails; `None` if it is cancelled.
+pub(in crate::run) type Failure = Option<(FailureReason, Arc<str>)>;
+
+/// The undos of a run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Undos {
+    /// The steps with an undo whose effect stands.
+    pub(in crate::run) done: BTreeMap<StepIndex, Done>,
+    /// Those that were undone since the last retry.
+    pub(in crate::run) undone: BTreeSet<StepIndex>,
+    /// Completed steps that a retry looks at again, as they were.
+    pub(in crate::run) earlier: BTreeMap<StepIndex, StepState>,
+    /// The steps that the last retry has named, so that they may repeat `at_most_once` calls that have completed.
+    pub(in crate::run) released: BTreeSet<StepIndex>,
+    /// The last round in which steps have run, if later ones have only repeated undos.
+    pub(in crate::run) work_round: Option<Round>,
+    /// Failed undos that cannot be repeated, since their steps have run again.
+    pub(in crate::run) lost: usize,
+    pub(in crate::run) undoing: Option<Box<Undoing>>,
+}
+
+/// The effect of a step.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Done {
+    /// The event that has ended the step.
+    pub(in crate::run) seq: Seq,
+    pub(in crate::run) output: Option<Json>,
+    /// The round and the turn in its idempotency key.
+    pub(in crate::run) key: (Round, Option<u32>),
+    /// The round in the idempotency key of its undo, if that may have had its effect.
+    pub(in crate::run) undo_round: Option<Round>,
+    pub(in crate::run) by: UndoneBy,
+}
+
+/// What takes an effect back.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(in crate::run) enum UndoneBy {
+    /// The `undo` of the step.
+    Call,
+    /// The undos of its child, which has completed.
+    Child,
+    /// Those of a child that has tried them already: they are only repeated on request.
+    ChildAgain,
+}
+
+/// Undos in progress.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Undoing {
+    pub(in crate::run) failure: Failure,
+    /// The steps whose undo has not begun; the last one is next.
+    pub(in crate::run) stack: BTreeSet<(Seq, StepIndex)>,
+    /// Whether an undo has begun and not ended.
+    pub(in crate::run) is_busy: bool,
+}
+
+/// How far a run has taken its steps back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct UndoCounts {
+    /// Steps that were undone.
+    pub completed: u32,
+    /// Steps whose undo has failed.
+    pub failed: u32,
+    /// Steps whose undo runs or is yet to run.
+    pub pending: u32,
+}
+
+impl Undos {
+    /// The run has ended.
+    pub(in crate::run) fn stop(&mut self) {
+        self.undoing = None;
+    }
+
+    /// The parent has taken the run back as a whole.
+    pub(in crate::run) fn forget_effects(&mut self) {
+        self.done.clear();
+    }
+
+    /// How many steps can still be undone.
+    pub(in crate::run) fn standing(&self) -> u32 {
+        u32::try_from(self.done.len()).unwrap_or(u32::MAX)
+    }
+
+    fn remove(&mut self, step: StepIndex) -> Option<Done> {
+        let done = self.done.remove(&step)?;
+        if let Some(undoing) = &mut self.undoing {
+            undoing.stack.remove(&(done.seq, step));
+        }
+        Some(done)
+    }
+
+    pub(in crate::run) fn insert(&mut self, step: StepIndex, done: Done) {
+        let before = self.remove(step);
+        self.lost += usize::from(
+            before.is_some_and(|before| before.by == UndoneBy::Call && before.key != done.key),
+        );
+        if let Some(undoing) = self
+            .undoing
+            .as_mut()
+            .filter(|_| done.by != UndoneBy::ChildAgain)
+        {
+            undoing.stack.insert((done.seq, step));
+        }
+        self.done.insert(step, done);
+    }
+
+    /// Notes whether the child of a step, which has ended with this event, has undos left.
+    pub(in crate::run) fn set_of_child(&mut self, step: StepIndex, by: Option<UndoneBy>, seq: Seq) {
+        match by {
+            Some(by) => self.insert(
+                step,
+                Done {
+                    seq,
+                    output: None,
+                    key: (Round(0), None),
+                    undo_round: None,
+                    by,
+                },
+            ),
+            None if self.is_by_child(step) => _ = self.remove(step),
+            None => {}
+        }
+    }
+
+    pub(in crate::run) fn is_by_child(&self, step: StepIndex) -> bool {
+        self.done
+            .get(&step)
+            .is_some_and(|done| done.by != UndoneBy::Call)
+    }
+
+    pub(in crate::run) fn counts(&self) -> UndoCounts {
+        let count = |steps: usize| u32::try_from(steps).unwrap_or(u32::MAX);
+        let pending = self.undoing.as_ref().map_or(0, |undoing| {
+            undoing.stack.len() + usize::from(undoing.is_busy)
+        });
+        UndoCounts {
+            completed: count(self.undone.len()),
+            failed: count(self.done.len().saturating_sub(pending) + self.lost),
+            pending: count(pending),
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! The values of a run: where they are stored, what expressions see of them, and what is hidden from users.
+
+mod evaluate;
+pub(super) mod hide;
+pub(super) mod link;
+pub(super) mod payloads;
+pub(super) mod scope;

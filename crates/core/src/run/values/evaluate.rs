@@ -1,0 +1,165 @@
+//! The one place where a run meets the expressions of its plan.
+
+use super::scope::Inside;
+use crate::expr::{Condition, ExprError, Scope, SecretRef, Template};
+use crate::ids::{PartIndex, StepIndex};
+use crate::json::Json;
+use crate::limits::READ_PAYLOAD_BYTES;
+use crate::run::Run;
+use crate::run::machine::advance::with_defaults;
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// Whether the step is to run: its `when` is true.
+    pub(in crate::run) fn is_wanted(&self, step: StepIndex) -> Result<bool, ToolError> {
+        let Some(when) = self.definition(step).and_then(|step| step.when.as_ref()) else {
+            return Ok(true);
+        };
+        self.test(&Inside::step(self, step), "when", when)
+    }
+
+    /// What a template of the step comes to; `what` names it in an error.
+    pub(in crate::run) fn resolve(
+        &self,
+        step: StepIndex,
+        what: &str,
+        template: &Template,
+    ) -> Result<Json, ToolError> {
+        self.check_refusal(Some(step))?;
+        self.fill(&Inside::step(self, step), what, template)
+    }
+
+    /// Fails a step, or (`None`) the output, that only an earlier version could evaluate.
+    fn check_refusal(&self, step: Option<StepIndex>) -> Result<(), ToolError> {
+        let plan = self.plan.as_deref();
+        plan.map_or(Ok(()), |plan| plan.check_refusal(step))
+    }
+
+    /// Whether a poll is done that has given this output.
+    pub(in crate::run) fn is_poll_done(
+        &self,
+        step: StepIndex,
+        condition: &Condition,
+        output: &Json,
+    ) -> Result<bool, ToolError> {
+        let inside = Inside::step(self, step).with_output(output);
+        self.test(&inside, "until", condition)
+    }
+
+    /// Whether a loop is done after this turn.
+    pub(in crate::run) fn is_loop_done(
+        &self,
+        turn: PartIndex,
+        condition: &Condition,
+    ) -> Result<bool, ToolError> {
+        let inside = Inside::part(self, turn);
+        self.test(&inside, "until", condition)
+    }
+
+    /// The `output` of the plan that is carried out in this part; `None` when it leaves the result to the
+    /// last step.
+    pub(in crate::run) fn output_of_plan(
+        &self,
+        part: PartIndex,
+    ) -> Result<Option<Json>, ToolError> {
+        self.check_refusal(None)?;
+        let plan = self.plan.as_deref();
+        let body = plan.and_then(|plan| self.graph.steps_of(plan, part));
+        let Some(output) = body.and_then(|(_, body)| body.output.as_ref()) else {
+            return Ok(None);
+        };
+        let inside = Inside::part(self, part);
+        self.fill(&inside, "output", output).map(Some)
+    }
+
+    fn test(
+        &self,
+        inside: &Inside<'_>,
+        what: &str,
+        condition: &Condition,
+    ) -> Result<bool, ToolError> {
+        let holds = condition.test(&Scope::new(inside));
+        self.check_reads(what)?;
+        holds.map_err(|error| failure(what, &error))
+    }
+
+    fn fill(
+        &self,
+        inside: &Inside<'_>,
+        what: &str,
+        template: &Template,
+    ) -> Result<Json, ToolError> {
+        let scope = Scope::new(inside);
+        let value = template.resolve_json(&scope);
+        if value.is_err() {
+            // It may lack a payload, and has stopped at the first. They are loaded together.
+            template.read_documents(&scope);
+        }
+        self.check_reads(what)?;
+        value.map_err(|error| failure(what, &error))
+    }
+
+    /// Refuses to load more payloads than fit into memory together.
+    pub(in crate::run) fn check_reads(&self, what: &str) -> Result<(), ToolError> {
+        let bytes = self.payloads.bytes_read();
+        if bytes <= READ_PAYLOAD_BYTES {
+            return Ok(());
+        }
+        self.payloads.forget_reads();
+        let problem = format!(
+            "{what}: the expressions read {bytes} bytes, more than the limit of {READ_PAYLOAD_BYTES} bytes; \
+             let the steps before return less"
+        );
+        Err(ToolError::new(ErrorKind::Limit, problem))
+    }
+
+    /// Whether the run came with its plan, and not as a prompt.
+    pub(in crate::run) fn is_written(&self) -> bool {
+        self.accepted
+            .as_ref()
+            .is_some_and(|accepted| accepted.plan.is_some())
+            && !self.parent().is_some_and(|order| order.is_planned)
+    }
+
+    /// The input of the run. That of a prompt was recorded before there was a plan with defaults.
+    pub(in crate::run) fn whole_input(&self) -> Option<&Json> {
+        let given = self.payloads.value(&self.accepted.as_ref()?.input)?;
+        Some(
+            match self
+                .plan
+                .as_ref()
+                .filter(|plan| plan.declares_input && !self.is_written())
+            {
+                Some(plan) => self
+                    .planned_input
+                    .get_or_init(|| with_defaults(&plan.input, given)),
+                None => given,
+            },
+        )
+    }
+
+    /// The references to secrets in the resolved input of a step. Only text of a person refers to
+    /// secrets: a plan that a planner made of a prompt has none.
+    pub(in crate::run) fn secrets(&self, step: StepIndex, input: &Json) -> Vec<SecretRef> {
+        if !self.is_written() {
+            return Vec::new();
+        }
+        match self.definition(step) {
+            Some(definition) if definition.input.has_secrets() => {
+                let inside = Inside::step(self, step);
+                let references = definition.input.secret_refs(input, &Scope::new(&inside));
+                references.unwrap_or_default()
+            }
+            Some(_) | None => Vec::new(),
+        }
+    }
+}
+
+fn failure(what: &str, error: &ExprError) -> ToolError {
+    let kind = if error.is_limit() {
+        ErrorKind::Limit
+    } else {
+        ErrorKind::Expression
+    };
+    ToolError::new(kind, format!("{what}: {error}"))
+}

@@ -1,0 +1,241 @@
+//! Hides the credentials in headers that a plan has in plain text, wherever people see a run.
+//!
+//! The run itself needs them: what is stored is as written. A reference to a secret stays visible,
+//! and so does an expression, since neither is a credential.
+
+use std::borrow::Cow;
+
+use serde_json::{Map, Value};
+
+use crate::event::{Accepted, Event};
+use crate::json::Json;
+
+/// What stands in place of a credential.
+const MASK: &str = "***";
+
+/// Headers whose values are credentials, in lower case.
+const HEADERS: &[&str] = &[
+    "api-key",
+    "authorization",
+    "cookie",
+    "private-token",
+    "proxy-authorization",
+    "x-access-token",
+    "x-api-key",
+    "x-auth-token",
+    "x-goog-api-key",
+];
+
+/// The input of a step without credentials.
+pub(in crate::run) fn input(input: &Value) -> Cow<'_, Value> {
+    if !has_credentials(input) {
+        return Cow::Borrowed(input);
+    }
+    let mut hidden = input.clone();
+    hide(&mut hidden);
+    Cow::Owned(hidden)
+}
+
+/// The same of what a step has beside its input; a group has the inputs of its steps there.
+pub(in crate::run) fn members(members: &Map<String, Value>) -> Cow<'_, Map<String, Value>> {
+    if !members.values().any(has_credentials) {
+        return Cow::Borrowed(members);
+    }
+    let mut hidden = members.clone();
+    hidden.values_mut().for_each(hide);
+    Cow::Owned(hidden)
+}
+
+/// The same of a JSON text: a resolved input, or a whole plan.
+pub(in crate::run) fn json(text: &Json) -> Cow<'_, Json> {
+    hidden(text).map_or(Cow::Borrowed(text), Cow::Owned)
+}
+
+/// The event without credentials.
+#[deny(clippy::wildcard_enum_match_arm)]
+pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
+    let hidden = match event {
+        Event::RunAccepted(accepted) => accepted.plan.as_ref().and_then(hidden).map(|plan| {
+            Event::RunAccepted(Box::new(Accepted {
+                plan: Some(plan),
+                ..(**accepted).clone()
+            }))
+        }),
+        Event::RunPlanned { plan } => hidden(plan).map(|plan| Event::RunPlanned { plan }),
+        Event::StepStarted { input } => hidden(input).map(|input| Event::StepStarted { input }),
+        Event::StepKept { input, source } => hidden(input).map(|input| Event::StepKept {
+            input,
+            source: *source,
+        }),
+        Event::StepReleased { input: Some(input) } => {
+            hidden(input).map(|input| Event::StepReleased { input: Some(input) })
+        }
+        Event::SignalReceived { name, data, key } => {
+            hidden(data).map(|data| Event::SignalReceived {
+                name: name.clone(),
+                data,
+                key: *key,
+            })
+        }
+        Event::StepReleased { input: None }
+        | Event::RunStarted
+        | Event::StepAttemptFailed { .. }
+        | Event::StepAttemptLost { .. }
+        | Event::StepCompleted { .. }
+        | Event::StepFailed { .. }
+        | Event::StepSkipped
+        | Event::StepCancelled { .. }
+        | Event::RunCancelRequested
+        | Event::RunReopened { .. }
+        | Event::RunCompleted { .. }
+        | Event::RunFailed { .. }
+        | Event::RunCancelled
+        | Event::StepTaken { .. }
+        | Event::StepsAdded { .. }
+        | Event::StepWaiting { .. }
+        | Event::StepRepeats { .. }
+        | Event::ModelCalled(_)
+        | Event::ModelSettled(_)
+        | Event::BudgetSet { .. }
+        | Event::BudgetExhausted { .. }
+        | Event::DeliverySet { .. }
+        | Event::RunForked { .. }
+        | Event::RunRemembered(_)
+        | Event::RunPaused
+        | Event::RunResumed
+        | Event::RunUndoing { .. }
+        | Event::StepUndoing
+        | Event::ChildRequested { .. }
+        | Event::ChildAccepted
+        | Event::ChildEnded(_)
+        | Event::ParentOrdered(_)
+        | Event::RunAdmitted { .. }
+        | Event::StepRetryRequested => None,
+    };
+    hidden.map_or(Cow::Borrowed(event), Cow::Owned)
+}
+
+/// The text without credentials; `None` when it has none.
+fn hidden(text: &Json) -> Option<Json> {
+    // Few steps have headers, and a search is much faster than a parse.
+    if !text.as_str().contains("\"headers\"") {
+        return None;
+    }
+    match input(&text.to_value()) {
+        Cow::Borrowed(_) => None,
+        Cow::Owned(hidden) => Some(Json::from_value(&hidden)),
+    }
+}
+
+fn has_credentials(value: &Value) -> bool {
+    match value {
+        Value::Object(members) => members.iter().any(|(key, member)| match member {
+            Value::Object(headers) if key == "headers" => headers.iter().any(is_credential),
+            member => has_credentials(member),
+        }),
+        Value::Array(items) => items.iter().any(has_credentials),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
+    }
+}
+
+fn hide(value: &mut Value) {
+    match value {
+        Value::Object(members) => {
+            for (key, member) in members {
+                match member {
+                    Value::Object(headers) if key == "headers" => {
+                        for (name, value) in headers {
+                            if is_credential((name, &*value)) {
+                                *value = MASK.into();
+                            }
+                        }
+                    }
+                    member => hide(member),
+                }
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(hide),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// Whether a header is a credential that is written out.
+fn is_credential((name, value): (&String, &Value)) -> bool {
+    let is_known = HEADERS.iter().any(|known| name.eq_ignore_ascii_case(known));
+    let Some(value) = value.as_str().filter(|_| is_known) else {
+        return false;
+    };
+    // "Bearer secret://KEY": the scheme is not a secret.
+    let credential = value.split_once(' ').map_or(value, |(_, rest)| rest);
+    let is_reference = credential.strip_prefix("secret://").is_some_and(|name| {
+        name.bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'))
+    });
+    let is_expression = credential.starts_with("${")
+        && credential.ends_with('}')
+        && !credential[..credential.len() - 1].contains('}');
+    !is_reference && !is_expression && value != MASK
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn hides_credentials_and_nothing_else() {
+        let given = json!({"steps": [{"input": {
+            "url": "https://a",
+            "headers": {
+                "Authorization": "Bearer abc",
+                "x-api-key": "abc",
+                "accept": "text/plain",
+                "cookie": "secret://COOKIE",
+                "proxy-authorization": "Bearer ${input.token}",
+                "private-token": "a secret://X b",
+            },
+        }}]});
+        let wanted = json!({"steps": [{"input": {
+            "url": "https://a",
+            "headers": {
+                "Authorization": "***",
+                "x-api-key": "***",
+                "accept": "text/plain",
+                "cookie": "secret://COOKIE",
+                "proxy-authorization": "Bearer ${input.token}",
+                "private-token": "***",
+            },
+        }}]});
+        assert_eq!(input(&given).into_owned(), wanted);
+        assert!(matches!(input(&wanted), Cow::Borrowed(_)), "once is enough");
+        assert_eq!(json(&Json::from_value(&given)).to_value(), wanted);
+        let plain = Json::from_value(&json!({"authorization": "x", "headers": 1}));
+        assert!(matches!(json(&plain), Cow::Borrowed(_)));
+    }
+
+    #[test]
+    fn hides_credentials_in_every_event_that_has_a_plan_or_an_input() {
+        let text = Json::from_value(&json!({"headers": {"cookie": "abc"}}));
+        let accepted = Accepted {
+            prompt: None,
+            plan: Some(text.clone()),
+            input: Json::null(),
+            labels: Default::default(),
+            request_hash: None,
+            trace_id: None,
+            parent_span: None,
+            scheduled_at: None,
+            claims: Vec::new(),
+        };
+        for given in [
+            Event::RunAccepted(Box::new(accepted)),
+            Event::RunPlanned { plan: text.clone() },
+            Event::StepStarted { input: text },
+        ] {
+            let shown = serde_json::to_string(&event(&given).data()).unwrap_or_default();
+            assert!(shown.contains("***") && !shown.contains("abc"), "{shown}");
+        }
+        assert!(matches!(event(&Event::RunStarted), Cow::Borrowed(_)));
+    }
+}

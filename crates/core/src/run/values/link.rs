@@ -1,0 +1,375 @@
+//! Links under which a person or a service answers a run.
+//!
+//! An expression gives a placeholder, and nothing else is ever recorded. Only the call of a tool gets the
+//! real link:
+//!
+//! ```text
+//!   written    {"text": "Refund? ${signals.answer.url}"}
+//!   recorded   {"text":"Refund? answer://answer@page.3"}      the name, and the item it was made in
+//!   sent       {"text":"Refund? https://crane.example/answer/..."}
+//! ```
+//!
+//! Only an expression of the plan makes a link, as for secrets: `answer://answer` in the input of the run,
+//! in an answer or in the output of a tool is an ordinary string. Otherwise a customer who writes that into
+//! a form would be sent the link that approves his refund. To find the placeholders, the input is resolved
+//! once more with marks of the same length in their places, and the two texts are compared.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::scope::Inside;
+use crate::expr::{Scope, ScopeSource, StepRef, Template, Word};
+use crate::ids::{Address, Attempt, BodyIndex, PartIndex, RunId, Seq, StepIndex};
+use crate::json::Json;
+use crate::plan::{BodyKind, Plan, Repeat, Step, StepKind};
+use crate::run::machine::advance::with_defaults;
+use crate::run::waits::signal::WAITS_LISTED;
+use crate::run::{Rejected, Run, StepStatus};
+
+/// What a link begins with as long as it is only a placeholder.
+pub const LINK: &str = "answer://";
+/// Stands for each character of a placeholder while they are looked for; no placeholder has it.
+const MARK: &str = "~";
+
+/// What a link answers, by its place in the plan and never by a turn or a round.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkPlace {
+    /// The name of the signal, or the id of the step that asks.
+    pub name: Arc<str>,
+    /// What the address of the wait begins with, with `*` for the number of each turn: the item of a `for_each` that
+    /// the link was made in, or the place of one of several waits of that name. `None` for all of them.
+    pub item: Option<Arc<str>>,
+}
+
+impl LinkPlace {
+    /// The place of this name anywhere in a run.
+    pub fn anywhere(name: impl Into<Arc<str>>) -> Self {
+        let name = name.into();
+        Self { name, item: None }
+    }
+
+    /// Whether a step with this address, or one inside of it, can be at this place; `*` stands for any number.
+    pub(in crate::run) fn overlaps(&self, address: &str) -> bool {
+        let own = self.item.iter().flat_map(|item| item.split('.'));
+        own.zip(address.split('.'))
+            .all(|(own, word)| own == word || own == "*" || word == "*")
+    }
+
+    /// The place that a text such as `answer` or `answer@page.3` names; `None` if it names none.
+    pub fn read(text: &str) -> Option<Self> {
+        let (name, item) = match text.split_once('@') {
+            Some((name, item)) => (name, Some(item)),
+            None => (text, None),
+        };
+        let is_name = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
+        let is_item = |byte: u8| is_name(byte) || matches!(byte, b'.' | b'*');
+        let is_valid = !name.is_empty()
+            && name.bytes().all(is_name)
+            && item.is_none_or(|item| !item.is_empty() && item.bytes().all(is_item));
+        is_valid.then(|| Self {
+            name: name.into(),
+            item: item.map(Arc::from),
+        })
+    }
+}
+
+impl fmt::Display for LinkPlace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.item {
+            Some(item) => write!(f, "{}@{item}", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
+}
+
+/// The wait that somebody answers through a link.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkTarget {
+    /// What the link names.
+    pub place: LinkPlace,
+    /// The step, where the sender names one of several.
+    pub step: Option<Address>,
+    /// The attempt in which that step asked, where the sender answers a question that it was shown: the step
+    /// may have asked again since.
+    pub attempt: Option<Attempt>,
+}
+
+/// A place in the text of a resolved input that a link replaces: all of the placeholder, in bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LinkRef(pub Range<usize>);
+
+impl LinkRef {
+    /// What the link leads to; `input` is the text that contains the placeholder.
+    pub fn place(&self, input: &Json) -> Option<LinkPlace> {
+        let text = input.as_str().get(self.0.clone())?;
+        LinkPlace::read(text.strip_prefix(LINK)?)
+    }
+}
+
+/// A run as a step sees it, with marks in place of links.
+struct Marked<'a> {
+    inside: Inside<'a>,
+    /// The input of the plan that the step is in, if links were handed to that.
+    input: Option<Json>,
+}
+
+impl ScopeSource for Marked<'_> {
+    fn run_id(&self) -> RunId {
+        self.inside.run_id()
+    }
+
+    fn input(&self) -> &Json {
+        match &self.input {
+            Some(input) => input,
+            None => self.inside.input(),
+        }
+    }
+
+    fn step_status(&self, step: StepRef) -> StepStatus {
+        self.inside.step_status(step)
+    }
+
+    fn step_output(&self, step: StepRef) -> Option<&Json> {
+        self.inside.step_output(step)
+    }
+
+    fn step_input(&self, step: StepRef) -> Option<&Json> {
+        self.inside.step_input(step)
+    }
+
+    fn step_error(&self, step: StepRef) -> Option<Json> {
+        self.inside.step_error(step)
+    }
+
+    fn word(&self, word: Word) -> Option<Cow<'_, str>> {
+        self.inside.word(word)
+    }
+
+    fn word_document(&self, word: Word) -> Option<&Json> {
+        self.inside.word_document(word)
+    }
+
+    fn signal_url(&self, name: &str) -> Option<String> {
+        let placeholder = self.inside.signal_url(name)?;
+        Some(MARK.repeat(placeholder.len()))
+    }
+}
+
+impl Run {
+    /// What stands for the link under which `name` can be answered from this part, until the call of a tool
+    /// puts the real one in its place.
+    pub(super) fn link_to(&self, part: PartIndex, name: &str) -> String {
+        let item = self.reach_of_link(part, name);
+        let place = LinkPlace {
+            name: name.into(),
+            item: item.map(Arc::from),
+        };
+        format!("{LINK}{place}")
+    }
+
+    /// Which waits of this name a link answers that is made in this part, as [`LinkPlace::item`]: those of the
+    /// nearest item or plan around it that has any. Of questions with the same id it answers the nearest.
+    fn reach_of_link(&self, mut part: PartIndex, name: &str) -> Option<String> {
+        let plan = self.plan.as_deref()?;
+        let has_namesakes = self.planned_addresses(name).len() > 1;
+        let is_ambiguous = has_namesakes && plan.answers.questions.contains(name);
+        loop {
+            let here = self.graph.part(part)?;
+            let (body, prefix) = (plan.body(here.body), self.graph.prefix(plan, part));
+            let asks = |step: &Step| step.id.as_str() == name && plan.kind(step) == StepKind::Wait;
+            if is_ambiguous && !matches!(body.kind, BodyKind::Single) && body.steps.iter().any(asks)
+            {
+                return Some(
+                    prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}.{name}")),
+                );
+            }
+            let repeat = self.definition(here.parent?)?.repeat.as_deref();
+            let is_boundary = is_ambiguous
+                || matches!(repeat, Some(Repeat::Each { .. }))
+                || has_namesakes && matches!(body.kind, BodyKind::Plan(_));
+            if is_boundary && answers_inside(plan, here.body, name) {
+                return prefix;
+            }
+            part = self.graph.around(part)?;
+        }
+    }
+
+    /// The placeholders of links in the resolved input of a step, in order.
+    pub(in crate::run) fn links(&self, step: StepIndex, input: &Json) -> Vec<LinkRef> {
+        // Few inputs have any, and a search is much faster than an evaluation.
+        // A planner's plan gets none: it could approve its own steps with them.
+        if !input.as_str().contains(LINK) || !self.is_written() {
+            return Vec::new();
+        }
+        let Some(definition) = self.definition(step) else {
+            return Vec::new();
+        };
+        // No link goes to a model, or comes from one.
+        if !definition.is_call() || definition.is_model_call() || self.graph.call(step).is_some() {
+            return Vec::new();
+        }
+        let marked = self.marked(step, &definition.input);
+        marked.map_or_else(Vec::new, |marked| placeholders(input, &marked))
+    }
+
+    /// What a template of the step gives with marks in place of links.
+    fn marked(&self, step: StepIndex, template: &Template) -> Option<Json> {
+        let part = self.graph.part_of(step);
+        let marked = Marked {
+            inside: Inside::part(self, part),
+            input: self.marked_input(part),
+        };
+        template.resolve_json(&Scope::new(&marked)).ok()
+    }
+
+    /// The input of the plan that is carried out around this part, with marks in place of links; `None` when
+    /// it has none, and for the run's own.
+    fn marked_input(&self, mut part: PartIndex) -> Option<Json> {
+        let plan = self.plan.as_deref()?;
+        loop {
+            let parent = self.graph.part(part)?.parent?;
+            let (_, body) = self.graph.steps_of(plan, part)?;
+            if let BodyKind::Plan(called) = &body.kind {
+                let input = self.payloads.value(self.step(parent)?.input.as_ref()?)?;
+                let has_links = input.as_str().contains(LINK) && self.graph.call(parent).is_none();
+                let template = &self.definition(parent).filter(|_| has_links)?.input;
+                let given = self.marked(parent, template)?;
+                return Some(with_defaults(&called.input, &given));
+            }
+            part = self.graph.part_of(parent);
+        }
+    }
+
+    /// Whether a step waits for what is sent to this place, or may do so.
+    pub(in crate::run) fn is_at(&self, step: StepIndex, place: &LinkPlace) -> bool {
+        let Some((plan, definition)) = self.plan.as_deref().zip(self.definition(step)) else {
+            return false;
+        };
+        definition.answers_to() == Some(&*place.name)
+            && place
+                .item
+                .as_deref()
+                .is_none_or(|item| self.graph.is_in_item(plan, step, item))
+    }
+
+    /// The name under which the run keeps what this step takes next: its own, or that of a link to it, whichever has
+    /// the oldest signal.
+    pub(in crate::run) fn kept_for(&self, step: StepIndex) -> Option<Arc<str>> {
+        let name = self.definition(step)?.answers_to()?;
+        let is_here = |kept: &&Arc<str>| {
+            let place = LinkPlace::read(kept);
+            place.is_some_and(|place| self.is_at(step, &place))
+        };
+        let linked = self.signals.kept_in_items(name).into_iter().filter(is_here);
+        let names = linked.cloned().chain([name.into()]);
+        names.min_by_key(|name| self.signals.oldest(name).unwrap_or(Seq(u64::MAX)))
+    }
+
+    /// The step that is answered through a link; `None` when the answer comes before the question.
+    pub(in crate::run) fn linked(&self, link: &LinkTarget) -> Result<Option<StepIndex>, Rejected> {
+        let Some(address) = &link.step else {
+            return self.open_at(&link.place);
+        };
+        let step = self.find(address.as_str()).filter(|step| {
+            // A link leads to nothing else.
+            self.is_at(*step, &link.place) && self.has_asked(*step)
+        });
+        let Some(step) = step else {
+            let open = self.waits_at(&link.place).into_iter().take(WAITS_LISTED);
+            return Err(Rejected::NoSuchWait {
+                name: address.to_string(),
+                known: open.map(|step| self.name_of(step)).collect(),
+            });
+        };
+        let asked = self.step(step).map(|state| state.attempt);
+        match link.attempt {
+            Some(shown) if asked != Some(shown) => Err(Rejected::WaitIsOver(self.name_of(step))),
+            Some(_) | None => self.answerable(address).map(Some),
+        }
+    }
+}
+
+/// Whether a step of this list, at any depth, can be answered under the name.
+fn answers_inside(plan: &Plan, body: BodyIndex, name: &str) -> bool {
+    let (mut seen, mut open) = (BTreeSet::from([body]), vec![body]);
+    while let Some(body) = open.pop() {
+        let steps = &plan.body(body).steps;
+        if steps.iter().any(|step| step.answers_to() == Some(name)) {
+            return true;
+        }
+        // Several steps may carry out the same plan.
+        let inner = steps.iter().filter_map(Step::body);
+        open.extend(inner.filter(|inner| seen.insert(*inner)));
+    }
+    false
+}
+
+/// The placeholders in `input` where `marked`, the same input, has marks. If the two differ in length, the
+/// expressions gave something else this time, and nothing is a placeholder.
+fn placeholders(input: &Json, marked: &Json) -> Vec<LinkRef> {
+    let (text, marked) = (input.as_str(), marked.as_str());
+    if text.len() != marked.len() {
+        return Vec::new();
+    }
+    let mut ranges: Vec<Range<usize>> = Vec::new();
+    for (at, (byte, mark)) in text.bytes().zip(marked.bytes()).enumerate() {
+        if byte == mark || !MARK.as_bytes().contains(&mark) {
+            continue;
+        }
+        match ranges.last_mut() {
+            Some(last) if last.end == at => last.end += 1,
+            Some(_) | None => ranges.push(at..at + 1),
+        }
+    }
+    let mut found = Vec::new();
+    for range in ranges {
+        let text = text.get(range.clone()).unwrap_or_default();
+        // Links that stand side by side are one range.
+        let starts = text.match_indices(LINK).map(|(start, _)| start);
+        let ends = starts.clone().skip(1).chain([text.len()]);
+        let links = starts.zip(ends);
+        found.extend(links.map(|(start, end)| LinkRef(range.start + start..range.start + end)));
+    }
+    found.retain(|link| link.place(input).is_some());
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    fn found(input: &str, marked: &str) -> Vec<String> {
+        let input = Json::from_trusted(input);
+        let links = placeholders(&input, &Json::from_trusted(marked));
+        let place = |link: &LinkRef| link.place(&input).unwrap().to_string();
+        links.iter().map(place).collect()
+    }
+
+    #[test]
+    fn finds_placeholders_where_the_marks_are() {
+        let input = r#"["answer://a","answer://b@page.3, answer://a.","answer://banswer://c"]"#;
+        let marked = r#"["answer://a","~~~~~~~~~~~~~~~~~, answer://a.","~~~~~~~~~~~~~~~~~~~~"]"#;
+        assert_eq!(found(input, marked), ["b@page.3", "b", "c"]);
+        assert_eq!(found(input, input), [""; 0]);
+        assert_eq!(found(input, "[]"), [""; 0]);
+        // What an expression has cut off leads nowhere.
+        assert_eq!(found(r#""wer://a""#, r#""~~~~~~~""#), [""; 0]);
+    }
+
+    #[test]
+    fn a_place_prints_as_it_is_read() {
+        for text in ["paid", "my-answer_2", "answer@page.3", "w@chat.*.page.3"] {
+            assert_eq!(LinkPlace::read(text).unwrap().to_string(), text);
+        }
+        for wrong in ["", "@page.3", "a@", "a b", "a.b", "a@b/c", "a@b@c"] {
+            assert_eq!(LinkPlace::read(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,313 @@
+//! The payloads of a run: which ones its events name, and which of them are in memory.
+//!
+//! ```text
+//!   decide ── reads a value ──> in memory? ── yes ──> commit: large values are set apart
+//!     ^                             │ no
+//!     │                             v
+//!   Input::Loaded <────────── Effect::Load            the decision is dropped, and made again
+//! ```
+//!
+//! A decision does not declare what it reads. Every read goes through [`Payloads::value`], which notes what is
+//! missing, and nothing is committed that was decided without a value.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::event::{Event, Record};
+use crate::ids::Seq;
+use crate::json::Json;
+use crate::limits::{
+    CACHED_PAYLOAD_BYTES, INLINE_SLICE_BYTES, Limits, READ_PAYLOAD_BYTES, UNCOUNTED_BYTES,
+};
+use crate::payload::{Payload, PayloadHash};
+use crate::run::machine::fold::EVENT_BYTES;
+use crate::run::{Input, Run};
+use crate::tool::{ErrorKind, ToolError};
+
+/// About what a reference takes in an event, in bytes.
+const REFERENCE_BYTES: usize = 110;
+
+/// The payloads of a run.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Payloads {
+    /// Each payload with the first event that names it.
+    named: BTreeMap<PayloadHash, Seq>,
+    /// Their bytes.
+    bytes: usize,
+    /// Those in memory, each with the last event that needed it. Only the live actor has any.
+    cached: BTreeMap<PayloadHash, (Payload, Seq)>,
+    /// Those that were loaded once, and the bytes of those that had to be loaded again.
+    loaded_once: BTreeSet<PayloadHash>,
+    reloaded_bytes: usize,
+    reads: Reads,
+    /// Whether a decision waits for payloads. None is dropped meanwhile, or it might never have all of them.
+    is_loading: bool,
+}
+
+crate::run::state::equality::equal_by!(Payloads, folded: [named, bytes], ignored: [cached, loaded_once, reloaded_bytes, reads, is_loading]);
+
+/// The references that the decision in progress has read. Behind a lock, since a decision only borrows its run.
+#[derive(Debug, Default)]
+struct Reads(Mutex<BTreeMap<PayloadHash, Json>>);
+
+impl Reads {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PayloadHash, Json>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Clone for Reads {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl Payloads {
+    /// The value itself, or that of a reference. `None` when that is not in memory: the caller may continue with
+    /// any value then, since its decision is dropped.
+    pub(in crate::run) fn value<'a>(&'a self, value: &'a Json) -> Option<&'a Json> {
+        let Some(payload) = value.reference() else {
+            return Some(value);
+        };
+        self.reads.lock().insert(payload.hash, value.clone());
+        let cached = self.cached.get(&payload.hash);
+        cached.map(|(payload, _)| &payload.value)
+    }
+
+    /// Bytes of the payloads that the decision in progress has read, or tried to.
+    pub(in crate::run) fn bytes_read(&self) -> usize {
+        match self.named.is_empty() {
+            true => 0,
+            false => self.reads.lock().values().map(Json::size).sum(),
+        }
+    }
+
+    /// The decision in progress does not depend on what it has read so far.
+    pub(in crate::run) fn forget_reads(&self) {
+        self.reads.lock().clear();
+    }
+
+    /// Ends a decision, whose first event would be `next`. Returns the references that it could not read.
+    pub(in crate::run) fn take_missing(&mut self, next: Seq) -> Vec<Json> {
+        let mut missing = Vec::new();
+        if self.named.is_empty() {
+            return missing;
+        }
+        for (hash, reference) in std::mem::take(&mut *self.reads.lock()) {
+            match self.cached.get_mut(&hash) {
+                Some((_, needed)) => *needed = next,
+                None => missing.push(reference),
+            }
+        }
+        self.is_loading |= !missing.is_empty();
+        missing
+    }
+
+    /// Whether a decision waits for [`Input::Loaded`].
+    pub(in crate::run) fn is_loading(&self) -> bool {
+        self.is_loading
+    }
+
+    /// A decision waits for something else from the store, and nothing starts meanwhile.
+    pub(in crate::run) fn pause(&mut self) {
+        self.is_loading = true;
+    }
+
+    /// Keeps what was loaded for the decision whose first event will be `next`.
+    pub(in crate::run) fn loaded(&mut self, payloads: Vec<Payload>, next: Seq) {
+        self.is_loading = false;
+        for payload in &payloads {
+            if !self.loaded_once.insert(payload.hash) {
+                self.reloaded_bytes =
+                    READ_PAYLOAD_BYTES.min(self.reloaded_bytes + payload.value.size());
+            }
+        }
+        let entry = |payload: Payload| (payload.hash, (payload, next));
+        self.cached.extend(payloads.into_iter().map(entry));
+    }
+
+    /// Replaces a large value of a new event by its reference.
+    pub(in crate::run) fn set_apart(&mut self, record: &mut Record, inline_bytes: usize) {
+        if let Some(value) = record.event.value_mut()
+            && value.size() > inline_bytes
+            && value.reference().is_none()
+        {
+            let payload = Payload::of(value.clone());
+            *value = payload.reference();
+            self.cached.insert(payload.hash, (payload, record.seq));
+        }
+    }
+
+    /// The fold: counts the payload that an event names.
+    pub(in crate::run) fn absorb(&mut self, record: &Record) {
+        if let Some(payload) = record.event.value().and_then(Json::reference) {
+            self.named.entry(payload.hash).or_insert_with(|| {
+                self.bytes += payload.bytes;
+                record.seq
+            });
+        }
+    }
+
+    /// Drops payloads from memory that are durable with the events up to `saved`, least recently used first. There
+    /// is room for two of the largest, and for those that were dropped too early, so that a loop does not read its values
+    /// again for each item.
+    pub(in crate::run) fn trim(&mut self, saved: Seq) {
+        if self.is_loading || self.cached.is_empty() {
+            return;
+        }
+        let entry =
+            |(payload, needed): &(Payload, Seq)| (*needed, payload.hash, payload.value.size());
+        let mut entries: Vec<_> = self.cached.values().map(entry).collect();
+        entries.sort_unstable();
+        let sizes = entries.iter().map(|(_, _, size)| *size);
+        let room =
+            CACHED_PAYLOAD_BYTES + self.reloaded_bytes + 2 * sizes.clone().max().unwrap_or(0);
+        let mut bytes: usize = sizes.sum();
+        for (needed, hash, size) in entries {
+            if bytes <= room || needed > saved {
+                return;
+            }
+            self.cached.remove(&hash);
+            bytes -= size;
+        }
+    }
+
+    /// Drops all payloads from memory, as if there were no room for any.
+    #[cfg(test)]
+    pub(in crate::run) fn clear(&mut self) {
+        self.cached.clear();
+    }
+}
+
+impl Run {
+    /// The largest value that stays in this event, in bytes.
+    pub(in crate::run) fn inline_bytes(&self, record: &Record, limits: &Limits) -> usize {
+        match (&record.event, record.step) {
+            (Event::StepStarted { input }, Some((step, _)))
+                if input.size() > INLINE_SLICE_BYTES
+                    && self
+                        .definition(step)
+                        .is_some_and(|step| step.slices().is_some()) =>
+            {
+                INLINE_SLICE_BYTES
+            }
+            _ => limits.inline_bytes,
+        }
+    }
+
+    /// Bytes of the run's payloads that are stored apart.
+    pub fn payload_bytes(&self) -> usize {
+        self.payloads.bytes
+    }
+
+    /// The large payloads that it has in memory.
+    pub fn large_payloads(&self) -> impl Iterator<Item = &Json> {
+        let values = self
+            .payloads
+            .cached
+            .values()
+            .map(|(payload, _)| &payload.value);
+        values.filter(|value| value.size() > UNCOUNTED_BYTES)
+    }
+
+    /// Whether a decision waits for [`Input::Loaded`].
+    pub fn is_loading(&self) -> bool {
+        self.payloads.is_loading
+    }
+
+    /// Drops its large payloads from memory; it loads again what it needs. All its events must be durable, and it must
+    /// not be [loading](Run::is_loading).
+    pub fn drop_large_payloads(&mut self) {
+        let payloads = &mut self.payloads;
+        payloads
+            .cached
+            .retain(|_, (payload, _)| payload.value.size() <= UNCOUNTED_BYTES);
+        // Loading them again does not mean that it has too little room of its own.
+        payloads.loaded_once.clear();
+    }
+
+    /// The payloads to be stored with these records of its turns, which are not [saved](Run::saved) yet: those
+    /// that no earlier event of the run names.
+    pub fn new_payloads(&self, records: &[Record]) -> Vec<Payload> {
+        let new = |record: &Record| {
+            let hash = &record.event.value()?.reference()?.hash;
+            let (payload, _) = self.payloads.cached.get(hash)?;
+            (self.payloads.named.get(hash) == Some(&record.seq)).then(|| payload.clone())
+        };
+        records.iter().filter_map(new).collect()
+    }
+
+    /// Whether this input may be refused as [`NotLoaded`](crate::run::Rejected::NotLoaded), so that the caller must keep a
+    /// copy: the report of a poll is decided by an expression, and that of a model by its task.
+    pub fn may_need_payload(&self, input: &Input) -> bool {
+        let reads = |step| {
+            self.definition(step)
+                .is_some_and(|step| step.repeat.is_some() || step.is_model_call())
+        };
+        matches!(input, Input::StepReported { step, .. } if reads(*step))
+    }
+
+    /// Whether a value is within the limits, on its own and with the rest of the run; `what` names it in an error.
+    pub(in crate::run) fn check_value(
+        &self,
+        what: &str,
+        value: &Json,
+        limits: &Limits,
+    ) -> Result<(), ToolError> {
+        let over = over_payload(what, value, limits).or_else(|| self.over_run(value, limits));
+        over.map_or(Ok(()), Err)
+    }
+
+    /// Whether the run has room for an event without a value.
+    pub(in crate::run) fn check_room(
+        &self,
+        event: &Event,
+        limits: &Limits,
+    ) -> Result<(), ToolError> {
+        self.over_events(event.content_bytes(), limits)
+            .map_or(Ok(()), Err)
+    }
+
+    /// The error of a step whose input or output would take the run over one of its limits.
+    pub(in crate::run) fn over_run(&self, value: &Json, limits: &Limits) -> Option<ToolError> {
+        // A run that has failed at a limit is undone like any other.
+        if self.is_undoing() {
+            return None;
+        }
+        if value.size() <= limits.inline_bytes {
+            return self.over_events(value.size(), limits);
+        }
+        let (total, limit) = (self.payloads.bytes + value.size(), limits.run_payload_bytes);
+        let hash = || PayloadHash::of(value.as_str().as_bytes());
+        if total <= limit || self.payloads.named.contains_key(&hash()) {
+            return self.over_events(REFERENCE_BYTES, limits);
+        }
+        let problem = format!(
+            "the payloads of the run would take {total} bytes, more than the limit of {limit} bytes; \
+             raise limits.run_payload_bytes, or split the work"
+        );
+        Some(ToolError::new(ErrorKind::Limit, problem))
+    }
+
+    fn over_events(&self, size: usize, limits: &Limits) -> Option<ToolError> {
+        let (total, limit) = (self.bytes + EVENT_BYTES + size, limits.run_bytes);
+        (total > limit).then(|| {
+            let problem = format!(
+                "run would take {total} bytes, more than the limit of {limit} bytes a run; raise \
+                 limits.run_bytes, or split the work"
+            );
+            ToolError::new(ErrorKind::Limit, problem)
+        })
+    }
+}
+
+/// The error of a step whose input or output is too long.
+pub(in crate::run) fn over_payload(what: &str, value: &Json, limits: &Limits) -> Option<ToolError> {
+    let (size, limit) = (value.size(), limits.payload_bytes);
+    (size > limit).then(|| {
+        let problem = format!(
+            "{what} has {size} bytes, more than the limit of {limit} bytes (limits.payload_bytes)"
+        );
+        ToolError::new(ErrorKind::Limit, problem)
+    })
+}

@@ -1,0 +1,299 @@
+//! What the expressions of a step see of its run: the steps of its part and of those around it, and the
+//! loops that it is in.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use serde_json::json;
+
+use crate::event::FailedItem;
+use crate::expr::{ScopeSource, StepRef, Word};
+use crate::ids::{PartIndex, RunId, StepIndex};
+use crate::json::Json;
+use crate::payload;
+use crate::plan::{Body, BodyKind, Repeat};
+use crate::run::{Run, StepStatus};
+
+/// The input of a run that has none.
+static NOTHING: LazyLock<Json> = LazyLock::new(|| Json::from_trusted("{}"));
+
+/// The result of a turn that has none.
+static NULL: LazyLock<Json> = LazyLock::new(Json::null);
+
+/// A run as the steps of one part see it.
+pub(in crate::run) struct Inside<'a> {
+    run: &'a Run,
+    part: PartIndex,
+    /// What the last call of a poll gave.
+    output: Option<&'a Json>,
+    /// The step that is taken back, in an undo.
+    undone: Option<StepIndex>,
+}
+
+impl<'a> Inside<'a> {
+    /// At the steps of this part.
+    pub(in crate::run) fn part(run: &'a Run, part: PartIndex) -> Self {
+        Self {
+            run,
+            part,
+            output: None,
+            undone: None,
+        }
+    }
+
+    /// At this step.
+    pub(in crate::run) fn step(run: &'a Run, step: StepIndex) -> Self {
+        let undone = run.graph.undone_by(step);
+        Self {
+            undone,
+            ..Self::part(run, run.graph.part_of(undone.unwrap_or(step)))
+        }
+    }
+
+    /// The same with what a call has just given.
+    pub(in crate::run) fn with_output(self, output: &'a Json) -> Self {
+        Self {
+            output: Some(output),
+            ..self
+        }
+    }
+
+    /// The value of an input or output, which may be stored apart.
+    fn value(&self, value: Option<&'a Json>) -> Option<&'a Json> {
+        self.run.payloads.value(value?)
+    }
+
+    fn find(&self, step: StepRef) -> Option<StepIndex> {
+        let mut part = self.part;
+        for _ in 0..step.up {
+            part = self.run.graph.around(part)?;
+        }
+        let found = self.run.graph.part(part)?.first.plus(step.index);
+        // In the undo of an item, the id of the loop stands for that item.
+        let id = |step| self.run.definition(step).map(|step| &step.id);
+        Some(
+            self.undone
+                .filter(|undone| id(*undone) == id(found))
+                .unwrap_or(found),
+        )
+    }
+
+    /// The nearest item or turn around: the loop's step and the number.
+    fn nearest(&self, is_wanted: impl Fn(&Repeat) -> bool) -> Option<(StepIndex, u32)> {
+        let mut part = self.part;
+        loop {
+            let here = self.run.graph.part(part)?;
+            let parent = here.parent?;
+            let repeat = self.run.definition(parent)?.repeat.as_deref();
+            if repeat.is_some_and(&is_wanted) {
+                return Some((parent, here.number));
+            }
+            part = self.run.graph.part_of(parent);
+        }
+    }
+
+    fn item(&self) -> Option<(StepIndex, u32)> {
+        self.nearest(|repeat| matches!(repeat, Repeat::Each { .. }))
+    }
+
+    fn turn(&self) -> Option<(StepIndex, u32)> {
+        self.nearest(|repeat| matches!(repeat, Repeat::Until { .. }))
+    }
+}
+
+impl ScopeSource for Inside<'_> {
+    fn run_id(&self) -> RunId {
+        self.run.id
+    }
+
+    fn scheduled_at(&self) -> Option<String> {
+        Some(self.run.tick_or_start())
+    }
+
+    fn input(&self) -> &Json {
+        let mut part = self.part;
+        let input = loop {
+            let Some(parent) = self.run.graph.part(part).and_then(|part| part.parent) else {
+                if let Some(slice) = self.run.slice_input().filter(|_| self.part != PartIndex(0)) {
+                    return &slice.input;
+                }
+                break self.run.whole_input();
+            };
+            let plan = self.run.plan.as_deref();
+            let body = plan.and_then(|plan| self.run.graph.steps_of(plan, part));
+            let kind = body.map(|(_, body): (StepIndex, &Body)| &body.kind);
+            if matches!(kind, Some(BodyKind::Plan(_))) {
+                break self.run.step(parent).and_then(|state| state.input.as_ref());
+            }
+            part = self.run.graph.part_of(parent);
+        };
+        self.value(input).unwrap_or(&*NOTHING)
+    }
+
+    fn step_status(&self, step: StepRef) -> StepStatus {
+        let status = match self.find(step) {
+            Some(step) => self.run.step(step).map(|state| state.status),
+            None => self.run.outer_step(step).map(|outer| outer.status),
+        };
+        status.unwrap_or_default()
+    }
+
+    fn step_output(&self, step: StepRef) -> Option<&Json> {
+        match self.find(step) {
+            Some(step) if self.undone == Some(step) => self.value(self.run.output_to_undo(step)),
+            Some(step) => self.value(self.run.output(step)),
+            None => self.run.outer_step(step)?.output(),
+        }
+    }
+
+    fn step_input(&self, step: StepRef) -> Option<&Json> {
+        match self.find(step) {
+            Some(step) => self.value(self.run.step(step)?.input.as_ref()),
+            None => self.run.outer_step(step)?.input.as_ref(),
+        }
+    }
+
+    fn step_error(&self, step: StepRef) -> Option<Json> {
+        match self.find(step) {
+            Some(step) => self.run.error_of(step),
+            None => self.run.outer_step(step)?.error.clone(),
+        }
+    }
+
+    fn word(&self, word: Word) -> Option<Cow<'_, str>> {
+        match word {
+            Word::Item => {
+                let (step, number) = self.item()?;
+                let items = self.run.groups.get(&step)?.items.as_ref()?;
+                let list = self.value(self.run.step(step)?.input.as_ref())?;
+                items
+                    .get(list, self.run.graph.position(step, number)?)
+                    .map(Cow::Borrowed)
+            }
+            Word::Index => Some(Cow::Owned(self.item()?.1.to_string())),
+            Word::Turn if self.turn().is_none() => {
+                Some(self.run.slice_input()?.turn.as_ref()?.as_str().into())
+            }
+            Word::Key => Some(format!("\"{}\"", self.run.key_to_undo(self.undone?)?).into()),
+            Word::Turn => Some(Cow::Owned(self.turn()?.1.to_string())),
+            Word::Last | Word::Output => Some(self.word_document(word)?.as_str().into()),
+        }
+    }
+
+    fn word_document(&self, word: Word) -> Option<&Json> {
+        let document = match word {
+            Word::Last if self.turn().is_none() => self.run.slice_input()?.last.as_ref(),
+            Word::Last => {
+                let (step, turn) = self.turn()?;
+                let Some(before) = turn.checked_sub(2) else {
+                    return Some(&*NOTHING);
+                };
+                let part = self.run.graph.inside(step).get(before as usize)?;
+                self.value(self.run.result_of(*part))
+            }
+            Word::Output => match self.undone {
+                Some(undone) => return self.value(self.run.output_to_undo(undone)),
+                None => self
+                    .output
+                    .or_else(|| self.value(self.run.result_of(self.part))),
+            },
+            Word::Item | Word::Index | Word::Turn | Word::Key => return None,
+        };
+        Some(document.unwrap_or(&*NULL))
+    }
+
+    fn signal_url(&self, name: &str) -> Option<String> {
+        Some(self.run.link_to(self.part, name))
+    }
+}
+
+impl Run {
+    /// The run as the steps of its plan see it.
+    pub fn outermost(&self) -> impl ScopeSource {
+        Inside::part(self, PartIndex(0))
+    }
+
+    /// The output of a step, once it is completed. That of a group or loop follows from its steps.
+    pub fn output(&self, step: StepIndex) -> Option<&Json> {
+        let state = self.step(step)?;
+        if state.status != StepStatus::Completed {
+            return None;
+        }
+        if let Some(output) = &state.output {
+            return Some(output);
+        }
+        let group = self.groups.get(&step)?;
+        Some(group.output.get_or_init(|| self.joined(step)))
+    }
+
+    /// The results of the parts of a step: a list for a `for_each`, else that of the last.
+    fn joined(&self, step: StepIndex) -> Json {
+        let parts = self.graph.inside(step);
+        let repeat = self
+            .definition(step)
+            .and_then(|step| step.repeat.as_deref());
+        if !matches!(repeat, Some(Repeat::Each { .. })) {
+            let last = parts.last().and_then(|part| self.result_of(*part));
+            return last.cloned().unwrap_or_else(Json::null);
+        }
+        let results = parts.iter().map(|part| self.result_of(*part));
+        payload::list_of(
+            results
+                .map(|json| json.cloned().unwrap_or_else(Json::null))
+                .collect(),
+        )
+    }
+
+    /// What a part gave: the output of its last step; `None` when it failed, or that step gave nothing.
+    pub(in crate::run) fn result_of(&self, index: PartIndex) -> Option<&Json> {
+        if self.part(index).failed.is_some() {
+            return None;
+        }
+        let (first, body) = self.graph.steps_of(self.plan.as_deref()?, index)?;
+        let last = body.steps.len().checked_sub(1)?;
+        self.output(first.plus(StepIndex::from_position(last)))
+    }
+
+    /// Why a step failed, as expressions see it; of a loop also its failed items.
+    pub fn error_of(&self, step: StepIndex) -> Option<Json> {
+        let has_ended = self.step(step)?.status.is_ended();
+        match self.groups.get(&step).filter(|_| has_ended) {
+            Some(group) => group.error.get_or_init(|| self.find_error(step)).clone(),
+            None => self.find_error(step),
+        }
+    }
+
+    /// The items or turns of a step that have failed.
+    pub(in crate::run) fn failed_items(&self, step: StepIndex) -> Vec<FailedItem> {
+        if self.is_sliced(step) {
+            return self
+                .ends_of_slices(step)
+                .flat_map(|end| end.failures.clone())
+                .collect();
+        }
+        let failed = self.graph.inside(step).iter().filter_map(|part| {
+            let error = self.step(self.part(*part).failed?)?.error.as_ref()?;
+            Some(FailedItem {
+                index: self.graph.part(*part)?.number,
+                kind: error.kind,
+                message: error.message.clone(),
+            })
+        });
+        failed.collect()
+    }
+
+    fn find_error(&self, step: StepIndex) -> Option<Json> {
+        let failed = self.failed_items(step);
+        let own = self
+            .step(step)?
+            .error
+            .as_ref()
+            .map(|error| (error.kind, &error.message));
+        let (kind, message) = own.or(failed.first().map(|item| (item.kind, &item.message)))?;
+        let mut error = json!({ "kind": kind, "message": message });
+        if let Some(Repeat::Each { .. }) = self.definition(step)?.repeat.as_deref() {
+            error["items"] = json!(failed);
+        }
+        Some(Json::from_value(&error))
+    }
+}

@@ -1,0 +1,98 @@
+//! Events read back from the JSON that users see: the inverse of [`crate::run::view`], for a client that
+//! follows a run of another process.
+//!
+//! ```text
+//!   Record ──event_view──> JSON ──(stream)──> JSON ──record_of──> Record ──apply──> Run
+//! ```
+//!
+//! Two things do not come back, because users do not see them: the hash of the request, and a tool's
+//! hint when to try again.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use crate::event::{Event, Record};
+use crate::ids::{Attempt, Seq, StepIndex};
+use crate::run::Run;
+use crate::time::Timestamp;
+
+/// Why a text is not an event of the run.
+#[derive(Debug, thiserror::Error)]
+pub enum Unreadable {
+    /// It is not JSON, or a member is missing or of another type.
+    #[error("malformed event: {0}")]
+    Malformed(#[from] serde_json::Error),
+    /// An event of a type that this version does not know. A reader continues behind it: see [`Run::skip`].
+    #[error("unknown event type {name:?}; a newer version of crane knows it")]
+    Type {
+        /// Its place in the run.
+        seq: Seq,
+        /// The type.
+        name: String,
+    },
+    /// A step that the run's plan does not have.
+    #[error("event {seq} is about step {step:?}, which is missing in the plan")]
+    Step {
+        /// Its place in the run.
+        seq: Seq,
+        /// The id of the step.
+        step: String,
+    },
+}
+
+/// What all events have in common.
+#[derive(Deserialize)]
+struct Read<'a> {
+    seq: Seq,
+    at: Timestamp,
+    #[serde(borrow)]
+    r#type: Cow<'a, str>,
+    #[serde(borrow, default)]
+    step: Option<Cow<'a, str>>,
+    #[serde(default)]
+    attempt: Option<Attempt>,
+    #[serde(default)]
+    by: Option<Arc<str>>,
+    #[serde(borrow)]
+    data: &'a RawValue,
+}
+
+/// The record in `text`, an event of the API's stream or list. `run` is the fold of the events before
+/// it, which gives the steps their places.
+///
+/// # Errors
+/// When the text is not an event, or not one of this run.
+pub fn record_of(run: &Run, text: &str) -> Result<Record, Unreadable> {
+    let read: Read<'_> = serde_json::from_str(text)?;
+    if !Event::NAMES.contains(&&*read.r#type) {
+        return Err(Unreadable::Type {
+            seq: read.seq,
+            name: read.r#type.into_owned(),
+        });
+    }
+    let step = match &read.step {
+        Some(id) => Some((
+            index_of(run, id, read.seq)?,
+            read.attempt.unwrap_or_default(),
+        )),
+        None => None,
+    };
+    let mut data = serde_json::Deserializer::from_str(read.data.get());
+    Ok(Record {
+        seq: read.seq,
+        at: read.at,
+        step,
+        by: read.by,
+        event: Event::from_parts(&*read.r#type, &mut data)?,
+    })
+}
+
+fn index_of(run: &Run, step: &str, seq: Seq) -> Result<StepIndex, Unreadable> {
+    run.find(step).ok_or_else(|| Unreadable::Step {
+        seq,
+        step: step.to_owned(),
+    })
+}

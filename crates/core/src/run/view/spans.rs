@@ -1,0 +1,220 @@
+//! The spans that an event ends. Their starts are in the state before the event, so no span is ever open in memory,
+//! and the node that ends one need not be the node that began it.
+
+use crate::budget::BudgetKind;
+use crate::event::{Event, Record, Settlement, WaitKind};
+use crate::ids::{Round, StepIndex};
+use crate::money::Usd;
+use crate::plan::Action;
+use crate::run::{Hold, Run, StepState, StepStatus};
+use crate::tool::ErrorKind;
+use crate::trace::{Operation, Span, SpanKey, SpanOutcome};
+
+/// The label by which the runs of a chat name their conversation.
+const CONVERSATION_LABEL: &str = "conversation";
+
+impl Run {
+    /// Sets whether turns return their spans ([`crate::run::Turn::spans`]).
+    pub fn make_spans(&mut self, is_on: bool) {
+        self.makes_spans = is_on;
+    }
+
+    /// The span that `record` ends, before it is applied. `earlier` are the records of its turn so far.
+    pub(in crate::run) fn span_ended_by(
+        &self,
+        record: &Record,
+        earlier: &[Record],
+    ) -> Option<Span> {
+        match record.step {
+            Some((step, _)) => self.step_span(step, record, earlier),
+            None => self.round_span(record),
+        }
+    }
+
+    /// The first round is the root. It was sent when it ended, so each retry is a child of it.
+    fn round_span(&self, record: &Record) -> Option<Span> {
+        let outcome = match &record.event {
+            Event::RunCompleted { .. } => SpanOutcome::Completed,
+            Event::RunFailed { reason, .. } => SpanOutcome::Failed(reason.as_str()),
+            Event::RunCancelled => SpanOutcome::Cancelled,
+            _ => return None,
+        };
+        let accepted = self.accepted.as_ref()?;
+        // A planner may name its plan after the prompt.
+        let written = self.plan.as_ref().filter(|_| accepted.plan.is_some());
+        Some(Span {
+            context: accepted.span(self.id, SpanKey::Round(self.round))?,
+            parent: match self.reopened_at {
+                Some(_) => Some(SpanKey::Round(Round(1)).id(self.id)),
+                None => accepted.parent_span,
+            },
+            run: self.id,
+            round: self.round,
+            step: None,
+            start: self.reopened_at.unwrap_or(self.created_at),
+            end: record.at,
+            operation: Operation::Run {
+                name: written.and_then(|plan| plan.name.clone()),
+                labels: accepted.labels.clone(),
+            },
+            outcome,
+            cost: self.cost_so_far(None),
+            conversation: None,
+        })
+    }
+
+    fn step_span(&self, step: StepIndex, record: &Record, earlier: &[Record]) -> Option<Span> {
+        let (state, id) = (self.step(step)?, &self.definition(step)?.id);
+        let (leaf, mut cost) = (SpanKey::EndedBy(record.seq), None);
+        let (key, start, operation, outcome) = if self.groups.contains_key(&step) {
+            let outcome = end_of_step(&record.event)?;
+            let operation = match self.is_agent(step) {
+                true => Operation::Agent(id.clone()),
+                false => Operation::Step(id.clone()),
+            };
+            cost = self.cost_so_far(Some(step));
+            (
+                SpanKey::Group(self.round, step),
+                state.started_at.unwrap_or(record.at),
+                operation,
+                outcome,
+            )
+        } else if state.status == StepStatus::Running {
+            let outcome = end_of_attempt(&record.event)?;
+            let (operation, price) = self.call_operation(step, record, earlier)?;
+            cost = price;
+            (
+                SpanKey::Attempt(step, state.attempt),
+                state.attempted_at,
+                operation,
+                outcome,
+            )
+        } else if let Some(kind) = self.traced_wait(step, state) {
+            // The spans of a child run name it as their parent.
+            let key = if kind == WaitKind::Child {
+                SpanKey::Attempt(step, state.attempt)
+            } else {
+                leaf
+            };
+            (
+                key,
+                state.attempted_at,
+                Operation::Wait(kind),
+                end_of_wait(&record.event)?,
+            )
+        } else if let Event::StepFailed { error, .. } = &record.event {
+            (
+                leaf,
+                record.at,
+                Operation::Step(id.clone()),
+                SpanOutcome::Failed(error.kind.as_str()),
+            )
+        } else {
+            return None;
+        };
+        let around = self.outward_steps(step).nth(1);
+        let parent = around.map_or(SpanKey::Round(self.round), |group| {
+            SpanKey::Group(self.round, group)
+        });
+        Some(Span {
+            context: self.accepted.as_ref()?.span(self.id, key)?,
+            parent: Some(parent.id(self.id)),
+            run: self.id,
+            round: self.round,
+            step: Some((self.address(step)?, state.attempt)),
+            start,
+            end: record.at,
+            operation,
+            outcome,
+            cost,
+            conversation: self.conversation_id(step),
+        })
+    }
+
+    /// The id of the conversation that a step holds or is a part of.
+    fn conversation_id(&self, step: StepIndex) -> Option<String> {
+        let holder = match self.agent_of(step) {
+            Some(agent) => agent,
+            None if self.is_agent(step) || self.model_use(step).is_some() => step,
+            None => return None,
+        };
+        match self.accepted.as_ref()?.labels.get(CONVERSATION_LABEL) {
+            Some(named) => Some(named.clone()),
+            None => Some(format!("{}/{}", self.id, self.address(holder)?)),
+        }
+    }
+
+    /// What an attempt has called, and its cost. A request to a model is settled in the turn that ends its attempt.
+    fn call_operation(
+        &self,
+        step: StepIndex,
+        end: &Record,
+        earlier: &[Record],
+    ) -> Option<(Operation, Option<Usd>)> {
+        let Some(used) = self.model_use(step) else {
+            return Some((Operation::Tool(self.tool(step)?.clone()), None));
+        };
+        let settled = earlier.iter().rev().find_map(|record| match &record.event {
+            Event::ModelSettled(settled) if record.step == end.step => Some(&**settled),
+            _ => None,
+        });
+        let unsettled = Settlement::default();
+        let settled = settled.unwrap_or(&unsettled);
+        Some((
+            Operation::of_model(used.model.clone(), settled),
+            settled.cost_usd,
+        ))
+    }
+
+    /// What a step waits for, unless that is only the pause between two attempts.
+    fn traced_wait(&self, step: StepIndex, state: &StepState) -> Option<WaitKind> {
+        if state.status != StepStatus::Waiting {
+            return None;
+        }
+        match &self.definition(step)?.action {
+            Action::Wait(wait) => Some(wait.kind()),
+            Action::Child(..) => Some(self.hold(step).map_or(WaitKind::Child, Hold::kind)),
+            Action::Call(_) | Action::Steps(_) => {
+                let refusal = state.refused_since.map(|_| state.waits_for());
+                self.hold(step).map(Hold::kind).or(refusal)
+            }
+        }
+    }
+
+    fn cost_so_far(&self, owner: Option<StepIndex>) -> Option<Usd> {
+        self.spent(owner)?
+            .of(BudgetKind::Usd)
+            .filter(|cost| *cost > 0)
+            .map(Usd)
+    }
+}
+
+fn end_of_step(event: &Event) -> Option<SpanOutcome> {
+    match event {
+        Event::StepCompleted { .. } => Some(SpanOutcome::Completed),
+        Event::StepFailed { error, .. } => Some(SpanOutcome::Failed(error.kind.as_str())),
+        Event::StepCancelled { .. } => Some(SpanOutcome::Cancelled),
+        _ => None,
+    }
+}
+
+fn end_of_attempt(event: &Event) -> Option<SpanOutcome> {
+    match event {
+        // The tool was not called: the next attempt has the same number, and this time belongs to a wait.
+        Event::StepAttemptFailed { error, .. } if error.kind == ErrorKind::Unavailable => None,
+        Event::StepAttemptFailed { error, .. } => Some(SpanOutcome::Failed(error.kind.as_str())),
+        Event::StepAttemptLost { .. } => Some(SpanOutcome::Failed("lost")),
+        Event::StepRepeats { .. } => Some(SpanOutcome::Completed),
+        event => end_of_step(event),
+    }
+}
+
+fn end_of_wait(event: &Event) -> Option<SpanOutcome> {
+    match event {
+        Event::StepStarted { .. }
+        | Event::StepReleased { .. }
+        | Event::StepWaiting { .. }
+        | Event::StepRepeats { .. } => Some(SpanOutcome::Completed),
+        event => end_of_step(event),
+    }
+}

@@ -1,0 +1,118 @@
+//! Something was sent to a run: whether the run accepts it. [`super::signal`] decides which wait it ends.
+
+use serde_json::json;
+
+use crate::expr::depth;
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::{self, Limits};
+use crate::plan::{Action, Step, Wait, WaitFor};
+use crate::run::values::payloads::over_payload;
+use crate::run::{Decision, Phase, Rejected, Run, Signal, SignalKind};
+
+impl Signal {
+    /// The data of a person's yes or no.
+    pub fn decision(is_approved: bool, comment: Option<&str>) -> Json {
+        let mut data = json!({ "approved": is_approved });
+        if let Some(comment) = comment {
+            data["comment"] = json!(comment);
+        }
+        Json::from_value(&data)
+    }
+}
+
+impl SignalKind {
+    /// Whether it may end this wait.
+    pub fn may_end(self, wait: &Wait) -> bool {
+        let is_approval = matches!(wait.on, WaitFor::Approval(_));
+        match self {
+            Self::Any => true,
+            Self::Decision => is_approval,
+            Self::Data => !is_approval,
+        }
+    }
+}
+
+impl Run {
+    /// Something was sent to the run, in any phase.
+    pub(in crate::run) fn arrived(
+        &self,
+        signal: Signal,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        match self.phase {
+            Phase::Pending | Phase::Running | Phase::Failing if !self.is_undoing() => {
+                self.signal(signal, limits, decision)
+            }
+            _ => {
+                // A repeated request gets the response of the first one, also after the end.
+                let mut news = Decision::default();
+                match self.signal(signal, limits, &mut news) {
+                    Ok(()) if news.events.is_empty() => Ok(()),
+                    Err(answered @ Rejected::Answered { .. }) => Err(answered),
+                    Ok(()) | Err(_) => self.refuse("signal"),
+                }
+            }
+        }
+    }
+
+    /// Whether something of this kind may end the wait of `step`, or without one all waits of this name that
+    /// may begin.
+    pub(super) fn check_kind(
+        &self,
+        kind: SignalKind,
+        name: &str,
+        step: Option<StepIndex>,
+    ) -> Result<(), Rejected> {
+        let may_end = |step: &Step| match &step.action {
+            Action::Wait(wait) => kind.may_end(wait),
+            Action::Call(_) | Action::Steps(_) | Action::Child(..) => true,
+        };
+        let is_allowed = match (step, &self.plan) {
+            (Some(step), _) => self.wait(step).is_none_or(|wait| kind.may_end(wait)),
+            (None, Some(plan)) => {
+                let mut named = plan.steps().filter(|step| step.answers_to() == Some(name));
+                named.all(may_end)
+            }
+            (None, None) => true,
+        };
+        if is_allowed {
+            return Ok(());
+        }
+        let name = step.map_or_else(|| name.to_owned(), |step| self.name_of(step));
+        Err(match kind {
+            SignalKind::Decision => Rejected::NoApproval(name),
+            SignalKind::Any | SignalKind::Data => Rejected::MayNotApprove(name),
+        })
+    }
+
+    /// Whether the run has room for the signal; one that `is_kept` waits in it for its step.
+    pub(super) fn check_size(
+        &self,
+        signal: &Signal,
+        is_kept: bool,
+        limits: &Limits,
+    ) -> Result<(), Rejected> {
+        if is_kept && self.signals.count() >= limits::KEPT_SIGNALS {
+            return Err(Rejected::TooManySignals);
+        }
+        let over_run = || self.over_run(&signal.data, limits);
+        // A short answer always ends its wait, also in a run that is full.
+        let counts = is_kept || signal.data.size() > limits.inline_bytes;
+        let over = over_payload("the data", &signal.data, limits)
+            .or_else(|| over_run().filter(|_| counts));
+        if let Some(error) = over {
+            return Err(Rejected::TooLarge(error.message));
+        }
+        // No expression could use it.
+        match depth(signal.data.as_str()) > limits::JSON_DEPTH {
+            true => {
+                let most = limits::JSON_DEPTH;
+                let problem = format!("the data nests deeper than {most} levels; flatten it");
+                Err(Rejected::TooLarge(problem.into()))
+            }
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! Answers that come before their question: whether it is clear which step they are for.
+//!
+//! A step that has not begun may be one of many with its id, or not even in the run yet. So an early answer is
+//! kept under the id of its step, and only if no other step of the plan can take it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::signals::Answer;
+use crate::ids::{Address, BodyIndex, StepIndex};
+use crate::plan::{BodyKind, Plan, Step};
+use crate::run::{LinkPlace, Rejected, Run, SignalTo, StepStatus};
+use crate::time::Timestamp;
+
+/// No more steps than this are named where several have an id.
+const NAMED: usize = 100;
+
+impl Run {
+    /// The step that is answered by its id alone; `None` when the answer comes before the question.
+    pub(super) fn questioned(&self, id: &str) -> Result<Option<StepIndex>, Rejected> {
+        let place = LinkPlace::anywhere(id);
+        let found = self.open_at(&place);
+        let is_open = match &found {
+            Ok(step) => step.is_some_and(|step| self.is_open(step)),
+            Err(error) => matches!(error, Rejected::SeveralWait(_)),
+        };
+        if is_open {
+            return found;
+        }
+        let steps = (0..self.steps.len()).map(StepIndex::from_position);
+        let known = steps.filter(|step| self.is_at(*step, &place)).take(NAMED);
+        let known: Vec<String> = known.map(|step| self.name_of(step)).collect();
+        let planned = self.planned_addresses(id);
+        match (known.len(), planned.len()) {
+            (0 | 1, 0 | 1) => found,
+            (0 | 1, _) => Err(Rejected::SeveralWait(planned)),
+            _ => Err(Rejected::SeveralWait(known)),
+        }
+    }
+
+    /// The step that is answered by its address; `None` when the answer comes before the question.
+    pub(super) fn addressed(&self, address: &Address) -> Result<Option<StepIndex>, Rejected> {
+        let status = (self.find(address.as_str()))
+            .and_then(|step| self.step(step))
+            .map(|state| state.status);
+        let is_early = status.is_none_or(|status| status == StepStatus::Pending);
+        let planned = self.planned_step(address.as_str()).filter(|_| is_early);
+        let (Some(plan), Some(name)) = (&self.plan, planned.and_then(Step::answers_to)) else {
+            return self.answerable(address).map(Some);
+        };
+        let is_question = plan.answers.questions.contains(name);
+        match &*self.planned_addresses(name) {
+            [only] if is_question && only == address.as_str() => Ok(None),
+            _ => Err(Rejected::NotAsked(address.to_string())),
+        }
+    }
+
+    /// The step with this address, unless its open question is from another time.
+    pub(super) fn asking_since(
+        &self,
+        address: &Address,
+        since: Timestamp,
+    ) -> Result<StepIndex, Rejected> {
+        let step = self.answerable(address)?;
+        let is_other = self
+            .step(step)
+            .is_some_and(|state| state.attempted_at != since);
+        match is_other && self.is_open(step) {
+            true => Err(Rejected::AsksAgain(address.to_string())),
+            false => Ok(step),
+        }
+    }
+
+    /// The step that has this address or will have it, as the plan has it.
+    pub(in crate::run) fn planned_step(&self, address: &str) -> Option<&Step> {
+        let plan = self.plan.as_deref()?;
+        let mut words = address.split('.').peekable();
+        let mut body = &plan.root;
+        loop {
+            let step = match body.kind {
+                // It has the name of its loop.
+                BodyKind::Single => body.steps.first()?,
+                // What an agent adds is not planned.
+                BodyKind::Agent(_) => return None,
+                BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) => {
+                    let index = body.index.get(words.next()?)?;
+                    body.steps.get(index.position())?
+                }
+            };
+            if words.peek().is_none() {
+                return Some(step);
+            }
+            if step.repeat.is_some() {
+                words.next()?.parse::<u32>().ok()?;
+            }
+            body = plan.body(step.body()?);
+            if words.peek().is_none() && !matches!(body.kind, BodyKind::Single) {
+                return None;
+            }
+        }
+    }
+
+    /// Where something is kept that no step has asked for yet.
+    pub(super) fn place_of(&self, to: &SignalTo) -> LinkPlace {
+        match to {
+            SignalTo::Name(name) => LinkPlace::anywhere(name.clone()),
+            SignalTo::Step(address) | SignalTo::Question(address, _) => {
+                let name = self
+                    .planned_step(address.as_str())
+                    .and_then(Step::answers_to);
+                LinkPlace::anywhere(name.unwrap_or(address.as_str()))
+            }
+            SignalTo::Link(link) => link.place.clone(),
+        }
+    }
+
+    /// The answer that a question of this place will take; of signals each counts.
+    pub(super) fn early_answer(&self, place: &LinkPlace) -> Option<Answer> {
+        let answers = &self.plan.as_deref()?.answers;
+        if !answers.questions.contains(&*place.name) {
+            return None;
+        }
+        let is_here = |kept: &&Arc<str>| {
+            kept.split_once('@')
+                .is_some_and(|(_, item)| place.overlaps(item))
+        };
+        let linked = self
+            .signals
+            .kept_in_items(&place.name)
+            .into_iter()
+            .find(is_here);
+        self.signals.early(linked.unwrap_or(&place.name))
+    }
+
+    /// The waits of the plan at this place that are yet to come, or all of them when each has had its turn.
+    pub(in crate::run) fn planned_at(&self, place: &LinkPlace) -> Vec<&Step> {
+        let mut addresses = self.planned_addresses(&place.name);
+        addresses.retain(|address| place.overlaps(address));
+        let is_to_come = |address: &String| {
+            let state = self.find(address).and_then(|step| self.step(step));
+            state.is_none_or(|state| state.status == StepStatus::Pending)
+        };
+        if addresses.iter().any(is_to_come) {
+            addresses.retain(is_to_come);
+        }
+        let step = |address: &String| self.planned_step(&address.replace('*', "1"));
+        addresses.iter().filter_map(step).collect()
+    }
+
+    /// The addresses of the steps that can be answered under this name, with `*` for the numbers of items
+    /// and turns.
+    pub(in crate::run) fn planned_addresses(&self, name: &str) -> Vec<String> {
+        let mut search = Search {
+            name,
+            empty: BTreeSet::new(),
+            found: Vec::new(),
+        };
+        if let Some(plan) = self.plan.as_deref() {
+            search.look(plan, BodyIndex(0), "");
+        }
+        search.found
+    }
+}
+
+/// A search for the steps that can be answered under a name.
+struct Search<'a> {
+    name: &'a str,
+    /// Lists without such a step: several steps may carry out the same plan.
+    empty: BTreeSet<BodyIndex>,
+    found: Vec<String>,
+}
+
+impl Search<'_> {
+    /// Looks into a list, which belongs to the step with the address `around`.
+    fn look(&mut self, plan: &Plan, index: BodyIndex, around: &str) {
+        let before = self.found.len();
+        let body = plan.body(index);
+        for step in &body.steps {
+            if self.found.len() >= NAMED {
+                return;
+            }
+            let address = || match (&body.kind, around) {
+                (BodyKind::Single, _) => around.to_owned(),
+                (_, "") => step.id.to_string(),
+                _ => format!("{around}.{}", step.id),
+            };
+            if step.answers_to() == Some(self.name) {
+                self.found.push(address());
+            } else if let Some(inner) = step.body().filter(|inner| !self.empty.contains(inner)) {
+                let number = if step.repeat.is_some() { ".*" } else { "" };
+                self.look(plan, inner, &format!("{}{number}", address()));
+            }
+        }
+        if self.found.len() == before {
+            self.empty.insert(index);
+        }
+    }
+}

@@ -1,0 +1,395 @@
+//! Waits, and what ends them: a time, a signal, a person's answer.
+//!
+//! What is sent is recorded first, and kept until a wait takes it. So a signal may come before its wait, and
+//! each ends one wait only.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::signals::Given;
+use crate::cause::REJECTED;
+use crate::event::{Event, Record, WaitKind};
+use crate::ids::{Address, StepIndex};
+use crate::json::Json;
+use crate::limits::{self, Limits};
+use crate::plan::{Action, Step, Wait, WaitFor, parse_duration};
+use crate::run::machine::advance::failed;
+use crate::run::{Decision, LinkPlace, Rejected, Run, Signal, SignalTo, StepState, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+/// No more waits than this are named in a refusal: a loop may have thousands.
+pub(in crate::run) const WAITS_LISTED: usize = 100;
+
+impl Step {
+    /// The name under which its wait can be ended; `None` for a time and for steps that do not wait.
+    pub(crate) fn answers_to(&self) -> Option<&str> {
+        let Action::Wait(wait) = &self.action else {
+            return None;
+        };
+        match &wait.on {
+            WaitFor::Signal(name) => Some(name),
+            WaitFor::Approval(_) | WaitFor::Answer(_) => Some(self.id.as_str()),
+            WaitFor::Duration(_) | WaitFor::Time(_) => None,
+        }
+    }
+}
+
+impl Run {
+    /// A wait begins.
+    pub(in crate::run) fn begin_wait(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        wait: &Wait,
+        now: Timestamp,
+    ) -> Result<Event, ToolError> {
+        let text = |template| {
+            let json = self.resolve(step, "wait", template)?;
+            if json.size() > limits::QUESTION_BYTES {
+                let (size, limit) = (json.size(), limits::QUESTION_BYTES);
+                let problem =
+                    format!("wait: the text has {size} bytes; shorten it to {limit} bytes");
+                return Err(ToolError::new(ErrorKind::Limit, problem));
+            }
+            Ok(match json.to_value() {
+                Value::String(text) => text,
+                other => other.to_string(),
+            })
+        };
+        let wrong =
+            |problem: String| ToolError::new(ErrorKind::Expression, format!("wait: {problem}"));
+        let until = definition.timeout.map(|timeout| now.after(timeout));
+        let (kind, text, until) = match &wait.on {
+            WaitFor::Duration(duration) => {
+                let duration = parse_duration(&text(duration)?).map_err(wrong)?;
+                (WaitKind::Time, None, Some(now.after(duration)))
+            }
+            WaitFor::Time(time) => {
+                let written = text(time)?;
+                let time = written.parse::<Timestamp>().map_err(|_| {
+                    wrong(format!(
+                        "\"{written}\" is not a time such as 2027-01-31T09:00:00Z"
+                    ))
+                })?;
+                if time > now.after(limits::LONGEST_DURATION) {
+                    return Err(wrong(format!("{time} is more than 365 days ahead")));
+                }
+                (WaitKind::Time, None, Some(time))
+            }
+            WaitFor::Signal(name) => (WaitKind::Signal, Some(name.clone()), until),
+            WaitFor::Approval(question) => {
+                (WaitKind::Approval, Some(text(question)?.into()), until)
+            }
+            WaitFor::Answer(question) => (WaitKind::Ask, Some(text(question)?.into()), until),
+        };
+        Ok(Event::StepWaiting { kind, text, until })
+    }
+
+    /// The waits that may take what is sent: that of this step, the one that is open under the name, or else those
+    /// that are yet to come.
+    pub fn asked(&self, to: &SignalTo) -> Vec<&Wait> {
+        let address = match to {
+            SignalTo::Step(address) | SignalTo::Question(address, _) => Some(address),
+            SignalTo::Link(link) => link.step.as_ref(),
+            SignalTo::Name(_) => None,
+        };
+        if let Some(step) = address.and_then(|address| self.find(address.as_str())) {
+            return Vec::from_iter(self.wait(step));
+        }
+        let place = self.place_of(to);
+        let mut open = self
+            .open_waits()
+            .filter(|(step, _)| self.is_at(*step, &place));
+        let steps = match address {
+            Some(address) => Vec::from_iter(self.planned_step(address.as_str())),
+            None => match open.next() {
+                Some((step, _)) => Vec::from_iter(self.definition(step)),
+                None => self.planned_at(&place),
+            },
+        };
+        let waits = steps.into_iter().filter_map(|step| match &step.action {
+            Action::Wait(wait) => Some(&**wait),
+            Action::Call(_) | Action::Steps(_) | Action::Child(..) => None,
+        });
+        waits.collect()
+    }
+
+    /// What was sent for this step, if it waits for that.
+    pub(in crate::run) fn signal_for(&self, step: StepIndex) -> Option<&Given> {
+        self.signals.for_step(step, &self.kept_for(step)?)
+    }
+
+    /// Records what was sent.
+    pub(in crate::run) fn receive(
+        &mut self,
+        name: &Arc<str>,
+        step: Option<StepIndex>,
+        data: &Json,
+        key: Option<u128>,
+        record: &Record,
+    ) {
+        let given = Given {
+            data: data.clone(),
+            by: record.by.clone(),
+            at: record.at,
+            seq: record.seq,
+        };
+        self.signals.receive(name, step, given, key);
+        if step.is_none() {
+            self.note_waits(name);
+        }
+    }
+
+    /// The wait of a step has ended, by what was sent for it if anything was.
+    pub(in crate::run) fn take_signal(&mut self, step: StepIndex) {
+        let Some(name) = self.kept_for(step) else {
+            return;
+        };
+        // Others may have waited for the same signal, and nobody for an answer to this step.
+        if self.signals.take(step, &name) {
+            self.note_waits(&name);
+        }
+    }
+
+    /// Looks again at the waits that this name can end.
+    fn note_waits(&mut self, name: &str) {
+        let place = LinkPlace::read(name).unwrap_or_else(|| LinkPlace::anywhere(name));
+        for step in self.waits_at(&place) {
+            self.note(step);
+        }
+    }
+
+    /// The steps that wait and that what is sent to this place can end, in their order.
+    pub(in crate::run) fn waits_at(&self, place: &LinkPlace) -> Vec<StepIndex> {
+        let asking = self.asking.keys().copied();
+        asking.filter(|step| self.is_at(*step, place)).collect()
+    }
+
+    /// Ends a wait for which something was sent.
+    pub(in crate::run) fn answered(
+        &self,
+        step: StepIndex,
+        wait: &Wait,
+        state: &StepState,
+        decision: &mut Decision,
+    ) {
+        let Some(Given { data, by, at, .. }) = self.signal_for(step) else {
+            return;
+        };
+        let fact = match &wait.on {
+            WaitFor::Approval(_) => {
+                let said = self.payloads.value(data).unwrap_or(data).to_value();
+                let comment = said.get("comment").and_then(Value::as_str);
+                if said.get("approved") == Some(&Value::Bool(true)) {
+                    let output = json!({
+                        "approved": true,
+                        "by": by,
+                        "comment": comment,
+                        "at": at,
+                    });
+                    self.waited(state, Json::from_value(&output), *at)
+                        .of(step, state.attempt)
+                } else {
+                    failed(step, state.attempt, rejection(by.as_deref(), comment))
+                }
+            }
+            WaitFor::Signal(_) | WaitFor::Answer(_) | WaitFor::Duration(_) | WaitFor::Time(_) => {
+                self.waited(state, data.clone(), *at)
+                    .of(step, state.attempt)
+            }
+        };
+        decision.note(fact.by(by.clone()));
+    }
+
+    fn waited(&self, state: &StepState, output: Json, until: Timestamp) -> Event {
+        let took = until.since(state.attempted_at).as_micros();
+        Event::StepCompleted {
+            output,
+            duration_us: u64::try_from(took).unwrap_or(u64::MAX),
+        }
+    }
+
+    /// The time of a wait is over.
+    pub(in crate::run) fn end_wait(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+        wait: &Wait,
+        state: &StepState,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        if self.signal_for(step).is_some() {
+            // It came in time, to a run without a slot.
+            return self.answered(step, wait, state, decision);
+        }
+        let until = state.until.unwrap_or(state.attempted_at);
+        let output = match (&wait.on, &wait.default) {
+            (WaitFor::Duration(_) | WaitFor::Time(_), _) => Ok(Json::null()),
+            (_, Some(default)) => self.resolve(step, "default", default).and_then(|output| {
+                self.check_value("default", &output, limits)
+                    .map(|()| output)
+            }),
+            (_, None) => {
+                let limit = definition.timeout.unwrap_or_default();
+                let problem = format!("nobody answered within {limit:?}");
+                Err(ToolError::new(ErrorKind::Timeout, problem))
+            }
+        };
+        decision.note(match output {
+            Ok(output) => self.waited(state, output, until).of(step, state.attempt),
+            Err(error) => failed(step, state.attempt, error),
+        });
+    }
+
+    /// Something was sent to a run that accepts signals.
+    pub(super) fn signal(
+        &self,
+        signal: Signal,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        if signal.key.is_some_and(|key| self.signals.is_known(key)) {
+            return Ok(());
+        }
+        let Some(plan) = self.plan.as_deref() else {
+            return Err(Rejected::NoSuchWait {
+                name: signal.to.name().to_owned(),
+                known: Vec::new(),
+            });
+        };
+        let step = match &signal.to {
+            SignalTo::Step(address) => self.addressed(address)?,
+            SignalTo::Question(address, since) => Some(self.asking_since(address, *since)?),
+            SignalTo::Name(name) if plan.answers.signals.contains(&**name) => None,
+            SignalTo::Name(name) if plan.answers.questions.contains(&**name) => {
+                self.questioned(name)?
+            }
+            SignalTo::Link(link) => self.linked(link)?,
+            SignalTo::Name(name) => {
+                let known = plan.answers.names();
+                return Err(Rejected::NoSuchWait {
+                    name: name.to_string(),
+                    known: known.into_iter().map(str::to_owned).collect(),
+                });
+            }
+        };
+        let place = self.place_of(&signal.to);
+        self.check_kind(signal.kind, &place.name, step)?;
+        let answer = match step {
+            Some(step) => self.signals.answer(step),
+            None => self.early_answer(&place),
+        };
+        if let Some(answer) = answer {
+            if answer.is(&signal.data) {
+                return Ok(());
+            }
+            return Err(Rejected::Answered {
+                step: step.map_or_else(|| place.name.to_string(), |step| self.name_of(step)),
+                by: answer.by,
+                at: answer.at,
+            });
+        }
+        self.check_size(&signal, step.is_none(), limits)?;
+        let definition = step.and_then(|step| self.definition(step));
+        let name = match definition.and_then(Step::answers_to) {
+            Some(name) => name.into(),
+            // Through a link it is kept for the waits of its item.
+            None => place.to_string().into(),
+        };
+        let event = Event::SignalReceived {
+            name,
+            data: signal.data,
+            key: signal.key,
+        };
+        let fact = match step.and_then(|step| Some((step, self.step(step)?.attempt))) {
+            Some((step, attempt)) => event.of(step, attempt),
+            None => event.into(),
+        };
+        decision.note(fact.by(signal.by));
+        Ok(())
+    }
+
+    /// The step with this address, which asks a person or has done so.
+    pub(in crate::run) fn answerable(&self, address: &Address) -> Result<StepIndex, Rejected> {
+        let step = self.find(address.as_str());
+        let waits = |step: &StepIndex| {
+            let is_answerable = self
+                .wait(*step)
+                .is_some_and(|wait| wait.kind().is_answerable());
+            is_answerable && self.has_asked(*step) || self.signals.answer(*step).is_some()
+        };
+        let Some(step) = step.filter(waits) else {
+            return Err(self.no_such_wait(address.as_str()));
+        };
+        match self.is_open(step) || self.signals.answer(step).is_some() {
+            true => Ok(step),
+            false => Err(Rejected::WaitIsOver(self.name_of(step))),
+        }
+    }
+
+    /// The wait that is open at a place; `None` when the answer comes before it.
+    pub(in crate::run) fn open_at(&self, place: &LinkPlace) -> Result<Option<StepIndex>, Rejected> {
+        let signals = self.plan.as_deref().map(|plan| &plan.answers.signals);
+        let is_signal = signals.is_some_and(|signals| signals.contains(&*place.name));
+        let mut open = self.waits_at(place);
+        open.retain(|step| self.is_open(*step));
+        match *open {
+            [step] => Ok(Some(step)),
+            [] if is_signal => Ok(None),
+            [] => match self.last_asked(place) {
+                Some(step) if self.signals.answer(step).is_some() => Ok(Some(step)),
+                Some(step) => Err(Rejected::WaitIsOver(self.name_of(step))),
+                None => Ok(None),
+            },
+            ref several => {
+                let names = several.iter().take(WAITS_LISTED);
+                let names = names.map(|step| self.name_of(*step));
+                Err(Rejected::SeveralWait(names.collect()))
+            }
+        }
+    }
+
+    /// Whether this step waits, and nobody has answered it.
+    pub(in crate::run) fn is_open(&self, step: StepIndex) -> bool {
+        let status = self.step(step).map(|state| state.status);
+        status == Some(StepStatus::Waiting) && self.signals.answer(step).is_none()
+    }
+
+    /// The last step at a place whose wait has begun, in this round.
+    fn last_asked(&self, place: &LinkPlace) -> Option<StepIndex> {
+        let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
+        steps.rfind(|step| self.has_asked(*step) && self.is_at(*step, place))
+    }
+
+    /// Whether the wait of this step has begun, in this round.
+    pub(in crate::run) fn has_asked(&self, step: StepIndex) -> bool {
+        let status = self.step(step).map(|state| state.status);
+        status.is_some_and(|status| !matches!(status, StepStatus::Pending | StepStatus::Skipped))
+    }
+
+    fn no_such_wait(&self, name: &str) -> Rejected {
+        let open = self.asking.keys().take(WAITS_LISTED);
+        Rejected::NoSuchWait {
+            name: name.to_owned(),
+            known: open.map(|step| self.name_of(*step)).collect(),
+        }
+    }
+
+    /// The name of a step for people.
+    pub(in crate::run) fn name_of(&self, step: StepIndex) -> String {
+        let address = self.address(step);
+        address.map_or_else(|| format!("step {step}"), |address| address.to_string())
+    }
+}
+
+/// The error of a step that a person has rejected.
+pub(in crate::run) fn rejection(by: Option<&str>, comment: Option<&str>) -> ToolError {
+    let comment = comment
+        .map(|comment| format!(": {comment}"))
+        .unwrap_or_default();
+    let by = by.map(|by| format!(" by {by}")).unwrap_or_default();
+    ToolError::new(ErrorKind::Rejected, format!("{REJECTED}{by}{comment}"))
+}

@@ -1,0 +1,177 @@
+//! What people and services have sent to a run: it is kept until a wait takes it, and each ends one wait.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::ids::{Seq, StepIndex};
+use crate::json::Json;
+use crate::payload::PayloadHash;
+use crate::time::Timestamp;
+
+/// Something that was sent.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Given {
+    pub(in crate::run) data: Json,
+    /// Who sent it, if the sender has a name.
+    pub(in crate::run) by: Option<Arc<str>>,
+    pub(in crate::run) at: Timestamp,
+    /// The event that brought it.
+    pub(in crate::run) seq: Seq,
+}
+
+/// The answer that ended a wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::run) struct Answer {
+    pub(in crate::run) by: Option<Arc<str>>,
+    pub(in crate::run) at: Timestamp,
+    data: Json,
+}
+
+impl Answer {
+    /// Whether this is the same answer. Neither the order of members makes a difference, nor whether the comment
+    /// of a decision is missing or `null`; but an answer that is stored apart is compared by its hash.
+    pub(in crate::run) fn is(&self, data: &Json) -> bool {
+        match self.data.reference() {
+            Some(payload) => payload.hash == PayloadHash::of(data.as_str().as_bytes()),
+            None => self.data == *data || comparable(&self.data) == comparable(data),
+        }
+    }
+}
+
+fn comparable(data: &Json) -> Value {
+    let mut value = data.to_value();
+    if let Value::Object(members) = &mut value
+        && members.contains_key("approved")
+        && members.get("comment").is_some_and(Value::is_null)
+    {
+        members.shift_remove("comment");
+    }
+    value
+}
+
+impl From<&Given> for Answer {
+    fn from(given: &Given) -> Self {
+        Self {
+            by: given.by.clone(),
+            at: given.at,
+            data: given.data.clone(),
+        }
+    }
+}
+
+/// The signals of a run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Signals {
+    /// Those that no wait has taken, by name, oldest first.
+    kept: BTreeMap<Arc<str>, VecDeque<Given>>,
+    /// Answers to one certain wait.
+    direct: BTreeMap<StepIndex, Given>,
+    /// The answers that ended a wait.
+    answers: BTreeMap<StepIndex, Answer>,
+    /// Keys of the requests, so that a repeated one counts once.
+    keys: BTreeSet<u128>,
+}
+
+impl Signals {
+    /// How many are kept.
+    pub(in crate::run) fn count(&self) -> usize {
+        self.kept.values().map(VecDeque::len).sum()
+    }
+
+    /// How many are kept under each name.
+    pub(in crate::run) fn counts(&self) -> BTreeMap<&str, usize> {
+        self.kept
+            .iter()
+            .map(|(name, kept)| (&**name, kept.len()))
+            .collect()
+    }
+
+    /// The event of the oldest one that is kept under this name.
+    pub(in crate::run) fn oldest(&self, name: &str) -> Option<Seq> {
+        Some(self.kept.get(name)?.front()?.seq)
+    }
+
+    /// What the next wait of this name takes.
+    pub(in crate::run) fn early(&self, name: &str) -> Option<Answer> {
+        self.kept.get(name)?.front().map(Answer::from)
+    }
+
+    /// The names under which signals of this name are kept that came through the links of single items, such
+    /// as `paid@page.3`.
+    pub(in crate::run) fn kept_in_items(&self, name: &str) -> Vec<&Arc<str>> {
+        if self.kept.is_empty() {
+            return Vec::new();
+        }
+        let start = format!("{name}@");
+        let behind = (Bound::Included(&*start), Bound::Unbounded);
+        let names = self.kept.range::<str, _>(behind).map(|(name, _)| name);
+        names.take_while(|name| name.starts_with(&start)).collect()
+    }
+
+    /// Whether a request with this key was recorded.
+    pub(in crate::run) fn is_known(&self, key: u128) -> bool {
+        self.keys.contains(&key)
+    }
+
+    /// The answer that ended the wait of this step, or is about to: a run without a slot records it, and
+    /// nothing follows yet.
+    pub(in crate::run) fn answer(&self, step: StepIndex) -> Option<Answer> {
+        let direct = self.direct.get(&step).map(Answer::from);
+        direct.or_else(|| self.answers.get(&step).cloned())
+    }
+
+    /// Records what was sent: to everybody who waits for this name, or to one step.
+    pub(in crate::run) fn receive(
+        &mut self,
+        name: &Arc<str>,
+        step: Option<StepIndex>,
+        given: Given,
+        key: Option<u128>,
+    ) {
+        self.keys.extend(key);
+        match step {
+            Some(step) => _ = self.direct.insert(step, given),
+            None => self.kept.entry(name.clone()).or_default().push_back(given),
+        }
+    }
+
+    /// The step asks again, and its last answer does not count any more.
+    pub(in crate::run) fn ask_again(&mut self, step: StepIndex) {
+        self.direct.remove(&step);
+        self.answers.remove(&step);
+    }
+
+    /// What was sent to this very step.
+    pub(in crate::run) fn sent_to(&self, step: StepIndex) -> Option<&Given> {
+        self.direct.get(&step)
+    }
+
+    /// What ends the wait of this step, which answers to `name`.
+    pub(in crate::run) fn for_step(&self, step: StepIndex, name: &str) -> Option<&Given> {
+        let kept = || self.kept.get(name)?.front();
+        self.direct.get(&step).or_else(kept)
+    }
+
+    /// The wait of this step has ended by what was there for it, if anything was. Whether that was a signal which
+    /// could have ended other waits as well.
+    pub(in crate::run) fn take(&mut self, step: StepIndex, name: &str) -> bool {
+        let direct = self.direct.remove(&step);
+        let was_sent_to_it = direct.is_some();
+        let given = direct.or_else(|| {
+            let kept = self.kept.get_mut(name)?;
+            let given = kept.pop_front();
+            if kept.is_empty() {
+                self.kept.remove(name);
+            }
+            given
+        });
+        let Some(given) = given else {
+            return false;
+        };
+        self.answers.insert(step, Answer::from(&given));
+        !was_sent_to_it
+    }
+}
