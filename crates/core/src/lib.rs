@@ -44,6 +44,7 @@ pub mod text;
 pub mod time;
 pub mod tool;
 pub mod trace;
+mod url;
 
 pub use cause::Cause;
 pub use command::RunCommand;

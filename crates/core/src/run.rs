@@ -44,10 +44,10 @@ use crate::json::Json;
 use crate::plan::{Plan, Step};
 use crate::time::Timestamp;
 use agent::state::Agents;
-use child::{Children, Parent};
 use fork::Memory;
 use graph::Graph;
 use state::catalog::TurnCatalog;
+use state::children::{Children, Parent};
 use state::ledger::Ledger;
 use state::part::{Group, Progress};
 use state::undos::Undos;
@@ -56,12 +56,12 @@ use waits::signals::Signals;
 
 pub use agent::state::ModelUse;
 pub use calls::recover::resume;
-pub use child::protocol::{
-    ChildOrder, ChildOutcome, ChildReport, ChildRetry, ChildSource, NewChild,
-};
 pub use fork::{Forgotten, Inheritance, Preview};
 pub use machine::check::FoldError;
 pub use machine::hold::Hold;
+pub use machine::messages::child::{
+    ChildOrder, ChildOutcome, ChildReport, ChildRetry, ChildSource, NewChild,
+};
 pub use machine::messages::{
     Control, Decision, Effect, Input, Outcome, PlannerCall, Rejected, RetryOptions, Signal,
     SignalKind, SignalTo, StartStep, Submission, Turn,
@@ -363,5 +363,11 @@ impl Run {
             .enumerate()
             .filter(move |(_, state)| state.status == status)
             .map(|(position, state)| (StepIndex::from_position(position), state))
+    }
+
+    /// The name of a step for people.
+    fn name_of(&self, step: StepIndex) -> String {
+        let address = self.address(step);
+        address.map_or_else(|| format!("step {step}"), |address| address.to_string())
     }
 }

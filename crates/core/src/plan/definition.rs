@@ -309,6 +309,18 @@ impl Step {
     pub fn is_call(&self) -> bool {
         matches!(self.action, Action::Call(_))
     }
+
+    /// The name under which its wait can be ended; `None` for a time and for steps that do not wait.
+    pub(crate) fn answers_to(&self) -> Option<&str> {
+        let Action::Wait(wait) = &self.action else {
+            return None;
+        };
+        match &wait.on {
+            WaitFor::Signal(name) => Some(name),
+            WaitFor::Approval(_) | WaitFor::Answer(_) => Some(self.id.as_str()),
+            WaitFor::Duration(_) | WaitFor::Time(_) => None,
+        }
+    }
 }
 
 /// Whether an attempt of unknown outcome may be repeated.

@@ -1,4 +1,4 @@
-//! Whether a call fits into the budgets around it, and what happens if it does not.
+//! What happens when a call does not fit into the budgets around it, and how budgets are raised.
 //!
 //! ```text
 //!   fits ───────────────────────────────────────────────> it starts
@@ -8,6 +8,7 @@
 //! ```
 
 mod planning;
+mod room;
 
 use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
 use crate::event::{Event, Fact, FailureReason, WaitKind};
@@ -15,55 +16,13 @@ use crate::ids::StepIndex;
 use crate::limits::Limits;
 use crate::plan::Plan;
 use crate::run::machine::advance::failed;
+use crate::run::machine::spending::Shortfall;
 use crate::run::state::ledger::BudgetOwner;
 use crate::run::{Decision, Effect, Hold, Rejected, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
-/// A limit that a call would pass.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Shortfall {
-    pub(super) owner: BudgetOwner,
-    pub(super) kind: BudgetKind,
-    /// What the call needs of it.
-    pub(super) need: u64,
-    /// Whether calls in progress hold reservations of it, which may cost less in the end.
-    pub(super) may_pass: bool,
-}
-
 impl Run {
-    /// The innermost limit around a step that has no room for `need`.
-    pub(super) fn shortfall(
-        &self,
-        step: StepIndex,
-        need: Amounts,
-        now: Timestamp,
-    ) -> Option<Shortfall> {
-        self.budget_owners(step).find_map(|owner| {
-            let (budget, account) = (self.budget(owner)?, self.ledger.account(owner));
-            let mut total = account.spent_at(now).plus(account.reserved).plus(need);
-            if budget.on_exhausted() == OnExhausted::Finish {
-                let own = self
-                    .agent_of(step)
-                    .and_then(|agent| self.ledger.kept.get(&agent));
-                total = total.plus(account.kept.minus(own.copied().unwrap_or_default()));
-            }
-            let is_short = |kind: &BudgetKind| {
-                need[*kind] > 0
-                    && budget
-                        .limit(*kind)
-                        .is_some_and(|limit| total[*kind] > limit)
-            };
-            let kind = BudgetKind::ALL.into_iter().find(is_short)?;
-            Some(Shortfall {
-                owner,
-                kind,
-                need: need[kind],
-                may_pass: account.reserved[kind] > 0,
-            })
-        })
-    }
-
     /// The limit that the next attempt of a tool would pass.
     pub(super) fn tool_shortfall(&self, step: StepIndex, now: Timestamp) -> Option<Shortfall> {
         if self.is_undoing() {
@@ -74,11 +33,6 @@ impl Run {
             u64::from(!self.step(step)?.is_counted),
         );
         self.shortfall(step, calls.plus(Amounts::of(BudgetKind::Time, 1)), now)
-    }
-
-    /// What happens when this budget is used up.
-    pub(super) fn on_exhausted(&self, owner: BudgetOwner) -> OnExhausted {
-        self.budget(owner).unwrap_or_default().on_exhausted()
     }
 
     /// A call does not fit: it waits, asks for more, or fails.
@@ -146,27 +100,6 @@ impl Run {
                 self.failure(step, ToolError::new(ErrorKind::Budget, problem))
             }
         });
-    }
-
-    /// The record that a step has met a limit.
-    pub(super) fn exhaustion(
-        &self,
-        step: StepIndex,
-        owner: BudgetOwner,
-        kind: BudgetKind,
-        action: OnExhausted,
-    ) -> Fact {
-        let levels_up = self
-            .outward_steps(step)
-            .position(|step| Some(step) == owner);
-        self.about(
-            step,
-            Event::BudgetExhausted {
-                kind,
-                action,
-                levels_up,
-            },
-        )
     }
 
     fn describe_shortfall(
@@ -257,18 +190,6 @@ impl Run {
             && !budget.is_unlimited()
             && (Some(budget) != plan.budget || !limits.max_budget.is_unlimited());
         is_new.then(|| self.budget_set(None, budget, limits))
-    }
-
-    /// The record of a new budget.
-    pub(super) fn budget_set(&self, owner: BudgetOwner, budget: Budget, limits: &Limits) -> Fact {
-        let event = Event::BudgetSet {
-            budget: Box::new(budget),
-            max_time_us: limits.max_budget.limit(BudgetKind::Time),
-        };
-        match owner {
-            Some(step) => self.about(step, event),
-            None => event.into(),
-        }
     }
 
     /// Adds to the budget of the run, and to those of steps that are used up. Steps that have asked for that continue.

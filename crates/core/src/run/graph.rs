@@ -10,6 +10,8 @@
 //! ```
 
 mod grow;
+pub(super) mod places;
+pub(super) mod slices;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

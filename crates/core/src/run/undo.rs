@@ -10,16 +10,11 @@
 use crate::event::{Event, Fact};
 use crate::ids::{PartIndex, Round, StepIndex};
 use crate::json::Json;
-use crate::run::state::undos::{Done, Failure, Undoing, UndoneBy};
+use crate::run::state::undos::{Failure, Undoing, UndoneBy};
 use crate::run::{Decision, Phase, Rejected, Run, StepState, StepStatus, UndoCounts};
 use crate::time::Timestamp;
 
 impl Run {
-    /// Whether the steps of the run are over, and it takes them back before it ends.
-    pub fn is_undoing(&self) -> bool {
-        self.undos.undoing.is_some()
-    }
-
     /// How far the run has taken its steps back; `None` if it had no reason, or nothing to undo.
     pub fn undo_counts(&self) -> Option<UndoCounts> {
         let has_any =
@@ -31,26 +26,6 @@ impl Run {
     /// Whether a step was undone since the last retry.
     pub fn is_undone(&self, step: StepIndex) -> bool {
         self.undos.undone.contains(&step)
-    }
-
-    /// The steps whose effect is gone, may be gone, or is about to be undone.
-    pub(super) fn taken_back(&self) -> impl Iterator<Item = StepIndex> {
-        let is_ending =
-            self.is_undoing() || matches!(self.phase, Phase::Failing | Phase::Cancelling);
-        let owed = self
-            .undos
-            .done
-            .iter()
-            .filter(move |(_, done)| is_ending || done.undo_round.is_some());
-        owed.map(|(step, _)| step)
-            .chain(&self.undos.undone)
-            .copied()
-            .chain(self.children.asked_to_undo())
-    }
-
-    /// Whether it has steps to undo if it fails now, or children that may have.
-    pub(super) fn may_undo(&self) -> bool {
-        !self.undos.done.is_empty() || self.children.are_open()
     }
 
     /// Puts off the end of a run that has undos or children. Every way to fail passes here.
@@ -199,53 +174,6 @@ impl Run {
                 || definition.is_call() && state.is_unanswered)
         {
             self.owe_undo(step);
-        }
-    }
-
-    /// Notes that a step has had its effect, or may have had it.
-    pub(super) fn owe_undo(&mut self, step: StepIndex) {
-        let Some((definition, state)) = self
-            .definition(step)
-            // What a fork has kept belongs to its source.
-            .filter(|definition| definition.undo.is_some() && self.is_fresh(step))
-            .zip(self.step(step))
-        else {
-            return;
-        };
-        let turn = definition
-            .repeat
-            .is_some()
-            .then_some(state.turns_before + state.turns + 1);
-        let key = (state.key_round.unwrap_or(self.round), turn);
-        let done = Done {
-            seq: self.seq,
-            output: state.output.clone(),
-            key,
-            undo_round: None,
-            by: UndoneBy::Call,
-        };
-        self.undos.insert(step, done);
-    }
-
-    /// The fold of the end of an undo.
-    pub(super) fn end_undo(
-        &mut self,
-        undone: StepIndex,
-        status: StepStatus,
-        key_round: Option<Round>,
-    ) {
-        if let Some(undoing) = &mut self.undos.undoing {
-            undoing.is_busy = false;
-        }
-        if status == StepStatus::Completed {
-            self.undos.undone.insert(undone);
-            // Its outcome is known now, and its next call is a new one.
-            self.change(undone, |state| state.is_unanswered = false);
-        }
-        if matches!(status, StepStatus::Completed | StepStatus::Skipped) {
-            self.undos.done.remove(&undone);
-        } else if let Some(done) = self.undos.done.get_mut(&undone) {
-            done.undo_round = key_round;
         }
     }
 

@@ -9,11 +9,11 @@ use crate::budget::{Amounts, BudgetKind, OnExhausted};
 use crate::event::{Event, Purpose, Reservation};
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::limits::{self, Limits};
+use crate::limits;
 use crate::model::task::ModelTask;
 use crate::model::{LLM, ModelCall, ModelRequest, TokenUsage};
 use crate::money::Usd;
-use crate::run::budget::Shortfall;
+use crate::run::machine::spending::Shortfall;
 use crate::run::{Decision, Effect, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -99,15 +99,15 @@ impl Run {
         Json::from_trusted(format!(r#"{{"turn":{}}}"#, self.turn_of(step)))
     }
 
-    /// Starts an attempt of a model step, unless it has to wait for a budget or for an earlier conversation.
+    /// Starts an attempt of a model step, unless it has to wait for an earlier conversation. Returns the limit that keeps
+    /// it from starting, if there is one.
     pub(in crate::run) fn start_model(
         &self,
         step: StepIndex,
         input: Json,
         now: Timestamp,
-        limits: &Limits,
         decision: &mut Decision,
-    ) -> Result<(), ToolError> {
+    ) -> Result<Option<Shortfall>, ToolError> {
         let task = match self.agent_of(step) {
             Some(agent) => self.task(agent)?,
             None => self
@@ -123,7 +123,7 @@ impl Run {
                 Some(recalled) => recalled.clone()?,
                 None => {
                     decision.effects.push(Effect::Recall(agent, earlier));
-                    return Ok(());
+                    return Ok(None);
                 }
             },
         };
@@ -148,10 +148,7 @@ impl Run {
             last_for,
         } = match prompter.allowance(now) {
             Ok(allowance) => allowance,
-            Err(short) => {
-                self.lack_budget(step, short, now, limits, decision);
-                return Ok(());
-            }
+            Err(short) => return Ok(Some(short)),
         };
         decision.events.extend(
             last_for
@@ -178,7 +175,7 @@ impl Run {
             decision,
             |start| start.model = Some(call),
         );
-        Ok(())
+        Ok(None)
     }
 }
 

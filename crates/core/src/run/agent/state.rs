@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::budget::Amounts;
-use crate::event::{Purpose, Reservation, Settlement};
+use crate::event::{Reservation, Settlement};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::model::{Message, StopReason, TokenUsage};
@@ -80,15 +80,6 @@ impl Run {
     /// The model, tokens and cost of a step, if it has called a model.
     pub fn model_use(&self, step: StepIndex) -> Option<&ModelUse> {
         self.agents.calls.get(&step).map(|state| &state.used)
-    }
-
-    /// Whether the step was last asked for a summary.
-    pub(in crate::run) fn is_summary(&self, step: StepIndex) -> bool {
-        self.agents
-            .calls
-            .get(&step)
-            .is_some_and(|state| state.request.purpose == Purpose::Summary)
-            || self.kept(step).is_some_and(|kept| kept.is_summary)
     }
 
     /// The fold of a request.

@@ -67,12 +67,17 @@ impl Run {
 
     /// The calls of a run that was just loaded which a crash has ended, and which may be repeated.
     fn interrupted_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
-        let running = self.running_calls();
-        let running = running.filter(|(_, state)| state.is_running_here());
+        let running = self.calls_running_here();
         let waiting = self.ready.iter();
         let waiting = waiting.filter_map(|step| Some((*step, self.step(*step)?)));
         let calls = running.chain(waiting.filter(|(_, state)| state.is_lost()));
         calls.filter(|(step, _)| self.delivery(*step) == Delivery::AtLeastOnce)
+    }
+
+    /// The calls that have begun on the run's node, and so end with it.
+    fn calls_running_here(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
+        self.running_calls()
+            .filter(|(_, state)| state.is_running_here())
     }
 
     /// The question to the planner that an open run without a plan is waiting for.
@@ -116,8 +121,7 @@ impl Run {
     /// continue elsewhere. Calls that had not begun are not lost.
     fn lose_running(&self, alone: bool, now: Timestamp, limits: &Limits, decision: &mut Decision) {
         let lost: Vec<(StepIndex, &Step, &StepState)> = self
-            .running_calls()
-            .filter(|(_, state)| state.is_running_here())
+            .calls_running_here()
             .filter_map(|(step, state)| Some((step, self.definition(step)?, state)))
             .collect();
         let once = |step: StepIndex| self.delivery(step) == Delivery::AtMostOnce;
@@ -139,17 +143,16 @@ impl Run {
         for (step, _, state) in &lost {
             decision.note(Event::StepAttemptLost { suspected: alone }.of(*step, state.attempt));
         }
-        for (step, _, state) in &lost {
-            if once(*step) {
-                decision.note(unknown(*step, state.attempt, CRASHED));
-            }
+        let mut ended = Vec::new();
+        for (step, _, state) in lost.iter().filter(|lost| once(lost.0)) {
+            decision.note(unknown(*step, state.attempt, CRASHED));
+            ended.push(*step);
         }
         let Some((poison, _, state)) = poison else {
             return;
         };
         let error = self.poison(*poison, state, decision);
-        let mut ended: Vec<StepIndex> = vec![*poison];
-        ended.extend(lost.iter().filter(|lost| once(lost.0)).map(|lost| lost.0));
+        ended.push(*poison);
         self.cancel_active(|step| !ended.contains(&step), decision);
         decision.note(Event::run_failed(FailureReason::Poisoned, error));
     }

@@ -18,12 +18,6 @@ use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// Whether the running attempt of a step is recorded as waiting in the queue of its tool. Such a call counts as not
-    /// made if it ends now. A pure one may just have begun, but the fold cannot depend on what tools declare.
-    pub fn is_in_tool_queue(&self, step: StepIndex) -> bool {
-        self.step(step).is_some_and(|state| state.is_in_tool_queue)
-    }
-
     /// The fold of a call that waits in the queue. Its attempt continues, and keeps its reservation.
     pub(in crate::run) fn enter_tool_queue(&mut self, step: StepIndex, kind: WaitKind) {
         self.leave(step);

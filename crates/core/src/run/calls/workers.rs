@@ -14,7 +14,6 @@ use crate::event::{Event, TaskLease, WaitKind};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
-use crate::payload::Payload;
 use crate::run::machine::report::cancelled;
 use crate::run::{Decision, Input, Phase, Rejected, Rest, Run, StartStep, StepState, StepStatus};
 use crate::time::Timestamp;
@@ -152,16 +151,6 @@ impl Run {
         } else {
             Err(missing)
         }
-    }
-
-    /// Gives such a copy the payloads that it has asked for.
-    pub fn lend(&mut self, payloads: Vec<Payload>) {
-        self.payloads.loaded(payloads, self.seq.next());
-    }
-
-    /// Whether nothing new may begin in the part of this step, for good or during a pause.
-    pub fn is_given_up(&self, step: StepIndex) -> bool {
-        self.part_of(step).is_stopped || self.is_paused()
     }
 
     /// Whether as many calls run as the run may have, and none of them on this node.

@@ -6,19 +6,9 @@ use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
 use crate::event::Fact;
 use crate::ids::StepIndex;
 use crate::run::Run;
-use crate::run::budget::Shortfall;
+use crate::run::machine::spending::Shortfall;
+use crate::run::state::children::Grant;
 use crate::time::Timestamp;
-
-/// What a child may spend.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Grant {
-    /// In all of its rounds.
-    pub(super) budget: Budget,
-    /// What its parent has been charged for it.
-    pub(super) spent: Amounts,
-    /// The time on the clock of each budget around the step when it started, in microseconds.
-    clocks: Vec<u64>,
-}
 
 /// Children run side by side, so their times do not add up.
 fn without_time(mut amounts: Amounts) -> Amounts {

@@ -1,16 +1,12 @@
 //! What a child does with an order of its parent, and what it reports.
 
-use std::sync::Arc;
-
-use super::protocol::{ChildOutcome, ChildReport, ChildRetry};
 use crate::budget::Budget;
 use crate::event::{ChildEnd, Command, Event, FailureReason, ParentOrder, Restart};
 use crate::ids::{Address, PartIndex, StepIndex};
-use crate::json::Json;
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS, Limits};
 use crate::plan::{Delivery, Step};
-use crate::run::retry::once::with_advice_for;
-use crate::run::{Decision, Phase, Run, StepStatus};
+use crate::run::machine::round::with_advice_for;
+use crate::run::{ChildOutcome, ChildReport, ChildRetry, Decision, Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -57,15 +53,6 @@ impl Run {
                 .find(|(step, state)| state.is_unanswered && is_once(*step))?
                 .0,
         )
-    }
-
-    /// The fold of a restart.
-    pub(in crate::run) fn replace_input(&mut self, input: &Json) {
-        if let Some(accepted) = &mut self.accepted {
-            Arc::make_mut(accepted).input = input.clone();
-        }
-        self.parent.slice.take();
-        self.planned_input.take();
     }
 
     /// Follows an order. One that retries and cancels does both, so that an earlier one cannot retry the run later.

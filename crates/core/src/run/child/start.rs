@@ -1,26 +1,27 @@
 //! What a parent decides: the start of a step with a child run, and its end.
 
-use super::protocol::{ChildOutcome, ChildReport};
 use crate::budget::Budget;
-use crate::event::{ChildEnd, Command, Event};
+use crate::event::{ChildEnd, Command, Event, TakenItems};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
-use crate::run::machine::advance::with_defaults;
 use crate::run::machine::report::cancelled;
-use crate::run::{Decision, Run};
+use crate::run::machine::spending::Shortfall;
+use crate::run::{ChildOutcome, ChildReport, Decision, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
-    /// Requests the child of a step, or its retry, unless the step must wait for room in a budget.
+    /// Requests the child of a step, or its retry. In a fork, `sources` gives the child runs that a new one may
+    /// take steps from. Returns the limit that keeps it from starting, if there is one.
     pub(in crate::run) fn start_child(
         &self,
         step: StepIndex,
+        sources: impl FnOnce() -> (Option<Seq>, Box<[TakenItems]>),
         now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
-    ) -> Result<(), ToolError> {
+    ) -> Result<Option<Shortfall>, ToolError> {
         let earlier = self.children.all.get(&step);
         let input = match earlier
             .filter(|child| !child.is_stale)
@@ -35,7 +36,7 @@ impl Run {
         };
         if let Some(kept) = self.kept_for_input(step, &input) {
             decision.note(kept);
-            return Ok(());
+            return Ok(None);
         }
         self.check_value("input", &input, limits)?;
         let attempt = self.last_attempt(step).next();
@@ -47,7 +48,7 @@ impl Run {
             Ok(budget) => {
                 let child_run = earlier.map_or_else(|| self.child_id(step), |child| child.run);
                 let (source, items) = match earlier {
-                    None => self.find_source_children(step),
+                    None => sources(),
                     Some(_) => (None, Box::default()),
                 };
                 decision.note(Event::StepStarted { input }.of(step, attempt));
@@ -61,9 +62,9 @@ impl Run {
                     .of(step, attempt),
                 );
             }
-            Err(short) => self.lack_budget(step, short, now, limits, decision),
+            Err(short) => return Ok(Some(short)),
         }
-        Ok(())
+        Ok(None)
     }
 
     /// The id of a new child. In a later round an agent may have another step with the same address.
@@ -73,22 +74,6 @@ impl Run {
             round => format!("{}/{round}", self.name_of(step)),
         };
         RunId::from_key(&self.id.to_string(), &key)
-    }
-
-    pub(in crate::run) fn input_of_child(&self, step: StepIndex) -> Result<Json, ToolError> {
-        let called = self
-            .plan
-            .as_ref()
-            .zip(self.definition(step))
-            .and_then(|(plan, step)| Some((plan.called_by(step)?, &step.input)));
-        if let Some((plan, input)) = called {
-            return Ok(with_defaults(
-                &plan.input,
-                &self.resolve(step, "input", input)?,
-            ));
-        }
-        let input = self.input_of_slice(step).unwrap_or_else(Json::null);
-        self.check_reads("input").map(|()| input)
     }
 
     /// The response to an order has come. One for an earlier attempt, or a repeated one, changes nothing.

@@ -103,7 +103,7 @@ impl Run {
                 self.check_value("input", &input, limits)?;
                 Event::StepStarted { input }
             }
-            Action::Child(..) => return self.start_child(step, now, limits, decision),
+            Action::Child(..) => return self.begin_child(step, now, limits, decision),
             Action::Call(_) => return Ok(()),
         };
         decision.note(

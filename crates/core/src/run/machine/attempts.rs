@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::advance::failed;
-use crate::event::{Event, Fact};
+use crate::event::{Event, Fact, Purpose};
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::LONGEST_DURATION;
 use crate::plan::{Delivery, Step};
@@ -127,5 +127,14 @@ impl Run {
         let run = xxhash_rust::xxh3::xxh3_64(&self.id.to_bytes());
         let seed = run ^ u64::from(attempt.0) ^ (u64::from(step.0) << 32);
         xxhash_rust::xxh3::xxh3_64_with_seed(definition.id.as_str().as_bytes(), seed)
+    }
+
+    /// Whether the step was last asked for a summary.
+    pub(in crate::run) fn is_summary(&self, step: StepIndex) -> bool {
+        self.agents
+            .calls
+            .get(&step)
+            .is_some_and(|state| state.request.purpose == Purpose::Summary)
+            || self.kept(step).is_some_and(|kept| kept.is_summary)
     }
 }

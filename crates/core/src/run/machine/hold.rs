@@ -5,10 +5,9 @@
 //!                                     └─ no ───> step_failed
 //! ```
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
-use super::messages::{Decision, Turn};
+use super::messages::Decision;
 use crate::budget::{Budget, BudgetKind, OnExhausted};
 use crate::event::{Event, WaitKind};
 use crate::expr::Template;
@@ -16,7 +15,6 @@ use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::plan::{Action, Step, Wait, WaitFor};
-use crate::run::state::ledger::BudgetOwner;
 use crate::run::waits::signal::rejection;
 use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
@@ -167,46 +165,5 @@ impl Run {
         decision
             .events
             .extend(facts.into_iter().map(|fact| fact.by(given.by.clone())));
-    }
-
-    /// Starts the calls that have room in their budgets by now. Under the same budgets they keep their order.
-    pub(super) fn start_held(
-        &mut self,
-        now: Timestamp,
-        limits: &Limits,
-        decision: &mut Decision,
-        turn: &mut Turn,
-    ) {
-        let mut full: BTreeSet<Vec<BudgetOwner>> = BTreeSet::new();
-        for step in self.held_for_room().collect::<Vec<_>>() {
-            let owners = self
-                .budget_owners(step)
-                .filter(|owner| self.budget(*owner).is_some())
-                .collect();
-            if self.has_place(limits, turn)
-                && self.hold(step) == Some(Hold::Room)
-                && !full.contains(&owners)
-            {
-                self.try_start(step, now, limits, decision, turn);
-                full.extend(self.hold(step).map(|_| owners));
-            }
-        }
-    }
-
-    fn held_for_room(&self) -> impl Iterator<Item = StepIndex> {
-        self.held
-            .iter()
-            .filter_map(|(step, hold)| (*hold == Hold::Room).then_some(*step))
-    }
-
-    /// Whether a held call may get room in its budgets without a person or a child run.
-    pub(super) fn may_get_room(&self) -> bool {
-        if self.held.is_empty() || self.children.are_open() {
-            return false;
-        }
-        let asked: BTreeSet<BudgetOwner> =
-            self.budget_questions().map(|(_, owner)| owner).collect();
-        self.held_for_room()
-            .any(|step| !self.budget_owners(step).any(|owner| asked.contains(&owner)))
     }
 }

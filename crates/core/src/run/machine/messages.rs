@@ -2,6 +2,7 @@
 //!
 //! Data only; which input leads to what is in [`super::decide`].
 
+pub(in crate::run) mod child;
 mod rejected;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,10 +22,11 @@ use crate::limits;
 use crate::model::{Completion, EarlierStep, Message, ModelCall, ModelFailure};
 use crate::payload::Payload;
 use crate::plan::{Delivery, Plan};
-use crate::run::{ChildOrder, ChildReport, ChildRetry, Inheritance, LinkRef, LinkTarget};
+use crate::run::{Inheritance, LinkRef, LinkTarget};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::trace::Span;
+use child::{ChildOrder, ChildReport, ChildRetry};
 pub use rejected::Rejected;
 pub(in crate::run) use rejected::first_finding;
 

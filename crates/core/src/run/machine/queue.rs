@@ -36,7 +36,7 @@ impl Run {
     }
 
     /// A round begins without any place.
-    pub(in crate::run) fn begin_queuing(&mut self) {
+    pub(super) fn begin_queuing(&mut self) {
         self.open_claims = self.claims(self.round).count();
     }
 

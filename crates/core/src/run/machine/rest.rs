@@ -1,6 +1,6 @@
 //! Whether a run has something to do, and what will wake it when it has not.
 
-use crate::ids::PartIndex;
+use crate::ids::{PartIndex, StepIndex};
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
 
@@ -64,5 +64,10 @@ impl Run {
             .into_iter()
             .chain(self.time_limit().map(|(at, _)| at))
             .min()
+    }
+
+    /// Whether nothing new may begin in the part of this step, for good or during a pause.
+    pub fn is_given_up(&self, step: StepIndex) -> bool {
+        self.part_of(step).is_stopped || self.is_paused()
     }
 }

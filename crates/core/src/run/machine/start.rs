@@ -11,12 +11,11 @@
 //! path here walks over all steps of a plan unless the run is ending.
 
 use super::advance::failed;
-use super::durability::Durability;
 use super::messages::{Decision, Effect, StartStep, Turn};
 use crate::event::{Event, FailureReason};
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
-use crate::limits::{Limits, UNCOUNTED_BYTES};
+use crate::limits::Limits;
 use crate::plan::Step;
 use crate::run::values::payloads::over_payload;
 use crate::run::{Phase, Run};
@@ -43,16 +42,17 @@ impl Run {
     }
 
     /// Whether another call may start in this turn.
-    pub(super) fn has_place(&self, limits: &Limits, turn: &Turn) -> bool {
-        self.phase == Phase::Running
-            && !self.is_paused()
-            && !self.is_queued()
-            && self.running < limits.parallel_steps
-            && !self.must_pause(turn)
+    pub(in crate::run) fn has_place(&self, limits: &Limits, turn: &Turn) -> bool {
+        self.may_begin_work() && self.running < limits.parallel_steps && !self.must_pause(turn)
+    }
+
+    /// Whether the run as a whole lets steps begin.
+    fn may_begin_work(&self) -> bool {
+        self.phase == Phase::Running && !self.is_paused() && !self.is_queued()
     }
 
     /// A call starts, is skipped, is held, or fails.
-    pub(super) fn try_start(
+    pub(in crate::run) fn try_start(
         &mut self,
         step: StepIndex,
         now: Timestamp,
@@ -86,7 +86,7 @@ impl Run {
             return Ok(());
         }
         if self.definition(step).is_some_and(Step::is_child) {
-            return self.start_child(step, now, limits, decision);
+            return self.begin_child(step, now, limits, decision);
         }
         let Some(input) = self.input_of_attempt(step, limits, decision)? else {
             return Ok(());
@@ -103,7 +103,9 @@ impl Run {
             decision.note(failed(step, Attempt(0), error));
             self.end_at_once(FailureReason::Limit, text, Some(step), decision);
         } else if self.definition(step).is_some_and(Step::is_model_call) {
-            self.start_model(step, input, now, limits, decision)?;
+            if let Some(short) = self.start_model(step, input, now, decision)? {
+                self.lack_budget(step, short, now, limits, decision);
+            }
         } else if let Some(short) = self.tool_shortfall(step, now) {
             self.lack_budget(step, short, now, limits, decision);
         } else {
@@ -112,6 +114,21 @@ impl Run {
             self.start_call(step, input, terms, decision, |start| {
                 start.delivery = delivery.unwrap_or(start.delivery)
             });
+        }
+        Ok(())
+    }
+
+    /// Starts a step whose work a child run does, unless it has to wait for room in a budget.
+    pub(super) fn begin_child(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        let sources = || self.find_source_children(step);
+        if let Some(short) = self.start_child(step, sources, now, limits, decision)? {
+            self.lack_budget(step, short, now, limits, decision);
         }
         Ok(())
     }
@@ -209,9 +226,7 @@ impl Run {
             self.ending(limits, decision);
             // A node that goes down begins nothing new.
             let may_follow = match self.phase {
-                Phase::Running => {
-                    limits.parallel_steps > 0 && !self.is_paused() && !self.is_queued()
-                }
+                Phase::Running => limits.parallel_steps > 0 && self.may_begin_work(),
                 phase => matches!(phase, Phase::Failing | Phase::Cancelling),
             };
             if decision.events.is_empty()
@@ -229,54 +244,5 @@ impl Run {
                 return;
             }
         }
-    }
-
-    /// Turns what was decided into records of the turn and leaves the decision empty. Returns false if it was
-    /// decided without a payload that it needs: then the turn asks for that instead.
-    pub(super) fn commit(
-        &mut self,
-        decision: &mut Decision,
-        now: Timestamp,
-        limits: &Limits,
-        turn: &mut Turn,
-    ) -> bool {
-        let was_loading = self.payloads.is_loading();
-        let missing = self.payloads.take_missing(self.seq.next());
-        if !missing.is_empty() {
-            *decision = Decision::default();
-            // One request at a time: this decision is made again, and asks again.
-            turn.effects
-                .extend((!was_loading).then_some(Effect::Load(missing)));
-            return false;
-        }
-        for fact in decision.events.drain(..) {
-            let mut record = fact.record(self.seq.next(), now);
-            self.defer_end(&mut record.event);
-            if let Event::StepStarted { input } = &record.event
-                && input.size() > UNCOUNTED_BYTES
-            {
-                turn.input_bytes += input.size();
-            }
-            let inline_bytes = self.inline_bytes(&record, limits);
-            self.payloads.set_apart(&mut record, inline_bytes);
-            // What is decided on a state always fits it; the tests hold this for every event.
-            debug_assert_eq!(self.check(&record), Ok(()));
-            match self.durability(&record) {
-                Durability::Eager => turn.eager = true,
-                Durability::BeforeEffects => self.unsaved = record.seq,
-                Durability::Lazy => {}
-            }
-            if self.makes_spans {
-                turn.spans
-                    .extend(self.span_ended_by(&record, &turn.records));
-            }
-            self.absorb(&record);
-            turn.records.push(record);
-        }
-        if matches!(decision.effects.last(), Some(Effect::Recall(..))) {
-            self.payloads.pause();
-        }
-        turn.effects.append(&mut decision.effects);
-        true
     }
 }

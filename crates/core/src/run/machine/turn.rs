@@ -13,9 +13,11 @@
 
 use std::sync::Arc;
 
+use super::durability::Durability;
 use super::messages::{Decision, Effect, Input, Rejected, Submission, Turn};
+use crate::event::Event;
 use crate::ids::StepIndex;
-use crate::limits::Limits;
+use crate::limits::{Limits, UNCOUNTED_BYTES};
 use crate::plan::Plan;
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
@@ -231,6 +233,55 @@ impl Run {
         if (closing || ended) && self.status().is_ended() {
             turn.effects.push(Effect::Close);
         }
+    }
+
+    /// Turns what was decided into records of the turn and leaves the decision empty. Returns false if it was
+    /// decided without a payload that it needs: then the turn asks for that instead.
+    pub(super) fn commit(
+        &mut self,
+        decision: &mut Decision,
+        now: Timestamp,
+        limits: &Limits,
+        turn: &mut Turn,
+    ) -> bool {
+        let was_loading = self.payloads.is_loading();
+        let missing = self.payloads.take_missing(self.seq.next());
+        if !missing.is_empty() {
+            *decision = Decision::default();
+            // One request at a time: this decision is made again, and asks again.
+            turn.effects
+                .extend((!was_loading).then_some(Effect::Load(missing)));
+            return false;
+        }
+        for fact in decision.events.drain(..) {
+            let mut record = fact.record(self.seq.next(), now);
+            self.defer_end(&mut record.event);
+            if let Event::StepStarted { input } = &record.event
+                && input.size() > UNCOUNTED_BYTES
+            {
+                turn.input_bytes += input.size();
+            }
+            let inline_bytes = self.inline_bytes(&record, limits);
+            self.payloads.set_apart(&mut record, inline_bytes);
+            // What is decided on a state always fits it; the tests hold this for every event.
+            debug_assert_eq!(self.check(&record), Ok(()));
+            match self.durability(&record) {
+                Durability::Eager => turn.eager = true,
+                Durability::BeforeEffects => self.unsaved = record.seq,
+                Durability::Lazy => {}
+            }
+            if self.makes_spans {
+                turn.spans
+                    .extend(self.span_ended_by(&record, &turn.records));
+            }
+            self.absorb(&record);
+            turn.records.push(record);
+        }
+        if matches!(decision.effects.last(), Some(Effect::Recall(..))) {
+            self.payloads.pause();
+        }
+        turn.effects.append(&mut decision.effects);
+        true
     }
 }
 

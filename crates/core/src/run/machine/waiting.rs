@@ -39,4 +39,10 @@ impl Run {
             _ => WaitingFor::PlannedWait,
         }
     }
+
+    /// Whether the running attempt of a step is recorded as waiting in the queue of its tool. Such a call counts as not
+    /// made if it ends now. A pure one may just have begun, but the fold cannot depend on what tools declare.
+    pub fn is_in_tool_queue(&self, step: StepIndex) -> bool {
+        self.step(step).is_some_and(|state| state.is_in_tool_queue)
+    }
 }

@@ -7,54 +7,15 @@
 //!
 //! A release holds for one round. That of a step with a child run reaches the child with its order.
 
-use std::collections::BTreeSet;
-
-use crate::cause::{Cause, REPEAT_ADVICE};
-use crate::event::{Event, Fact, Restart};
 use crate::ids::StepIndex;
-use crate::plan::{Delivery, Step};
-use crate::run::{Run, StepState, StepStatus};
+use crate::run::Run;
+use crate::run::machine::round::advice;
 use crate::tool::{ErrorKind, ToolError};
 
 /// Most other calls that the error names.
 const NAMED_CALLS: usize = 5;
 
 impl Run {
-    /// The steps that a retry can release: such calls, and steps whose child runs may have some. `over` are the steps
-    /// that start over.
-    pub(in crate::run) fn releasable(
-        &self,
-        restart: Option<&Restart>,
-        over: &[StepIndex],
-    ) -> BTreeSet<StepIndex> {
-        let stale = self.stale_steps(restart);
-        let again = stale.keys().chain(over).chain(self.undos.earlier.keys());
-        let is_releasable = |step: &StepIndex| {
-            let completed = self
-                .step(*step)
-                .filter(|state| state.status == StepStatus::Completed)
-                .or_else(|| self.undos.earlier.get(step));
-            self.child(*step).is_some()
-                || stale.get(step) != Some(&true)
-                    && completed.is_some_and(|state| self.was_called_once(*step, state))
-        };
-        again.copied().filter(is_releasable).collect()
-    }
-
-    /// The event that releases a step for this round.
-    pub(in crate::run) fn release_of(&self, step: StepIndex) -> Fact {
-        self.about(step, Event::StepReleased { input: None })
-    }
-
-    /// Whether a step is a call that must not be repeated, and was made in the state `completed`.
-    fn was_called_once(&self, step: StepIndex, completed: &StepState) -> bool {
-        let is_call = |step: &Step| step.is_call() && !step.is_pure();
-        let delivery = completed.recorded_delivery();
-        completed.attempt.0 > 0
-            && self.definition(step).is_some_and(is_call)
-            && delivery.unwrap_or_else(|| self.delivery(step)) == Delivery::AtMostOnce
-    }
-
     fn needs_release(&self, step: StepIndex) -> bool {
         let earlier = self.undos.earlier.get(&step);
         earlier.is_some_and(|earlier| self.was_called_once(step, earlier))
@@ -91,17 +52,5 @@ impl Run {
             message += &format!(". The same may hold for {named}{more}");
         }
         Some(ToolError::new(ErrorKind::Rejected, message))
-    }
-}
-
-fn advice(step: &str) -> String {
-    format!("{REPEAT_ADVICE}\"repeat\": [{step:?}] (--repeat {step})")
-}
-
-/// The error of a child run for its parent, whose retry names `step` instead of the call in the child.
-pub(in crate::run) fn with_advice_for(step: &str, error: &str) -> String {
-    match Cause::of(error) {
-        Cause::RepeatNotAllowed { detail } => format!("{detail}{}", advice(step)),
-        _ => error.to_owned(),
     }
 }

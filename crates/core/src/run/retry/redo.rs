@@ -7,64 +7,12 @@
 //!   runs again        is kept               runs again                                         runs again
 //! ```
 
-use std::collections::BTreeMap;
-
 use crate::event::{Event, Fact, Restart};
 use crate::ids::{Round, StepIndex};
-use crate::json::Json;
-use crate::payload::PayloadHash;
 use crate::plan::{Plan, Step};
 use crate::run::{Run, StepStatus};
 
 impl Run {
-    /// The stale steps, each with whether its effect was taken back. An agent counts as one step.
-    pub(super) fn stale_steps(&self, restart: Option<&Restart>) -> BTreeMap<StepIndex, bool> {
-        let mut undone = self.undos.undone.clone();
-        let own = self
-            .plan
-            .iter()
-            .flat_map(|plan| 0..plan.root.steps.len())
-            .map(StepIndex::from_position);
-        let mut open = Vec::from_iter(own.map_while(|step| restart.map(|_| (step, false))));
-        let is_all_undone = restart.is_some_and(|restart| restart.is_undone);
-        undone.extend(self.children.asked_to_undo());
-        for step in &undone.clone() {
-            undone.extend(
-                self.outward_steps(*step)
-                    .filter(|step| self.is_agent(*step)),
-            );
-            open.extend(self.outward_steps(*step).last().map(|step| (step, false)));
-        }
-        let mut stale = BTreeMap::new();
-        while let Some((step, is_in_undone)) = open.pop() {
-            let is_undone = is_all_undone || is_in_undone || undone.contains(&step);
-            let Some(plan) = self
-                .plan
-                .as_deref()
-                .filter(|_| stale.insert(step, is_undone).is_none())
-            else {
-                continue;
-            };
-            let dependents = plan
-                .root
-                .steps
-                .get(step.position())
-                .into_iter()
-                .flat_map(|step| &step.dependents);
-            open.extend(dependents.map(|step| (*step, false)));
-            let parts = self
-                .graph
-                .ever_inside(step)
-                .iter()
-                .filter(|_| !self.is_agent(step));
-            for part in parts.filter_map(|part| self.graph.part(*part)) {
-                let steps = (part.first.0..).take(plan.body(part.body).steps.len());
-                open.extend(steps.map(|step| (StepIndex(step), is_undone)));
-            }
-        }
-        stale
-    }
-
     /// The fold of a retry: stale steps have not begun. Groups keep their parts, which wait for them.
     pub(super) fn reset_stale(&mut self, plan: &Plan, ended: Round, restart: Option<&Restart>) {
         let stale = self.stale_steps(restart);
@@ -87,10 +35,7 @@ impl Run {
                 None => {}
             }
             self.change(step, |state| *state = state.reopened(ended, false));
-            self.release_kept(step, is_undone);
-            self.groups.remove(&step);
-            self.agents.start_over(step);
-            self.signals.ask_again(step);
+            self.forget_stale(step, is_undone);
             let is_around_undone = match self.outward_steps(step).nth(1) {
                 Some(around) => stale.get(&around) == Some(&true),
                 None => restart.is_some_and(|restart| restart.is_undone),
@@ -120,32 +65,6 @@ impl Run {
         }
     }
 
-    /// The completion of a stale step that has had this input before.
-    pub(in crate::run) fn kept_for_input(&self, step: StepIndex, input: &Json) -> Option<Fact> {
-        // A step that was assumed to be done has no input.
-        let before = self.undos.earlier.get(&step)?.input.as_ref();
-        self.earlier_completion(step)
-            .filter(|_| before.is_none_or(|before| is_same(before, input)))
-    }
-
-    fn earlier_completion(&self, step: StepIndex) -> Option<Fact> {
-        let has_begun = self.step(step)?.started_at.is_some();
-        let output = self
-            .undos
-            .earlier
-            .get(&step)
-            .filter(|_| !has_begun)?
-            .output
-            .clone()?;
-        Some(self.about(
-            step,
-            Event::StepCompleted {
-                output,
-                duration_us: 0,
-            },
-        ))
-    }
-
     /// The fold of such a completion.
     pub(in crate::run) fn restore_kept(&mut self, step: StepIndex) {
         if let Some(earlier) = self.undos.earlier.get(&step)
@@ -161,13 +80,5 @@ impl Run {
                 self.groups.entry(step).or_default();
             }
         }
-    }
-}
-
-/// Whether a recorded value, which may be stored apart, is this one.
-fn is_same(recorded: &Json, value: &Json) -> bool {
-    match recorded.reference() {
-        Some(payload) => payload.hash == PayloadHash::of(value.as_str().as_bytes()),
-        None => recorded == value,
     }
 }

@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::step::StepState;
+use super::status::Phase;
+use super::step::{StepState, StepStatus};
 use crate::event::FailureReason;
 use crate::ids::{Round, Seq, StepIndex};
 use crate::json::Json;
+use crate::run::Run;
 
 /// Why a run fails; `None` if it is cancelled.
 pub(in crate::run) type Failure = Option<(FailureReason, Arc<str>)>;
@@ -148,6 +150,80 @@ impl Undos {
             completed: count(self.undone.len()),
             failed: count(self.done.len().saturating_sub(pending) + self.lost),
             pending: count(pending),
+        }
+    }
+}
+
+impl Run {
+    /// Whether the steps of the run are over, and it takes them back before it ends.
+    pub fn is_undoing(&self) -> bool {
+        self.undos.undoing.is_some()
+    }
+
+    /// The steps whose effect is gone, may be gone, or is about to be undone.
+    pub(in crate::run) fn taken_back(&self) -> impl Iterator<Item = StepIndex> {
+        let is_ending =
+            self.is_undoing() || matches!(self.phase, Phase::Failing | Phase::Cancelling);
+        let owed = self
+            .undos
+            .done
+            .iter()
+            .filter(move |(_, done)| is_ending || done.undo_round.is_some());
+        owed.map(|(step, _)| step)
+            .chain(&self.undos.undone)
+            .copied()
+            .chain(self.children.asked_to_undo())
+    }
+
+    /// Whether it has steps to undo if it fails now, or children that may have.
+    pub(in crate::run) fn may_undo(&self) -> bool {
+        !self.undos.done.is_empty() || self.children.are_open()
+    }
+
+    /// Notes that a step has had its effect, or may have had it.
+    pub(in crate::run) fn owe_undo(&mut self, step: StepIndex) {
+        let Some((definition, state)) = self
+            .definition(step)
+            // What a fork has kept belongs to its source.
+            .filter(|definition| definition.undo.is_some() && self.is_fresh(step))
+            .zip(self.step(step))
+        else {
+            return;
+        };
+        let turn = definition
+            .repeat
+            .is_some()
+            .then_some(state.turns_before + state.turns + 1);
+        let key = (state.key_round.unwrap_or(self.round), turn);
+        let done = Done {
+            seq: self.seq,
+            output: state.output.clone(),
+            key,
+            undo_round: None,
+            by: UndoneBy::Call,
+        };
+        self.undos.insert(step, done);
+    }
+
+    /// The fold of the end of an undo.
+    pub(in crate::run) fn end_undo(
+        &mut self,
+        undone: StepIndex,
+        status: StepStatus,
+        key_round: Option<Round>,
+    ) {
+        if let Some(undoing) = &mut self.undos.undoing {
+            undoing.is_busy = false;
+        }
+        if status == StepStatus::Completed {
+            self.undos.undone.insert(undone);
+            // Its outcome is known now, and its next call is a new one.
+            self.change(undone, |state| state.is_unanswered = false);
+        }
+        if matches!(status, StepStatus::Completed | StepStatus::Skipped) {
+            self.undos.done.remove(&undone);
+        } else if let Some(done) = self.undos.done.get_mut(&undone) {
+            done.undo_round = key_round;
         }
     }
 }

@@ -153,6 +153,22 @@ impl Run {
             Some(_) | None => Vec::new(),
         }
     }
+
+    pub(in crate::run) fn input_of_child(&self, step: StepIndex) -> Result<Json, ToolError> {
+        let called = self
+            .plan
+            .as_ref()
+            .zip(self.definition(step))
+            .and_then(|(plan, step)| Some((plan.called_by(step)?, &step.input)));
+        if let Some((plan, input)) = called {
+            return Ok(with_defaults(
+                &plan.input,
+                &self.resolve(step, "input", input)?,
+            ));
+        }
+        let input = self.input_of_slice(step).unwrap_or_else(Json::null);
+        self.check_reads("input").map(|()| input)
+    }
 }
 
 fn failure(what: &str, error: &ExprError) -> ToolError {

@@ -24,12 +24,11 @@ use serde::{Deserialize, Serialize};
 
 use super::scope::Inside;
 use crate::expr::{Scope, ScopeSource, StepRef, Template, Word};
-use crate::ids::{Address, Attempt, BodyIndex, PartIndex, RunId, Seq, StepIndex};
+use crate::ids::{Address, Attempt, BodyIndex, PartIndex, RunId, StepIndex};
 use crate::json::Json;
 use crate::plan::{BodyKind, Plan, Repeat, Step, StepKind};
 use crate::run::machine::advance::with_defaults;
-use crate::run::waits::signal::WAITS_LISTED;
-use crate::run::{Rejected, Run, StepStatus};
+use crate::run::{Run, StepStatus};
 
 /// What a link begins with as long as it is only a placeholder.
 pub const LINK: &str = "answer://";
@@ -242,54 +241,6 @@ impl Run {
                 return Some(with_defaults(&called.input, &given));
             }
             part = self.graph.part_of(parent);
-        }
-    }
-
-    /// Whether a step waits for what is sent to this place, or may do so.
-    pub(in crate::run) fn is_at(&self, step: StepIndex, place: &LinkPlace) -> bool {
-        let Some((plan, definition)) = self.plan.as_deref().zip(self.definition(step)) else {
-            return false;
-        };
-        definition.answers_to() == Some(&*place.name)
-            && place
-                .item
-                .as_deref()
-                .is_none_or(|item| self.graph.is_in_item(plan, step, item))
-    }
-
-    /// The name under which the run keeps what this step takes next: its own, or that of a link to it, whichever has
-    /// the oldest signal.
-    pub(in crate::run) fn kept_for(&self, step: StepIndex) -> Option<Arc<str>> {
-        let name = self.definition(step)?.answers_to()?;
-        let is_here = |kept: &&Arc<str>| {
-            let place = LinkPlace::read(kept);
-            place.is_some_and(|place| self.is_at(step, &place))
-        };
-        let linked = self.signals.kept_in_items(name).into_iter().filter(is_here);
-        let names = linked.cloned().chain([name.into()]);
-        names.min_by_key(|name| self.signals.oldest(name).unwrap_or(Seq(u64::MAX)))
-    }
-
-    /// The step that is answered through a link; `None` when the answer comes before the question.
-    pub(in crate::run) fn linked(&self, link: &LinkTarget) -> Result<Option<StepIndex>, Rejected> {
-        let Some(address) = &link.step else {
-            return self.open_at(&link.place);
-        };
-        let step = self.find(address.as_str()).filter(|step| {
-            // A link leads to nothing else.
-            self.is_at(*step, &link.place) && self.has_asked(*step)
-        });
-        let Some(step) = step else {
-            let open = self.waits_at(&link.place).into_iter().take(WAITS_LISTED);
-            return Err(Rejected::NoSuchWait {
-                name: address.to_string(),
-                known: open.map(|step| self.name_of(step)).collect(),
-            });
-        };
-        let asked = self.step(step).map(|state| state.attempt);
-        match link.attempt {
-            Some(shown) if asked != Some(shown) => Err(Rejected::WaitIsOver(self.name_of(step))),
-            Some(_) | None => self.answerable(address).map(Some),
         }
     }
 }

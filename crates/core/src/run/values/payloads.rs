@@ -299,6 +299,11 @@ impl Run {
             ToolError::new(ErrorKind::Limit, problem)
         })
     }
+
+    /// Gives such a copy the payloads that it has asked for.
+    pub fn lend(&mut self, payloads: Vec<Payload>) {
+        self.payloads.loaded(payloads, self.seq.next());
+    }
 }
 
 /// The error of a step whose input or output is too long.

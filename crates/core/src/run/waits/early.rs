@@ -3,17 +3,15 @@
 //! A step that has not begun may be one of many with its id, or not even in the run yet. So an early answer is
 //! kept under the id of its step, and only if no other step of the plan can take it.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::signal::WAITS_LISTED;
 use super::signals::Answer;
-use crate::ids::{Address, BodyIndex, StepIndex};
-use crate::plan::{BodyKind, Plan, Step};
-use crate::run::{LinkPlace, Rejected, Run, SignalTo, StepStatus};
+use crate::ids::{Address, StepIndex};
+use crate::plan::Step;
+use crate::run::graph::places::NAMED;
+use crate::run::{LinkPlace, LinkTarget, Rejected, Run, SignalTo, StepStatus};
 use crate::time::Timestamp;
-
-/// No more steps than this are named where several have an id.
-const NAMED: usize = 100;
 
 impl Run {
     /// The step that is answered by its id alone; `None` when the answer comes before the question.
@@ -71,35 +69,6 @@ impl Run {
         }
     }
 
-    /// The step that has this address or will have it, as the plan has it.
-    pub(in crate::run) fn planned_step(&self, address: &str) -> Option<&Step> {
-        let plan = self.plan.as_deref()?;
-        let mut words = address.split('.').peekable();
-        let mut body = &plan.root;
-        loop {
-            let step = match body.kind {
-                // It has the name of its loop.
-                BodyKind::Single => body.steps.first()?,
-                // What an agent adds is not planned.
-                BodyKind::Agent(_) => return None,
-                BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) => {
-                    let index = body.index.get(words.next()?)?;
-                    body.steps.get(index.position())?
-                }
-            };
-            if words.peek().is_none() {
-                return Some(step);
-            }
-            if step.repeat.is_some() {
-                words.next()?.parse::<u32>().ok()?;
-            }
-            body = plan.body(step.body()?);
-            if words.peek().is_none() && !matches!(body.kind, BodyKind::Single) {
-                return None;
-            }
-        }
-    }
-
     /// Where something is kept that no step has asked for yet.
     pub(super) fn place_of(&self, to: &SignalTo) -> LinkPlace {
         match to {
@@ -147,52 +116,26 @@ impl Run {
         addresses.iter().filter_map(step).collect()
     }
 
-    /// The addresses of the steps that can be answered under this name, with `*` for the numbers of items
-    /// and turns.
-    pub(in crate::run) fn planned_addresses(&self, name: &str) -> Vec<String> {
-        let mut search = Search {
-            name,
-            empty: BTreeSet::new(),
-            found: Vec::new(),
+    /// The step that is answered through a link; `None` when the answer comes before the question.
+    pub(super) fn linked(&self, link: &LinkTarget) -> Result<Option<StepIndex>, Rejected> {
+        let Some(address) = &link.step else {
+            return self.open_at(&link.place);
         };
-        if let Some(plan) = self.plan.as_deref() {
-            search.look(plan, BodyIndex(0), "");
-        }
-        search.found
-    }
-}
-
-/// A search for the steps that can be answered under a name.
-struct Search<'a> {
-    name: &'a str,
-    /// Lists without such a step: several steps may carry out the same plan.
-    empty: BTreeSet<BodyIndex>,
-    found: Vec<String>,
-}
-
-impl Search<'_> {
-    /// Looks into a list, which belongs to the step with the address `around`.
-    fn look(&mut self, plan: &Plan, index: BodyIndex, around: &str) {
-        let before = self.found.len();
-        let body = plan.body(index);
-        for step in &body.steps {
-            if self.found.len() >= NAMED {
-                return;
-            }
-            let address = || match (&body.kind, around) {
-                (BodyKind::Single, _) => around.to_owned(),
-                (_, "") => step.id.to_string(),
-                _ => format!("{around}.{}", step.id),
-            };
-            if step.answers_to() == Some(self.name) {
-                self.found.push(address());
-            } else if let Some(inner) = step.body().filter(|inner| !self.empty.contains(inner)) {
-                let number = if step.repeat.is_some() { ".*" } else { "" };
-                self.look(plan, inner, &format!("{}{number}", address()));
-            }
-        }
-        if self.found.len() == before {
-            self.empty.insert(index);
+        let step = self.find(address.as_str()).filter(|step| {
+            // A link leads to nothing else.
+            self.is_at(*step, &link.place) && self.has_asked(*step)
+        });
+        let Some(step) = step else {
+            let open = self.waits_at(&link.place).into_iter().take(WAITS_LISTED);
+            return Err(Rejected::NoSuchWait {
+                name: address.to_string(),
+                known: open.map(|step| self.name_of(step)).collect(),
+            });
+        };
+        let asked = self.step(step).map(|state| state.attempt);
+        match link.attempt {
+            Some(shown) if asked != Some(shown) => Err(Rejected::WaitIsOver(self.name_of(step))),
+            Some(_) | None => self.answerable(address).map(Some),
         }
     }
 }

@@ -22,20 +22,6 @@ use crate::tool::{ErrorKind, ToolError};
 /// No more waits than this are named in a refusal: a loop may have thousands.
 pub(in crate::run) const WAITS_LISTED: usize = 100;
 
-impl Step {
-    /// The name under which its wait can be ended; `None` for a time and for steps that do not wait.
-    pub(crate) fn answers_to(&self) -> Option<&str> {
-        let Action::Wait(wait) = &self.action else {
-            return None;
-        };
-        match &wait.on {
-            WaitFor::Signal(name) => Some(name),
-            WaitFor::Approval(_) | WaitFor::Answer(_) => Some(self.id.as_str()),
-            WaitFor::Duration(_) | WaitFor::Time(_) => None,
-        }
-    }
-}
-
 impl Run {
     /// A wait begins.
     pub(in crate::run) fn begin_wait(
@@ -114,11 +100,6 @@ impl Run {
             Action::Call(_) | Action::Steps(_) | Action::Child(..) => None,
         });
         waits.collect()
-    }
-
-    /// What was sent for this step, if it waits for that.
-    pub(in crate::run) fn signal_for(&self, step: StepIndex) -> Option<&Given> {
-        self.signals.for_step(step, &self.kept_for(step)?)
     }
 
     /// Records what was sent.
@@ -313,7 +294,7 @@ impl Run {
     }
 
     /// The step with this address, which asks a person or has done so.
-    pub(in crate::run) fn answerable(&self, address: &Address) -> Result<StepIndex, Rejected> {
+    pub(super) fn answerable(&self, address: &Address) -> Result<StepIndex, Rejected> {
         let step = self.find(address.as_str());
         let waits = |step: &StepIndex| {
             let is_answerable = self
@@ -331,7 +312,7 @@ impl Run {
     }
 
     /// The wait that is open at a place; `None` when the answer comes before it.
-    pub(in crate::run) fn open_at(&self, place: &LinkPlace) -> Result<Option<StepIndex>, Rejected> {
+    pub(super) fn open_at(&self, place: &LinkPlace) -> Result<Option<StepIndex>, Rejected> {
         let signals = self.plan.as_deref().map(|plan| &plan.answers.signals);
         let is_signal = signals.is_some_and(|signals| signals.contains(&*place.name));
         let mut open = self.waits_at(place);
@@ -376,12 +357,6 @@ impl Run {
             name: name.to_owned(),
             known: open.map(|step| self.name_of(*step)).collect(),
         }
-    }
-
-    /// The name of a step for people.
-    pub(in crate::run) fn name_of(&self, step: StepIndex) -> String {
-        let address = self.address(step);
-        address.map_or_else(|| format!("step {step}"), |address| address.to_string())
     }
 }
 

@@ -1,145 +1,16 @@
-//! The order that a parent sends, when it sends it, and the report that it gets.
+//! When a parent sends an order to a child, and what the order says.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
-
-use super::Child;
 use crate::concurrency::Claim;
-use crate::event::{ChildEnd, Command, Labels, ParentOrder};
-use crate::ids::{RunId, StepIndex};
-use crate::json::Json;
+use crate::event::{Command, ParentOrder};
+use crate::ids::StepIndex;
 use crate::limits::{
     CHILD_CREATION_WINDOW, CHILD_ORDER_PAUSE, FIRST_CHILD_CHECK, LAST_CHILD_CHECK,
 };
 use crate::plan::Delivery;
-use crate::run::{Effect, Input, Run, Turn};
+use crate::run::state::children::Child;
+use crate::run::{ChildOrder, ChildReport, Effect, Input, NewChild, Run, Turn};
 use crate::time::Timestamp;
-use crate::tool::ToolError;
-use crate::trace::{SpanKey, TraceContext};
-
-/// An order on its way to a child.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ChildOrder {
-    /// The child.
-    pub run: RunId,
-    /// What is wanted of it.
-    pub order: ParentOrder,
-    /// Whether it has existed, or may have, so that it must not be created.
-    pub may_have_run: bool,
-    /// What it is created or restarted from. Most orders leave that out.
-    pub new: Option<NewChild>,
-}
-
-/// What a child run is created from.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct NewChild {
-    /// Its plan as written.
-    pub plan: Value,
-    /// Its input. The sender replaces a reference by its value.
-    pub input: Json,
-    /// The labels of the parent.
-    pub labels: Labels,
-    /// The span of the parent's step.
-    pub trace: Option<TraceContext>,
-    /// The only source, if all of it may be kept. Earlier versions send and read only this field.
-    source: Option<RunId>,
-    #[serde(default)]
-    sources: Arc<[ChildSource]>,
-    /// As in [`ChildRetry`].
-    #[serde(default)]
-    may_repeat: bool,
-}
-
-/// What a child that has ended needs to begin again.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ChildRetry {
-    /// Its input for a restart.
-    pub input: Json,
-    /// Whether the retry of its parent has named its step, so that it may repeat `at_most_once` calls that have completed.
-    pub may_repeat: bool,
-}
-
-impl NewChild {
-    /// If the parent is a fork: the child runs of its source that did the same work.
-    pub fn sources(&self) -> Arc<[ChildSource]> {
-        match self.source.filter(|_| self.sources.is_empty()) {
-            Some(run) => Arc::new([ChildSource {
-                run,
-                items: None,
-                from: Vec::new(),
-            }]),
-            None => self.sources.clone(),
-        }
-    }
-}
-
-/// A child run of a source, and the part of it that a child run of the fork may keep.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChildSource {
-    /// That run.
-    pub run: RunId,
-    /// Only these items of its slice, by their `index` there; `None` for all of it.
-    pub items: Option<BTreeSet<u32>>,
-    /// The steps that are forgotten, with all behind them.
-    pub from: Vec<String>,
-}
-
-/// The response to a [`ChildOrder`].
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ChildReport {
-    /// No response came.
-    Unreached,
-    /// The child was not created yet.
-    Missing,
-    /// Retention has removed it.
-    Removed,
-    /// It cannot be created, for this reason.
-    Refused(Arc<str>),
-    /// It has the order, and has not ended.
-    Unfinished,
-    /// It has ended.
-    Ended(Box<ChildOutcome>),
-}
-
-/// The end of a child run.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ChildOutcome {
-    /// What the parent records.
-    pub end: ChildEnd,
-    /// Its result or error. The sender replaces a reference by its value.
-    pub result: Result<Json, ToolError>,
-}
-
-impl ChildOrder {
-    /// What the child is created from if it is missing; `None` if it must not be.
-    pub fn creation(&self) -> Option<&NewChild> {
-        self.new.as_ref().filter(|_| !self.may_have_run)
-    }
-
-    /// The order as the child gets it.
-    pub fn to_input(&self) -> Input {
-        Input::Order(
-            Box::new(self.order.clone()),
-            self.new.as_ref().map(|new| ChildRetry {
-                input: new.input.clone(),
-                may_repeat: new.may_repeat,
-            }),
-        )
-    }
-
-    /// The response if there is no such run, and the order does not create it.
-    pub fn not_found(&self) -> ChildReport {
-        if self.may_have_run {
-            ChildReport::Removed
-        } else {
-            ChildReport::Missing
-        }
-    }
-}
+use crate::trace::SpanKey;
 
 impl Run {
     /// Notes which orders are to be sent again because of an input.

@@ -1,0 +1,52 @@
+//! Calls that wait until other calls have settled, and may fit into their budgets then.
+
+use std::collections::BTreeSet;
+
+use crate::ids::StepIndex;
+use crate::limits::Limits;
+use crate::run::state::ledger::BudgetOwner;
+use crate::run::{Decision, Hold, Run, Turn};
+use crate::time::Timestamp;
+
+impl Run {
+    /// Starts the calls that have room in their budgets by now. Under the same budgets they keep their order.
+    pub(in crate::run) fn start_held(
+        &mut self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        let mut full: BTreeSet<Vec<BudgetOwner>> = BTreeSet::new();
+        for step in self.held_for_room().collect::<Vec<_>>() {
+            let owners = self
+                .budget_owners(step)
+                .filter(|owner| self.budget(*owner).is_some())
+                .collect();
+            if self.has_place(limits, turn)
+                && self.hold(step) == Some(Hold::Room)
+                && !full.contains(&owners)
+            {
+                self.try_start(step, now, limits, decision, turn);
+                full.extend(self.hold(step).map(|_| owners));
+            }
+        }
+    }
+
+    fn held_for_room(&self) -> impl Iterator<Item = StepIndex> {
+        self.held
+            .iter()
+            .filter_map(|(step, hold)| (*hold == Hold::Room).then_some(*step))
+    }
+
+    /// Whether a held call may get room in its budgets without a person or a child run.
+    pub(in crate::run) fn may_get_room(&self) -> bool {
+        if self.held.is_empty() || self.children.are_open() {
+            return false;
+        }
+        let asked: BTreeSet<BudgetOwner> =
+            self.budget_questions().map(|(_, owner)| owner).collect();
+        self.held_for_room()
+            .any(|step| !self.budget_owners(step).any(|owner| asked.contains(&owner)))
+    }
+}

@@ -1,0 +1,122 @@
+//! The steps that can be answered under a name: in the run, and in the plan if they have not begun.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::ids::{BodyIndex, Seq, StepIndex};
+use crate::plan::{BodyKind, Plan, Step};
+use crate::run::waits::signals::Given;
+use crate::run::{LinkPlace, Run};
+
+/// No more steps than this are named where several have an id.
+pub(in crate::run) const NAMED: usize = 100;
+
+impl Run {
+    /// The step that has this address or will have it, as the plan has it.
+    pub(in crate::run) fn planned_step(&self, address: &str) -> Option<&Step> {
+        let plan = self.plan.as_deref()?;
+        let mut words = address.split('.').peekable();
+        let mut body = &plan.root;
+        loop {
+            let step = match body.kind {
+                // It has the name of its loop.
+                BodyKind::Single => body.steps.first()?,
+                // What an agent adds is not planned.
+                BodyKind::Agent(_) => return None,
+                BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) => {
+                    let index = body.index.get(words.next()?)?;
+                    body.steps.get(index.position())?
+                }
+            };
+            if words.peek().is_none() {
+                return Some(step);
+            }
+            if step.repeat.is_some() {
+                words.next()?.parse::<u32>().ok()?;
+            }
+            body = plan.body(step.body()?);
+            if words.peek().is_none() && !matches!(body.kind, BodyKind::Single) {
+                return None;
+            }
+        }
+    }
+
+    /// The addresses of the steps that can be answered under this name, with `*` for the numbers of items
+    /// and turns.
+    pub(in crate::run) fn planned_addresses(&self, name: &str) -> Vec<String> {
+        let mut search = Search {
+            name,
+            empty: BTreeSet::new(),
+            found: Vec::new(),
+        };
+        if let Some(plan) = self.plan.as_deref() {
+            search.look(plan, BodyIndex(0), "");
+        }
+        search.found
+    }
+
+    /// Whether a step waits for what is sent to this place, or may do so.
+    pub(in crate::run) fn is_at(&self, step: StepIndex, place: &LinkPlace) -> bool {
+        let Some((plan, definition)) = self.plan.as_deref().zip(self.definition(step)) else {
+            return false;
+        };
+        definition.answers_to() == Some(&*place.name)
+            && place
+                .item
+                .as_deref()
+                .is_none_or(|item| self.graph.is_in_item(plan, step, item))
+    }
+
+    /// The name under which the run keeps what this step takes next: its own, or that of a link to it, whichever has
+    /// the oldest signal.
+    pub(in crate::run) fn kept_for(&self, step: StepIndex) -> Option<Arc<str>> {
+        let name = self.definition(step)?.answers_to()?;
+        let is_here = |kept: &&Arc<str>| {
+            let place = LinkPlace::read(kept);
+            place.is_some_and(|place| self.is_at(step, &place))
+        };
+        let linked = self.signals.kept_in_items(name).into_iter().filter(is_here);
+        let names = linked.cloned().chain([name.into()]);
+        names.min_by_key(|name| self.signals.oldest(name).unwrap_or(Seq(u64::MAX)))
+    }
+
+    /// What was sent for this step, if it waits for that.
+    pub(in crate::run) fn signal_for(&self, step: StepIndex) -> Option<&Given> {
+        self.signals.for_step(step, &self.kept_for(step)?)
+    }
+}
+
+/// A search for the steps that can be answered under a name.
+struct Search<'a> {
+    name: &'a str,
+    /// Lists without such a step: several steps may carry out the same plan.
+    empty: BTreeSet<BodyIndex>,
+    found: Vec<String>,
+}
+
+impl Search<'_> {
+    /// Looks into a list, which belongs to the step with the address `around`.
+    fn look(&mut self, plan: &Plan, index: BodyIndex, around: &str) {
+        let before = self.found.len();
+        let body = plan.body(index);
+        for step in &body.steps {
+            if self.found.len() >= NAMED {
+                return;
+            }
+            let address = || match (&body.kind, around) {
+                (BodyKind::Single, _) => around.to_owned(),
+                (_, "") => step.id.to_string(),
+                _ => format!("{around}.{}", step.id),
+            };
+            if step.answers_to() == Some(self.name) {
+                self.found.push(address());
+            } else if let Some(inner) = step.body().filter(|inner| !self.empty.contains(inner)) {
+                let number = if step.repeat.is_some() { ".*" } else { "" };
+                self.look(plan, inner, &format!("{}{number}", address()));
+            }
+        }
+        if self.found.len() == before {
+            self.empty.insert(index);
+        }
+    }
+}

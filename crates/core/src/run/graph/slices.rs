@@ -1,0 +1,125 @@
+//! The items of a loop that is divided among child runs, as the run of the loop counts them.
+
+use crate::event::ChildEnd;
+use crate::ids::{PartIndex, StepIndex};
+use crate::limits::LISTED_FAILED_ITEMS;
+use crate::plan::Slices;
+use crate::run::state::part::Items;
+use crate::run::{Phase, Run, StepStatus};
+use crate::tool::ToolError;
+
+impl Run {
+    /// Whether each part of this loop has several items.
+    pub(in crate::run) fn is_sliced(&self, step: StepIndex) -> bool {
+        self.items_of(step).is_some_and(Items::are_sliced)
+    }
+
+    pub(in crate::run) fn items_of(&self, step: StepIndex) -> Option<&Items> {
+        self.groups.get(&step)?.items.as_ref()
+    }
+
+    /// Of a step that stands for a slice: its loop, how that is divided, and the index of its first item.
+    pub(in crate::run) fn slice_of(&self, step: StepIndex) -> Option<(StepIndex, &Slices, u32)> {
+        let (slices, part) = (
+            self.definition(step)?.slices()?,
+            self.graph.part(self.graph.part_of(step))?,
+        );
+        Some((
+            part.parent?,
+            slices,
+            part.number.saturating_mul(slices.size),
+        ))
+    }
+
+    /// How many items a part has and how many of them have failed, if it is a slice.
+    pub(in crate::run) fn items_in(&self, part: PartIndex) -> Option<(u32, u32)> {
+        let step = self.graph.part(part)?.first;
+        let (around, slices, first) = self.slice_of(step)?;
+        let items = self
+            .items_of(around)?
+            .length()
+            .saturating_sub(first)
+            .min(slices.size);
+        Some((
+            items,
+            self.child_end(step)
+                .filter(|end| end.is_done)
+                .map_or(0, |end| end.failed_items),
+        ))
+    }
+
+    /// The ends of the children of a loop, in the order of their items.
+    pub(in crate::run) fn ends_of_slices(
+        &self,
+        step: StepIndex,
+    ) -> impl Iterator<Item = &ChildEnd> {
+        self.graph
+            .parts_inside(step)
+            .filter_map(|part| self.child_end(part.first))
+    }
+
+    /// The last end of the child of a step, also if that was a child of the source of this fork.
+    pub(in crate::run) fn child_end(&self, step: StepIndex) -> Option<&ChildEnd> {
+        let own = self.children.all.get(&step).map(|child| &child.end);
+        own.or_else(|| self.kept(step)?.child_end.as_deref())
+    }
+
+    /// Whether the loop tolerates the failed items of one more slice. Shortens their list to what it may keep.
+    pub(in crate::run) fn tolerate_items(
+        &self,
+        step: StepIndex,
+        end: &mut ChildEnd,
+    ) -> Result<(), ToolError> {
+        let Some(((around, ..), item)) = self.slice_of(step).zip(end.failures.last().cloned())
+        else {
+            return Ok(());
+        };
+        let before: u32 = self
+            .ends_of_slices(around)
+            .map(|end| end.failed_items)
+            .sum();
+        end.failures
+            .truncate(LISTED_FAILED_ITEMS.saturating_sub(before as usize));
+        if before.saturating_add(end.failed_items) <= self.tolerated(around) {
+            return Ok(());
+        }
+        let id = self.definition(step).map_or("", |step| step.id.as_str());
+        Err(ToolError::new(
+            item.kind,
+            format!("{id}.{}: {}", item.index, item.message),
+        ))
+    }
+
+    /// The fold of a retry of a loop: slices with failed items start over, also if these were tolerated.
+    pub(in crate::run) fn reopen_slices(&mut self, step: StepIndex) {
+        let slices: Vec<StepIndex> = self
+            .graph
+            .parts_inside(step)
+            .map(|part| part.first)
+            .filter(|_| self.is_sliced(step))
+            .collect();
+        for slice in slices {
+            if let Some(child) = self
+                .children
+                .all
+                .get_mut(&slice)
+                .filter(|child| child.end.failed_items > 0)
+                && let Some(part) = self.parts.get_mut(self.graph.part_of(slice).0 as usize)
+            {
+                child.end = ChildEnd::default();
+                part.failed = Some(slice);
+                self.change(slice, |state| state.status = StepStatus::Failed);
+            }
+        }
+    }
+
+    /// Whether it has completed a slice of which items have failed. Its parent may retry these.
+    pub(in crate::run) fn has_failed_items(&self) -> bool {
+        self.phase == Phase::Completed
+            && self.plan.as_ref().is_some_and(|plan| plan.slice.is_some())
+            && self
+                .groups
+                .get(&StepIndex(0))
+                .is_some_and(|group| group.failed > 0)
+    }
+}

@@ -1,0 +1,97 @@
+//! Whether a call or a child run fits into the budgets around it. What happens if it does not is up to the feature `budget`.
+
+use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
+use crate::event::{Event, Fact};
+use crate::ids::StepIndex;
+use crate::limits::Limits;
+use crate::run::Run;
+use crate::run::state::ledger::BudgetOwner;
+use crate::time::Timestamp;
+
+/// A limit that a call would pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::run) struct Shortfall {
+    pub(in crate::run) owner: BudgetOwner,
+    pub(in crate::run) kind: BudgetKind,
+    /// What the call needs of it.
+    pub(in crate::run) need: u64,
+    /// Whether calls in progress hold reservations of it, which may cost less in the end.
+    pub(in crate::run) may_pass: bool,
+}
+
+impl Run {
+    /// The innermost limit around a step that has no room for `need`.
+    pub(in crate::run) fn shortfall(
+        &self,
+        step: StepIndex,
+        need: Amounts,
+        now: Timestamp,
+    ) -> Option<Shortfall> {
+        self.budget_owners(step).find_map(|owner| {
+            let (budget, account) = (self.budget(owner)?, self.ledger.account(owner));
+            let mut total = account.spent_at(now).plus(account.reserved).plus(need);
+            if budget.on_exhausted() == OnExhausted::Finish {
+                let own = self
+                    .agent_of(step)
+                    .and_then(|agent| self.ledger.kept.get(&agent));
+                total = total.plus(account.kept.minus(own.copied().unwrap_or_default()));
+            }
+            let is_short = |kind: &BudgetKind| {
+                need[*kind] > 0
+                    && budget
+                        .limit(*kind)
+                        .is_some_and(|limit| total[*kind] > limit)
+            };
+            let kind = BudgetKind::ALL.into_iter().find(is_short)?;
+            Some(Shortfall {
+                owner,
+                kind,
+                need: need[kind],
+                may_pass: account.reserved[kind] > 0,
+            })
+        })
+    }
+
+    /// What happens when this budget is used up.
+    pub(in crate::run) fn on_exhausted(&self, owner: BudgetOwner) -> OnExhausted {
+        self.budget(owner).unwrap_or_default().on_exhausted()
+    }
+
+    /// The record that a step has met a limit.
+    pub(in crate::run) fn exhaustion(
+        &self,
+        step: StepIndex,
+        owner: BudgetOwner,
+        kind: BudgetKind,
+        action: OnExhausted,
+    ) -> Fact {
+        let levels_up = self
+            .outward_steps(step)
+            .position(|step| Some(step) == owner);
+        self.about(
+            step,
+            Event::BudgetExhausted {
+                kind,
+                action,
+                levels_up,
+            },
+        )
+    }
+
+    /// The record of a new budget.
+    pub(in crate::run) fn budget_set(
+        &self,
+        owner: BudgetOwner,
+        budget: Budget,
+        limits: &Limits,
+    ) -> Fact {
+        let event = Event::BudgetSet {
+            budget: Box::new(budget),
+            max_time_us: limits.max_budget.limit(BudgetKind::Time),
+        };
+        match owner {
+            Some(step) => self.about(step, event),
+            None => event.into(),
+        }
+    }
+}

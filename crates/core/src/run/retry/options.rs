@@ -1,0 +1,117 @@
+//! What a user says with a retry.
+//!
+//! A step that must not be repeated and whose outcome is unknown is named by the user: it starts over, or counts as done
+//! with the output that the user gives.
+
+use std::collections::BTreeSet;
+
+use crate::cause::Cause;
+use crate::event::{Event, Fact};
+use crate::ids::{Address, StepIndex};
+use crate::limits::Limits;
+use crate::plan::Step;
+use crate::run::{Rejected, RetryOptions, Run, StepState};
+use crate::tool::ErrorKind;
+
+impl Run {
+    /// Whether the run failed because of its plan or input, so that a retry would fail again.
+    pub fn fails_again(&self) -> bool {
+        let failed = self.first_failure().and_then(|step| self.step(step));
+        let error = failed.and_then(|state| state.error.as_ref());
+        error.is_some_and(|error| {
+            // A retry gives a loop all its turns again.
+            error.cause() != Cause::OutOfTurns
+                && matches!(
+                    error.kind,
+                    ErrorKind::InvalidInput | ErrorKind::Expression | ErrorKind::Permanent
+                )
+        })
+    }
+
+    /// The releases of the steps that a retry repeats, and the ends of those that it assumes to be done.
+    ///
+    /// # Errors
+    /// When the options name other steps than those that start over, or lack one of unknown outcome.
+    pub(in crate::run) fn assumed(
+        &self,
+        options: &RetryOptions,
+        limits: &Limits,
+    ) -> Result<Vec<Fact>, Rejected> {
+        let refuse = |problem: String| Err(Rejected::RetryOptions(problem));
+        let over = self.starting_over();
+        let (mut assumed, releasing) = self.released_by(&options.repeat, &over);
+        for id in &options.repeat {
+            if options.assume.contains_key(id) {
+                return refuse(format!("step {id:?} is in \"assume\" and in \"repeat\""));
+            }
+            if !self.find(id).is_some_and(|step| releasing.contains(&step)) {
+                self.named(id, &over)?;
+            }
+        }
+        for (id, output) in &options.assume {
+            let (step, state) = self.named(id, &over)?;
+            if let Err(error) = self.check_value("output", output, limits) {
+                return refuse(format!("step {id:?}: {}", error.message));
+            }
+            let event = Event::StepCompleted {
+                output: output.clone(),
+                duration_us: 0,
+            };
+            assumed.push(event.of(step, state.attempt));
+        }
+        let is_named = |id: &str| options.repeat.contains(id) || options.assume.contains_key(id);
+        let unnamed: Vec<Address> = self
+            .unknown_outcomes()
+            .filter(|step| !is_named(step.as_str()))
+            .collect();
+        match unnamed.is_empty() {
+            true => Ok(assumed),
+            false => Err(Rejected::OutcomeUnknown(unnamed)),
+        }
+    }
+
+    /// The releases that these names cause, and the named steps that cause any. A group or loop stands for the steps in
+    /// it.
+    fn released_by(
+        &self,
+        names: &BTreeSet<String>,
+        over: &[StepIndex],
+    ) -> (Vec<Fact>, BTreeSet<StepIndex>) {
+        let named: BTreeSet<_> = names.iter().filter_map(|id| self.find(id)).collect();
+        let (mut releases, mut releasing) = (Vec::new(), BTreeSet::new());
+        for step in self.releasable(None, over) {
+            let around =
+                Vec::from_iter(self.outward_steps(step).filter(|step| named.contains(step)));
+            releases.extend((!around.is_empty()).then(|| self.release_of(step)));
+            releasing.extend(around);
+        }
+        (releases, releasing)
+    }
+
+    /// The call with this address, if it has been tried and is among the steps that start over.
+    fn named(
+        &self,
+        address: &str,
+        over: &[StepIndex],
+    ) -> Result<(StepIndex, &StepState), Rejected> {
+        let refuse = |problem: String| Err(Rejected::RetryOptions(problem));
+        let found = self.find(address);
+        let Some((step, state)) = found.and_then(|step| Some((step, self.step(step)?))) else {
+            return refuse(format!("unknown step {address:?}"));
+        };
+        if !self.definition(step).is_some_and(Step::is_call) {
+            return refuse(format!(
+                "step {address:?} does not call a tool; name the steps that do"
+            ));
+        }
+        if state.attempt.0 > 0 && over.binary_search(&step).is_ok() {
+            return Ok((step, state));
+        }
+        refuse(format!(
+            "step {address:?} is {} after {} attempts; only failed and cancelled steps that were tried \
+             can be named",
+            state.status.as_str(),
+            state.attempt
+        ))
+    }
+}

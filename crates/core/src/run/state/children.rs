@@ -1,0 +1,161 @@
+//! What a run knows of its child runs, and of its parent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+use crate::budget::{Amounts, Budget};
+use crate::event::{ChildEnd, Command, ParentOrder, Restarts};
+use crate::ids::{RunId, Seq, StepIndex};
+use crate::json::Json;
+use crate::run::child::slice::SliceInput;
+use crate::run::{ChildSource, Run};
+use crate::time::Timestamp;
+
+/// The child runs of a run.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Children {
+    pub(in crate::run) all: BTreeMap<StepIndex, Child>,
+    /// Those that are not known to have ended.
+    pub(in crate::run) open: BTreeSet<StepIndex>,
+    /// Those that get their order at the end of the turn, and whether it may create them. Only for the live run.
+    pub(in crate::run) due: BTreeMap<StepIndex, bool>,
+    /// When all get it again. Only for the live run.
+    pub(in crate::run) check_at: Option<Timestamp>,
+}
+
+/// The child run of one step.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Child {
+    pub(in crate::run) run: RunId,
+    /// The runs that it is a fork of.
+    pub(in crate::run) sources: Arc<[ChildSource]>,
+    pub(in crate::run) input: Json,
+    pub(in crate::run) restarts: Restarts,
+    /// The event that has opened it last. Responses to earlier orders do not count.
+    pub(in crate::run) opened: Seq,
+    /// Whether a step before it was undone, so that its input may be another one now.
+    pub(in crate::run) is_stale: bool,
+    /// Whether it is known to have been created.
+    pub(in crate::run) exists: bool,
+    pub(in crate::run) requested_at: Timestamp,
+    /// What is wanted of it, and since which event.
+    pub(in crate::run) command: (Command, Seq),
+    pub(in crate::run) grant: Grant,
+    /// Its last end.
+    pub(in crate::run) end: ChildEnd,
+}
+
+/// What a child run has from its parent.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Parent {
+    /// The last order.
+    pub(in crate::run) order: Option<Box<ParentOrder>>,
+    /// The input of a slice, once an expression has read it.
+    pub(in crate::run) slice: OnceLock<Option<Arc<SliceInput>>>,
+}
+
+crate::run::state::equality::equal_by!(Children, folded: [all, open], ignored: [due, check_at]);
+crate::run::state::equality::equal_by!(Parent, folded: [order], ignored: [slice]);
+
+impl Children {
+    /// Whether any is not known to have ended.
+    pub(in crate::run) fn are_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    /// When they are asked again.
+    pub(in crate::run) fn check_at(&self) -> Option<Timestamp> {
+        self.check_at
+    }
+
+    /// A retry looks at the step again, since it or a step before it was undone.
+    pub(in crate::run) fn mark_stale(
+        &mut self,
+        step: StepIndex,
+        is_undone: bool,
+        is_around_undone: bool,
+    ) {
+        if let Some(child) = self.all.get_mut(&step) {
+            // A child that has run its own undos knows what is left of its work.
+            child.restarts.undone +=
+                u32::from(is_around_undone || is_undone && child.command.0 != Command::Undo);
+            child.restarts.total += 1;
+            child.command.0 = Command::Run;
+            child.is_stale = true;
+            child.end = ChildEnd::default();
+        }
+    }
+
+    /// Opens a child that has ended, so that it runs its undos.
+    pub(in crate::run) fn ask_to_undo(&mut self, step: StepIndex, seq: Seq) {
+        if let Some(child) = self.all.get_mut(&step) {
+            (child.command, child.opened) = ((Command::Undo, seq), seq);
+            self.open.insert(step);
+            self.due.insert(step, false);
+        }
+    }
+
+    /// Whether it has done so, and knows best what is left of its work.
+    pub(in crate::run) fn has_undone_itself(&self, step: StepIndex) -> bool {
+        !self.open.contains(&step)
+            && self
+                .all
+                .get(&step)
+                .is_some_and(|child| child.command.0 == Command::Undo)
+    }
+
+    /// The child of a step, unless an order that takes its work back may still be on its way.
+    pub(in crate::run) fn forkable(&self, step: StepIndex) -> Option<RunId> {
+        let child = self.all.get(&step).filter(|child| !child.is_stale)?;
+        let continues =
+            matches!(child.command.0, Command::Run | Command::Pause) && child.restarts.total == 0;
+        (continues || !self.open.contains(&step)).then_some(child.run)
+    }
+
+    /// Whether the child of a step is a fork.
+    pub(in crate::run) fn is_forked(&self, step: StepIndex) -> bool {
+        self.all
+            .get(&step)
+            .is_some_and(|child| !child.sources.is_empty())
+    }
+
+    /// The steps whose children were asked to undo since the last retry.
+    pub(in crate::run) fn asked_to_undo(&self) -> impl Iterator<Item = StepIndex> {
+        self.all
+            .iter()
+            .filter_map(|(step, child)| (child.command.0 == Command::Undo).then_some(*step))
+    }
+}
+
+/// What a child may spend.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Grant {
+    /// In all of its rounds.
+    pub(in crate::run) budget: Budget,
+    /// What its parent has been charged for it.
+    pub(in crate::run) spent: Amounts,
+    /// The time on the clock of each budget around the step when it started, in microseconds.
+    pub(in crate::run) clocks: Vec<u64>,
+}
+
+impl Run {
+    /// The child run of a step, once it was requested.
+    pub fn child(&self, step: StepIndex) -> Option<RunId> {
+        self.children.all.get(&step).map(|child| child.run)
+    }
+
+    /// Whether it has requested any child run.
+    pub fn has_children(&self) -> bool {
+        !self.children.all.is_empty()
+    }
+
+    /// Whether it waits for child runs.
+    pub fn has_open_children(&self) -> bool {
+        self.children.are_open()
+    }
+
+    /// The last order of its parent, if this is a child run.
+    pub fn parent(&self) -> Option<&ParentOrder> {
+        self.parent.order.as_deref()
+    }
+}
