@@ -98,7 +98,9 @@ impl Runtime {
             .iter()
             .enumerate()
             .filter_map(|(position, state)| {
-                state.retry_at.filter(|_| state.attempted_at <= reset_at)?;
+                state
+                    .retry_at()
+                    .filter(|_| state.attempted_at <= reset_at)?;
                 let step = StepIndex::from_position(position);
                 let model = run.model_use(step).map(|used| &*used.model);
                 let is_asleep = match state.error.as_ref()?.kind {

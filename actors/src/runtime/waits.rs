@@ -85,9 +85,9 @@ impl Runtime {
         !run.status().is_ended()
             && (run.gated_calls().next().is_some()
                 || steps.any(|(position, state)| match state.status {
-                    _ if state.is_in_tool_queue => false,
+                    _ if state.is_in_tool_queue() => false,
                     StepStatus::Running => is_task(StepIndex::from_position(position)),
-                    _ => state.held_up.is_some(),
+                    _ => state.held_up().is_some(),
                 }))
     }
 }

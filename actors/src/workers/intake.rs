@@ -156,7 +156,7 @@ impl Sweeper {
             run.step(task.id.step).is_some_and(|state| {
                 let is_running =
                     state.status == StepStatus::Running && state.attempt == task.id.attempt;
-                is_running && state.lease.is_none() && state.queued.is_none()
+                is_running && state.lease.is_none() && state.queued().is_none()
             })
         };
         let tasks = board.tasks_of(run.id).filter(is_unknown);
@@ -219,7 +219,7 @@ fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task
         timeout: run.timeout(step),
         is_once: delivery.map(|delivery| delivery == Delivery::AtMostOnce),
         start_within: definition.start_within,
-        is_recorded: state.lease.is_some() || state.queued.is_some(),
+        is_recorded: state.lease.is_some() || state.queued().is_some(),
         ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)
     });
     task.look_at(task.since.after(limits::QUICK_TASK));

@@ -125,6 +125,13 @@ pub struct Plan {
     refusals: outdated::Refusals,
 }
 
+impl PartialEq for Plan {
+    /// Plans are equal if they were compiled from the same text.
+    fn eq(&self, other: &Self) -> bool {
+        self.source == other.source
+    }
+}
+
 impl Plan {
     /// Checks a new plan and compiles it.
     ///

@@ -321,7 +321,9 @@ fn outcome(run: &Run, index: StepIndex, step: &Step, state: &StepState) -> Strin
     match (run.output(index), &state.error) {
         (Some(output), _) => payload(output),
         (None, Some(error)) => error.message.to_string(),
-        (None, None) if state.held_up.is_some() => waiting::reason(run, index).unwrap_or_default(),
+        (None, None) if state.held_up().is_some() => {
+            waiting::reason(run, index).unwrap_or_default()
+        }
         (None, None) if state.status == StepStatus::Waiting => {
             let child = run.child(index).map(|child| format!("child run {child}"));
             let question = state.question.as_deref().map(str::to_owned);

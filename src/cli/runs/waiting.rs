@@ -55,7 +55,7 @@ pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
 
 /// Why the tool of a step has not taken its call, beginning with the name that the JSON has.
 pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
-    let kind = run.step(step)?.held_up?;
+    let kind = run.step(step)?.held_up()?;
     let is_http = run.tool(step).is_some_and(|tool| tool.as_str() == "http");
     let meaning = match kind {
         WaitKind::NoWorker => ": no worker serves its tool",
@@ -87,7 +87,7 @@ fn rate(run: &Run, step: StepIndex, is_http: bool) -> String {
 fn next_attempt(run: &Run, step: StepIndex) -> Option<String> {
     let state = run.step(step)?;
     let sleeps = state.status == StepStatus::Waiting && !run.is_paused();
-    let at = state.retry_at.filter(|_| sleeps)?;
+    let at = state.retry_at().filter(|_| sleeps)?;
     Some(format!("continues at {}", output::seconds(at)))
 }
 
@@ -154,7 +154,7 @@ pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
 /// The tools whose calls in this run wait for this reason.
 fn held_up_tools(run: &Run, kind: WaitKind) -> BTreeSet<&str> {
     watch::steps(run)
-        .filter(|step| run.step(*step).and_then(|state| state.held_up) == Some(kind))
+        .filter(|step| run.step(*step).and_then(|state| state.held_up()) == Some(kind))
         .filter_map(|step| Some(run.tool(step)?.as_str()))
         .collect()
 }
@@ -185,8 +185,8 @@ async fn breaker_errors(run: &Run, client: &Client) -> Vec<String> {
 async fn rate_causes(run: &Run, client: &Client, option: &str) -> BTreeSet<String> {
     let calls = watch::steps(run).filter_map(|step| {
         let state = run.step(step)?;
-        let is_rate = state.held_up == Some(WaitKind::Rate);
-        let sleeps = state.status == StepStatus::Waiting && state.retry_at.is_some();
+        let is_rate = state.held_up() == Some(WaitKind::Rate);
+        let sleeps = state.status == StepStatus::Waiting && state.retry_at().is_some();
         let model = run.model_use(step).map(|used| &*used.model);
         let tool = run.tool(step)?.as_str();
         (is_rate || sleeps).then(|| (tool, model, http_origin(run, step), is_rate))

@@ -49,20 +49,21 @@ impl Run {
 
     /// The tools and models of the node, during a turn.
     fn catalog(&self) -> Result<&dyn ToolCatalog, ToolError> {
-        self.catalog
+        self.live
+            .catalog
             .get()
             .ok_or_else(|| ToolError::permanent("this node has no models"))
     }
 
     /// The task of an agent, or of an `llm` step that has started. An error may also mean that a payload is missing.
     pub(super) fn task(&self, step: StepIndex) -> Result<Arc<ModelTask>, ToolError> {
-        let kept = self.groups.get(&step).map(|group| &group.task);
+        let kept = self.facts.groups.get(&step).map(|group| &group.task);
         if let Some(task) = kept.and_then(|task| task.get()) {
             return Ok(task.clone());
         }
         let input = self
             .step(step)
-            .and_then(|state| self.payloads.value(state.input.as_ref()?));
+            .and_then(|state| self.payload(state.input.as_ref()?));
         let task = read_task(input.unwrap_or(&Json::null()))?;
         Ok(kept
             .map_or(&task, |kept| kept.get_or_init(|| task.clone()))
@@ -103,7 +104,7 @@ impl Run {
 
     /// The answer of an agent's model step, once it is completed.
     pub(super) fn reply(&self, step: StepIndex) -> Option<Reply> {
-        let output = self.payloads.value(self.output(step)?)?;
+        let output = self.payload(self.output(step)?)?;
         // A user who has assumed the step to be done may have given any output.
         Some(
             serde_json::from_str(output.as_str())
@@ -114,10 +115,12 @@ impl Run {
     /// The model and tool calls of an agent that count in this round.
     fn parts_of_round(&self, agent: StepIndex) -> Vec<Part> {
         let before = self
+            .facts
             .groups
             .get(&agent)
             .map_or(0, |group| group.turns_before);
-        self.graph
+        self.facts
+            .graph
             .parts_inside(agent)
             .skip(before as usize)
             .collect()
@@ -140,7 +143,7 @@ impl Run {
         limits: &Limits,
     ) -> Result<Event, ToolError> {
         let task = self.task(agent)?;
-        let last = self.graph.parts_inside(agent).next_back();
+        let last = self.facts.graph.parts_inside(agent).next_back();
         let turn = last.map_or(0, |part| part.number);
         let is_answer = |part: &Part| part.call == 0 && !self.is_summary(part.first);
         let add = |first, calls: Vec<AgentCall>| {
@@ -153,7 +156,7 @@ impl Run {
         let Some(answer) = last.filter(is_answer) else {
             let is_finishing = self
                 .budget_owners(agent)
-                .any(|owner| self.ledger.account(owner).exhausted.is_some());
+                .any(|owner| self.facts.ledger.account(owner).exhausted.is_some());
             if !is_finishing && !self.remembers_turn(agent, turn + 1) {
                 self.check_progress(&self.parts_of_round(agent))?;
             }
@@ -223,13 +226,10 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
-        let approved = self.agents.approved.get(&step);
+        let approved = self.facts.approved.get(&step);
         if let Some(Some(edited)) = approved {
             return Ok(Some(
-                self.payloads
-                    .value(edited)
-                    .cloned()
-                    .unwrap_or_else(Json::null),
+                self.payload(edited).cloned().unwrap_or_else(Json::null),
             ));
         }
         let agent = self.agent_of(step).unwrap_or(step);
@@ -273,19 +273,19 @@ impl Run {
 
     /// The call of a tool as the agent's model wrote it.
     fn asked_call(&self, agent: StepIndex, step: StepIndex) -> Option<ToolCall> {
-        let part = self.graph.part(self.graph.part_of(step))?;
-        let reply = self.reply(self.graph.agent_step(agent, part.number, 0)?)?;
+        let part = self.facts.graph.part(self.facts.graph.part_of(step))?;
+        let reply = self.reply(self.facts.graph.agent_step(agent, part.number, 0)?)?;
         let position = (part.call as usize).checked_sub(1)?;
         reply.calls.into_iter().nth(position)
     }
 
     /// Whether an agent's call was made with this input: by a person's edit, or else by the model.
     fn was_called_with(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<bool> {
-        let edited = self.agents.approved.get(&step).and_then(Option::as_ref);
+        let edited = self.facts.approved.get(&step).and_then(Option::as_ref);
         let used = match edited.or(self.step(step)?.input.as_ref()) {
             // One decision may load only so many bytes of payloads.
             Some(used) if used.size() != Json::from_value(input).size() => return Some(false),
-            Some(used) => self.payloads.value(used)?.to_value(),
+            Some(used) => self.payload(used)?.to_value(),
             None => arguments(&self.asked_call(agent, step)?.arguments).ok()?,
         };
         Some(used == *input)
@@ -293,12 +293,12 @@ impl Run {
 
     /// The warning for `step` if the agent has already called its tool with this input.
     fn repetition(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<String> {
-        let tool = |step: StepIndex| self.graph.call(step).map(|call| &call.name);
+        let tool = |step: StepIndex| self.facts.graph.call(step).map(|call| &call.name);
         let was_made = |state: &StepState| {
             state.attempt.0 > 0
                 && matches!(state.status, StepStatus::Completed | StepStatus::Failed)
         };
-        let mut calls = self.graph.parts_inside(agent).map(|part| part.first);
+        let mut calls = self.facts.graph.parts_inside(agent).map(|part| part.first);
         let earlier = calls.rfind(|call| {
             tool(*call) == tool(step)
                 && self.step(*call).is_some_and(was_made)
@@ -312,13 +312,13 @@ impl Run {
 
     /// The agent's latest call that has the same tool as `step` and has ended without a known outcome.
     fn unknown_call(&self, agent: StepIndex, step: StepIndex) -> Option<Address> {
-        let tool = |step: StepIndex| self.graph.call(step).map(|call| &call.name);
+        let tool = |step: StepIndex| self.facts.graph.call(step).map(|call| &call.name);
         let is_unknown = |state: &StepState| {
             let kind = state.error.as_ref().map(|error| error.kind);
             state.status.is_ended()
                 && (state.is_unanswered || kind == Some(ErrorKind::OutcomeUnknown))
         };
-        let mut calls = self.graph.parts_inside(agent).map(|part| part.first);
+        let mut calls = self.facts.graph.parts_inside(agent).map(|part| part.first);
         let earlier = calls
             .rfind(|call| tool(*call) == tool(step) && self.step(*call).is_some_and(is_unknown))?;
         self.address(earlier)
@@ -326,7 +326,7 @@ impl Run {
 
     /// The delivery that an agent sets for the tool of this call.
     pub(super) fn granted_delivery(&self, step: StepIndex) -> Option<Delivery> {
-        let name = &self.graph.call(step)?.name;
+        let name = &self.facts.graph.call(step)?.name;
         self.task(self.agent_of(step)?)
             .ok()?
             .grant(name.as_str())?

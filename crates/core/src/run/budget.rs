@@ -56,7 +56,7 @@ impl Run {
             )
         };
         if short.may_pass || self.budget_questions().any(|(_, asked)| asked == owner) {
-            if !self.held.contains_key(&step) {
+            if !self.facts.agenda.held.contains(&step) {
                 decision.note(wait(None));
             }
             return;
@@ -66,14 +66,14 @@ impl Run {
             .and_then(|budget| budget.limit(short.kind));
         let raised = self.raised(owner, None, limits).limit(short.kind);
         let can_be_raised =
-            raised > limit && self.ledger.account(owner).exhausted != Some(OnExhausted::Fail);
+            raised > limit && self.facts.ledger.account(owner).exhausted != Some(OnExhausted::Fail);
         let mut around = self
             .outward_steps(step)
             .take_while(|step| Some(*step) != owner);
         let action = match self.on_exhausted(owner) {
             OnExhausted::Ask if can_be_raised => OnExhausted::Ask,
             // The failure of an agent's call is a result for its last answer.
-            OnExhausted::Finish if around.any(|step| self.graph.call(step).is_some()) => {
+            OnExhausted::Finish if around.any(|step| self.facts.graph.call(step).is_some()) => {
                 OnExhausted::Finish
             }
             _ => OnExhausted::Fail,
@@ -117,7 +117,7 @@ impl Run {
             .budget(owner)
             .and_then(|budget| budget.limit(kind))
             .unwrap_or_default();
-        let spent = self.ledger.account(owner).spent_at(now)[kind];
+        let spent = self.facts.ledger.account(owner).spent_at(now)[kind];
         let [limit, spent, need] = [limit, spent, need].map(|amount| kind.describe(amount));
         let next = match kind {
             BudgetKind::Usd | BudgetKind::Tokens => format!(", and the next call needs {need}"),
@@ -131,10 +131,14 @@ impl Run {
 
     /// The steps that ask a person for more, each with the owner of the budget.
     pub(super) fn budget_questions(&self) -> impl Iterator<Item = (StepIndex, BudgetOwner)> {
-        self.held.iter().filter_map(|(step, hold)| match hold {
-            Hold::Raise(owner, _) => Some((*step, *owner)),
-            Hold::Approval | Hold::Room => None,
-        })
+        self.facts
+            .agenda
+            .held
+            .iter()
+            .filter_map(|step| match self.hold(*step)? {
+                Hold::Raise(owner, _) => Some((*step, owner)),
+                Hold::Approval | Hold::Room => None,
+            })
     }
 
     /// A budget with `more`, or else with what it had at first once more.
@@ -147,7 +151,7 @@ impl Run {
         let budget = self
             .budget(owner)
             .unwrap_or_default()
-            .at_least(self.ledger.account(owner).spent);
+            .at_least(self.facts.ledger.account(owner).spent);
         match (owner, &self.plan) {
             (None, Some(plan)) => budget
                 .plus(
@@ -170,6 +174,7 @@ impl Run {
             return order.budget;
         }
         let given = self
+            .facts
             .ledger
             .changed
             .get(&None)
@@ -195,7 +200,7 @@ impl Run {
     /// Adds to the budget of the run, and to those of steps that are used up. Steps that have asked for that continue.
     pub(super) fn add_budget(&self, more: &Budget, limits: &Limits) -> Result<Vec<Fact>, Rejected> {
         let mut facts = Vec::new();
-        for owner in self.ledger.exhausted_steps().map(Some).chain([None]) {
+        for owner in self.facts.ledger.exhausted_steps().map(Some).chain([None]) {
             let budget = match (self.started_at, &self.plan) {
                 (None, plan) => self.starting_budget(plan.as_deref(), limits),
                 _ => self.budget(owner).unwrap_or_default(),
@@ -243,7 +248,7 @@ impl Run {
         let attempt = state.attempt;
         decision.note(self.exhaustion(step, owner, kind, action));
         self.give_up(&self.active_inside(step), decision);
-        if state.status == StepStatus::Running && !self.groups.contains_key(&step) {
+        if state.status == StepStatus::Running && !self.facts.groups.contains_key(&step) {
             decision.effects.push(Effect::AbortStep { step, attempt });
         }
         decision.note(failed(

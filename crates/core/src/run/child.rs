@@ -42,7 +42,7 @@ impl Run {
     ) {
         // Only a run that was poisoned twice has left its child open.
         self.close_child(step, &ChildEnd::default(), at);
-        let earlier = self.children.all.remove(&step);
+        let earlier = self.facts.children.all.remove(&step);
         let spent = earlier
             .as_ref()
             .map(|child| child.grant.spent)
@@ -66,14 +66,14 @@ impl Run {
             grant: self.reserve_grant(step, budget, spent, at),
             end: ChildEnd::default(),
         };
-        self.children.all.insert(step, child);
-        self.children.open.insert(step);
-        self.children.due.insert(step, true);
+        self.facts.children.all.insert(step, child);
+        self.facts.children.open.insert(step);
+        self.live.due_children.insert(step, true);
     }
 
     /// The fold of `child_accepted`.
     pub(super) fn accept_child(&mut self, step: StepIndex) {
-        if let Some(child) = self.children.all.get_mut(&step) {
+        if let Some(child) = self.facts.children.all.get_mut(&step) {
             child.exists = true;
         }
     }
@@ -81,10 +81,11 @@ impl Run {
     /// The fold of `child_ended`.
     pub(super) fn close_child(&mut self, step: StepIndex, end: &ChildEnd, at: Timestamp) {
         let Some(mut child) = self
+            .facts
             .children
             .open
             .take(&step)
-            .and_then(|step| self.children.all.remove(&step))
+            .and_then(|step| self.facts.children.all.remove(&step))
         else {
             return;
         };
@@ -109,19 +110,20 @@ impl Run {
                     .map(|_| UndoneBy::Child),
                 false => Some(UndoneBy::ChildAgain),
             };
-            self.undos
+            self.facts
+                .undos
                 .set_of_child(step, by.filter(|_| end.not_undone > 0), self.seq);
             if end.is_done {
                 self.owe_undo(step);
             }
         }
-        self.children.all.insert(step, child);
-        self.children.due.remove(&step);
+        self.facts.children.all.insert(step, child);
+        self.live.due_children.remove(&step);
     }
 
     /// Notes what is wanted of the child of a step now.
     pub(super) fn update_command(&mut self, step: StepIndex) {
-        if !self.children.open.contains(&step) {
+        if !self.facts.children.open.contains(&step) {
             return;
         }
         let command = if self.phase == Phase::Cancelling || !self.awaits_child(step) {
@@ -134,19 +136,20 @@ impl Run {
             Command::Run
         };
         if let Some(child) = self
+            .facts
             .children
             .all
             .get_mut(&step)
             .filter(|child| ![command, Command::Undo].contains(&child.command.0))
         {
             child.command = (command, self.seq);
-            self.children.due.entry(step).or_default();
+            self.live.due_children.entry(step).or_default();
         }
     }
 
     /// The same for all children.
     pub(super) fn update_commands(&mut self) {
-        for step in self.children.open.clone() {
+        for step in self.facts.children.open.clone() {
             self.update_command(step);
         }
     }

@@ -120,7 +120,7 @@ fn keys(step: &Remembered, event: Seq) -> impl Iterator<Item = (u128, Seq)> {
 impl Run {
     /// The source of the run, if it is a fork.
     pub fn forked_from(&self) -> Option<RunId> {
-        Some(self.memory.as_ref()?.source)
+        Some(self.facts.memory.as_ref()?.source)
     }
 
     /// Whether a step was taken over from the source of the run.
@@ -129,40 +129,46 @@ impl Run {
     }
 
     pub(super) fn kept(&self, step: StepIndex) -> Option<&Remembered> {
-        let memory = self.memory.as_ref()?;
+        let memory = self.facts.memory.as_ref()?;
         memory.steps.get(memory.kept.get(&step)?)
     }
 
     pub(super) fn is_remembered(&self, event: Seq) -> bool {
-        self.memory
+        self.facts
+            .memory
             .as_ref()
             .is_some_and(|memory| memory.steps.contains_key(&event))
     }
 
     pub(super) fn is_preview(&self) -> bool {
-        self.memory.as_ref().is_some_and(|memory| memory.is_preview)
+        self.facts
+            .memory
+            .as_ref()
+            .is_some_and(|memory| memory.is_preview)
     }
 
     /// Whether the run has begun this step anew, or one inside of it. Always true unless it is a fork.
     pub(super) fn is_fresh(&self, step: StepIndex) -> bool {
-        self.memory
+        self.facts
+            .memory
             .as_ref()
             .is_none_or(|memory| memory.fresh.contains(&step))
     }
 
     /// Whether a step is kept as a whole. The others only bring steps into the run.
     fn is_keepable(&self, step: StepIndex) -> bool {
-        self.definition(step).and_then(Step::body).is_none() || self.graph.call(step).is_some()
+        self.definition(step).and_then(Step::body).is_none()
+            || self.facts.graph.call(step).is_some()
     }
 
     /// The part of a step, and those around it.
     fn outward_parts(&self, step: StepIndex) -> impl Iterator<Item = &Part> {
         self.outward_steps(step)
-            .filter_map(|step| self.graph.part(self.graph.part_of(step)))
+            .filter_map(|step| self.facts.graph.part(self.facts.graph.part_of(step)))
     }
 
     pub(super) fn begin_memory(&mut self, source: RunId) {
-        self.memory = Some(Box::new(Memory {
+        self.facts.memory = Some(Box::new(Memory {
             source,
             steps: BTreeMap::new(),
             by_key: BTreeSet::new(),
@@ -175,17 +181,17 @@ impl Run {
     }
 
     pub(super) fn remember(&mut self, event: Seq, step: &Remembered) {
-        let Some(memory) = &mut self.memory else {
+        let Some(memory) = &mut self.facts.memory else {
             return;
         };
         memory.mark_unused(step, event);
         memory.steps.insert(event, step.clone());
         // It counts when it is kept, so that a fork has as much room as its source had.
-        self.bytes -= step.output.as_str().len();
+        self.facts.bytes -= step.output.as_str().len();
     }
 
     pub(super) fn keep(&mut self, step: StepIndex, input: &Json, event: Seq, at: Timestamp) {
-        let Some(memory) = &mut self.memory else {
+        let Some(memory) = &mut self.facts.memory else {
             return;
         };
         let Some(done) = memory.steps.get(&event).cloned() else {
@@ -193,9 +199,9 @@ impl Run {
         };
         memory.mark_used(&done, event, None);
         memory.kept.insert(step, event);
-        self.bytes += done.output.as_str().len();
+        self.facts.bytes += done.output.as_str().len();
         if done.edited.is_some() {
-            self.agents.approved.insert(step, done.edited);
+            self.facts.approved.insert(step, done.edited);
         }
         let input = self.wait(step).is_none().then(|| input.clone());
         self.finish(step, at, |state| {
@@ -210,13 +216,13 @@ impl Run {
 
     /// A retry looks at a kept step again. It can be kept once more, unless the undo of a group has taken it back.
     pub(super) fn release_kept(&mut self, step: StepIndex, is_undone: bool) {
-        let Some(memory) = &mut self.memory else {
+        let Some(memory) = &mut self.facts.memory else {
             return;
         };
         let Some(event) = memory.kept.remove(&step) else {
             return;
         };
-        self.undos.earlier.remove(&step);
+        self.facts.undos.earlier.remove(&step);
         if let Some(done) = memory.steps.get(&event).filter(|_| !is_undone).cloned() {
             memory.mark_unused(&done, event);
         }
@@ -228,7 +234,7 @@ impl Run {
             return;
         }
         let steps: Vec<StepIndex> = self.outward_steps(step).collect();
-        if let Some(memory) = &mut self.memory {
+        if let Some(memory) = &mut self.facts.memory {
             memory.kept.remove(&step);
             memory.fresh.extend(steps);
         }

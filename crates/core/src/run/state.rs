@@ -1,10 +1,13 @@
 //! What a run consists of: its folded facts, the state of its live actor, and what readers add to their copy.
 
-pub(super) mod catalog;
 pub(super) mod children;
-pub(super) mod equality;
+pub(super) mod facts;
 pub(super) mod ledger;
+pub(super) mod live;
 pub(super) mod part;
+pub(super) mod readers;
 pub(super) mod status;
 pub(super) mod step;
+pub(super) mod storage;
 pub(super) mod undos;
+pub(super) mod wait;

@@ -298,14 +298,14 @@ impl Bench {
             .map(|(step, state)| (step, state.attempt))
             .collect();
         assert_eq!(running, self.out, "what runs is what was started");
-        assert_eq!(running.len(), self.run.running);
+        assert_eq!(running.len(), self.run.facts.calls.running);
         assert!(running.len() <= self.limits.parallel_steps);
         self.check_parts();
 
         let waiting = self.run.steps_that_are(StepStatus::Waiting);
         let asking = waiting.filter(|(_, state)| state.question.is_some());
         let asking: Vec<StepIndex> = asking.map(|(step, _)| step).collect();
-        let known: Vec<StepIndex> = self.run.asking.keys().copied().collect();
+        let known: Vec<StepIndex> = self.run.facts.agenda.asking.keys().copied().collect();
         assert_eq!(known, asking, "open waits are known without a search");
 
         let ended = turn.records.iter().any(|record| record.event.is_terminal());

@@ -11,21 +11,22 @@ use crate::event::{Event, Fact};
 use crate::ids::{PartIndex, Round, StepIndex};
 use crate::json::Json;
 use crate::run::state::undos::{Failure, Undoing, UndoneBy};
-use crate::run::{Decision, Phase, Rejected, Run, StepState, StepStatus, UndoCounts};
+use crate::run::{CallHistory, Decision, Phase, Rejected, Run, StepState, StepStatus, UndoCounts};
 use crate::time::Timestamp;
 
 impl Run {
     /// How far the run has taken its steps back; `None` if it had no reason, or nothing to undo.
     pub fn undo_counts(&self) -> Option<UndoCounts> {
-        let has_any =
-            self.undos.lost > 0 || !self.undos.done.is_empty() || !self.undos.undone.is_empty();
+        let has_any = self.facts.undos.lost > 0
+            || !self.facts.undos.done.is_empty()
+            || !self.facts.undos.undone.is_empty();
         (has_any && (self.is_undoing() || self.status().is_reopenable()))
-            .then(|| self.undos.counts())
+            .then(|| self.facts.undos.counts())
     }
 
     /// Whether a step was undone since the last retry.
     pub fn is_undone(&self, step: StepIndex) -> bool {
-        self.undos.undone.contains(&step)
+        self.facts.undos.undone.contains(&step)
     }
 
     /// Puts off the end of a run that has undos or children. Every way to fail passes here.
@@ -35,7 +36,7 @@ impl Run {
             Event::RunCancelled => (None, None),
             _ => return,
         };
-        if let Some(undoing) = &self.undos.undoing {
+        if let Some(undoing) = &self.facts.undos.undoing {
             // Also if an undo has poisoned the run: users need the first cause.
             *event = self.end_after(undoing);
         } else if self.may_undo() {
@@ -46,10 +47,11 @@ impl Run {
     /// The start of the next undo, or the end of the run; `None` while an undo or a child is at work.
     pub(super) fn next_undo(&self) -> Option<Fact> {
         let undoing = self
+            .facts
             .undos
             .undoing
             .as_ref()
-            .filter(|undoing| !undoing.is_busy && !self.children.are_open())?;
+            .filter(|undoing| !undoing.is_busy && !self.facts.children.are_open())?;
         Some(match undoing.stack.last() {
             Some((_, step)) => self.about(*step, Event::StepUndoing),
             None => self.end_after(undoing).into(),
@@ -61,7 +63,7 @@ impl Run {
             completed,
             failed,
             pending,
-        } = self.undos.counts();
+        } = self.facts.undos.counts();
         match undoing.failure.clone() {
             Some((reason, error)) => Event::RunFailed {
                 reason,
@@ -75,7 +77,7 @@ impl Run {
 
     /// Opens an ended run to repeat the undos that have failed.
     pub(super) fn undo_again(&self, decision: &mut Decision) -> Result<(), Rejected> {
-        if self.undos.done.is_empty() {
+        if self.facts.undos.done.is_empty() {
             return Err(Rejected::NothingToUndo);
         }
         decision.note(Event::RunReopened {
@@ -89,7 +91,7 @@ impl Run {
     /// The fold of that.
     pub(super) fn reopen_undos(&mut self, round: Round, at: Timestamp) {
         let failure = self.failure.zip(self.error.clone());
-        self.undos.work_round = Some(self.open_round(round, at));
+        self.facts.undos.work_round = Some(self.open_round(round, at));
         self.begin_undoing(failure, true);
     }
 
@@ -97,15 +99,16 @@ impl Run {
     pub(super) fn begin_undoing(&mut self, failure: Failure, is_requested: bool) {
         self.phase = Phase::Running;
         self.stop(PartIndex(0));
-        self.ready.clear();
+        self.facts.agenda.ready.clear();
         let stack = self
+            .facts
             .undos
             .done
             .iter()
             .filter(|(_, done)| is_requested || done.by != UndoneBy::ChildAgain)
             .map(|(step, done)| (done.seq, *step))
             .collect();
-        self.undos.undoing = Some(Box::new(Undoing {
+        self.facts.undos.undoing = Some(Box::new(Undoing {
             failure,
             stack,
             is_busy: false,
@@ -114,33 +117,45 @@ impl Run {
 
     /// The fold of `step_undoing`.
     pub(super) fn begin_undo(&mut self, step: StepIndex) {
-        let (Some(plan), Some(undoing)) = (self.plan.clone(), &mut self.undos.undoing) else {
+        let (Some(plan), Some(undoing)) = (self.plan.clone(), &mut self.facts.undos.undoing) else {
             return;
         };
         undoing.stack.pop_last();
         undoing.is_busy = true;
         // Readers that only follow the graph add the part in any case.
-        let added = self.graph.add_undo(&plan, step);
+        let added = self.facts.graph.add_undo(&plan, step);
         added.into_iter().for_each(|part| self.enter(part));
-        if self.undos.is_by_child(step) {
-            self.ready.clear();
-            return self.children.ask_to_undo(step, self.seq);
+        if self.facts.undos.is_by_child(step) {
+            self.facts.agenda.ready.clear();
+            return self.ask_child_to_undo(step);
         } else if added.is_some() {
             return;
         }
-        let Some(undo) = self.graph.undo_of(step) else {
+        let Some(undo) = self.facts.graph.undo_of(step) else {
             return;
         };
-        let key_round = self.undos.done.get(&step).and_then(|done| done.undo_round);
+        let key_round = self
+            .facts
+            .undos
+            .done
+            .get(&step)
+            .and_then(|done| done.undo_round);
         self.change(undo, |state| {
             *state = StepState {
                 attempt: state.attempt,
-                key_round,
-                is_unanswered: key_round.is_some(),
+                history: CallHistory {
+                    key_round,
+                    is_unanswered: key_round.is_some(),
+                    ..CallHistory::default()
+                },
                 ..StepState::default()
             }
         });
-        if let Some(part) = self.parts.get_mut(self.graph.part_of(undo).0 as usize) {
+        if let Some(part) = self
+            .facts
+            .parts
+            .get_mut(self.facts.graph.part_of(undo).0 as usize)
+        {
             part.open = 1;
         }
         self.release(undo);
@@ -148,7 +163,14 @@ impl Run {
 
     /// The fold of a step that has ended: it may have to be undone, or it is an undo.
     pub(super) fn track_undo(&mut self, step: StepIndex) {
+        // The first step with an undo begins the bookkeeping.
+        if !self.facts.undos.is_used()
+            && self.definition(step).is_none_or(|step| step.undo.is_none())
+        {
+            return;
+        }
         let was_kept = self
+            .facts
             .undos
             .earlier
             .get(&step)
@@ -159,12 +181,12 @@ impl Run {
                 .step(step)
                 .is_some_and(|state| state.status == StepStatus::Completed)
         {
-            self.undos.earlier.remove(&step);
+            self.facts.undos.earlier.remove(&step);
         }
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
-        if let Some(undone) = self.graph.undone_by(step) {
+        if let Some(undone) = self.facts.graph.undone_by(step) {
             let key_round = state
                 .is_unanswered
                 .then(|| state.key_round.unwrap_or(self.round));
@@ -179,7 +201,7 @@ impl Run {
 
     /// Gives an undo the output that came after the cancel of its step.
     pub(super) fn keep_late_output(&mut self, step: StepIndex, late: Option<&Json>) {
-        if let Some((done, late)) = self.undos.done.get_mut(&step).zip(late) {
+        if let Some((done, late)) = self.facts.undos.done.get_mut(&step).zip(late) {
             done.output = late.to_value().get("output").map(Json::from_value);
         }
     }
@@ -187,12 +209,12 @@ impl Run {
     /// The output of a step as its undo sees it.
     pub(super) fn output_to_undo(&self, step: StepIndex) -> Option<&Json> {
         self.output(step)
-            .or_else(|| self.undos.done.get(&step)?.output.as_ref())
+            .or_else(|| self.facts.undos.done.get(&step)?.output.as_ref())
     }
 
     /// The idempotency key that a step has used.
     pub(super) fn key_to_undo(&self, step: StepIndex) -> Option<String> {
-        let (round, turn) = self.undos.done.get(&step)?.key;
+        let (round, turn) = self.facts.undos.done.get(&step)?.key;
         Some(self.address(step)?.idempotency_key(self.id, turn, round))
     }
 }

@@ -23,14 +23,13 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::budget::Budget;
-use crate::event::{AgentCall, Event, FailureReason, Labels, Numbers, Record};
+use crate::event::{AgentCall, Event, Labels, Numbers, Record};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::plan::{Body, Plan, Step, StepKind};
 use crate::run::graph::Graph;
 use crate::run::values::hide;
-use crate::run::{OutcomeCheck, Run, RunStatus, Spent, UndoCounts};
+use crate::run::{OutcomeCheck, Run, RunStatus, UndoCounts};
 use crate::time::{Timestamp, as_milliseconds};
 pub use detail::{EventWindow, step_detail_view};
 pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
@@ -42,6 +41,7 @@ pub use step::{
     LoopProgress, StepView, Waiting, any_step_view, run_waits_for, step_view, waiting_for,
     without_credentials,
 };
+use summary::Footer;
 pub use summary::{SummaryView, goal, summary_view};
 pub use values::ValueBudget;
 pub use wait::{WaitView, wait_view};
@@ -76,17 +76,8 @@ pub struct RunView<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     outcome_checks: &'a [OutcomeCheck],
     result: Option<&'a Json>,
-    error: Option<&'a str>,
-    reason: Option<FailureReason>,
-    budget: Option<Budget>,
-    spent: Option<Spent>,
-    seq: Seq,
-    node: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    scheduled_at: Option<String>,
-    created_at: Timestamp,
-    started_at: Option<Timestamp>,
-    completed_at: Option<Timestamp>,
+    #[serde(flatten)]
+    footer: Footer<'a>,
 }
 
 /// The run as users see it; `node` is the name of the node that owns it.
@@ -112,18 +103,9 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         outcomes_checked: run.outcomes_checked(),
         outcome_checks: &run.outcome_checks,
         result: run.result.as_ref(),
-        error: run.error.as_deref(),
         parent: run.parent().map(|order| order.parent),
         undo: run.undo_counts(),
-        reason: run.failure,
-        budget: run.budget(None),
-        spent: run.spent(None),
-        seq: run.seq,
-        node,
-        scheduled_at: run.scheduled_at(),
-        created_at: run.created_at,
-        started_at: run.started_at,
-        completed_at: run.completed_at,
+        footer: Footer::of(run, node),
     }
 }
 
@@ -335,7 +317,7 @@ pub fn event_view<'a>(
     record: &'a Record,
     round: Round,
 ) -> EventView<'a, impl Serialize + 'a> {
-    event_view_with(run.id, run.plan.as_deref(), &run.graph, record, round)
+    event_view_with(run.id, run.plan.as_deref(), &run.facts.graph, record, round)
 }
 
 /// As [`event_view`], for one who has the run's plan and graph and no more of it.

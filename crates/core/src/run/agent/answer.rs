@@ -52,7 +52,7 @@ impl Run {
         now: Timestamp,
         decision: &mut Decision,
     ) -> Option<Outcome> {
-        let Some(state) = self.agents.calls.get(&step) else {
+        let Some(state) = self.facts.models.calls.get(&step) else {
             return Some(outcome);
         };
         if let Some(error) = self.stopped_before_request(step, &outcome) {
@@ -138,6 +138,7 @@ impl EndedCall<'_> {
         let (request, text) = (&self.state.request, &completion.reply.text);
         let spec = self
             .run
+            .live
             .catalog
             .get()
             .and_then(|catalog| catalog.models().specs.get(&request.model));
@@ -208,7 +209,7 @@ impl EndedCall<'_> {
             0 if purpose != Purpose::Summary => {
                 let output = self.task.output(&reply.text)?;
                 if let Some((schema, catalog)) =
-                    self.task.schema.as_ref().zip(self.run.catalog.get())
+                    self.task.schema.as_ref().zip(self.run.live.catalog.get())
                 {
                     sentences(catalog.check_data(schema, &output))
                         .map_err(|all| format!("the answer does not fit the schema: {all}"))?;

@@ -46,14 +46,16 @@ pub(super) struct Draft {
 impl Run {
     /// Which turn of its agent a model step is.
     pub(super) fn turn_of(&self, step: StepIndex) -> u32 {
-        self.graph
-            .part(self.graph.part_of(step))
+        self.facts
+            .graph
+            .part(self.facts.graph.part_of(step))
             .map_or(0, |part| part.number)
     }
 
     /// The model step of the turn before.
     fn turn_before(&self, step: StepIndex) -> Option<StepIndex> {
-        self.graph
+        self.facts
+            .graph
             .agent_step(self.agent_of(step)?, self.turn_of(step) - 1, 0)
     }
 
@@ -192,12 +194,12 @@ impl Prompter<'_> {
         let steps = [self.step]
             .into_iter()
             .chain(self.run.turn_before(self.step));
-        steps.filter_map(|step| self.run.agents.calls.get(&step))
+        steps.filter_map(|step| self.run.facts.models.calls.get(&step))
     }
 
     /// The shortest request of this step that the model has refused as too long.
     fn refused_bytes(&self) -> Option<u64> {
-        let failures = self.run.agents.calls.get(&self.step)?.failures.iter();
+        let failures = self.run.facts.models.calls.get(&self.step)?.failures.iter();
         let refused = failures
             .filter(|call| call.kind == ErrorKind::ContextFull && *call.model == *self.model);
         refused.map(|call| call.request_bytes).min()

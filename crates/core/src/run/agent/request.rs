@@ -45,7 +45,8 @@ impl Run {
         now: Timestamp,
     ) -> Result<Vec<Candidate>, ToolError> {
         let failures_of = |step| {
-            self.agents
+            self.facts
+                .models
                 .calls
                 .get(&step)
                 .into_iter()
@@ -119,7 +120,7 @@ impl Run {
             .filter(|agent| self.last_summary(*agent).is_none());
         let earlier = match agent.zip(task.earlier.clone()) {
             None => Arc::default(),
-            Some((agent, earlier)) => match self.agents.recalled.get(&agent) {
+            Some((agent, earlier)) => match self.live.recalled.get(&agent) {
                 Some(recalled) => recalled.clone()?,
                 None => {
                     decision.effects.push(Effect::Recall(agent, earlier));
@@ -305,7 +306,8 @@ impl Prompter<'_> {
         };
         let state = self
             .run
-            .agents
+            .facts
+            .models
             .calls
             .get(&self.step)
             .filter(|_| draft.purpose != Purpose::LastAnswer);

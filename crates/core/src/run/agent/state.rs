@@ -6,26 +6,21 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::budget::Amounts;
-use crate::event::{Reservation, Settlement};
+use crate::event::{Purpose, Reservation, Settlement};
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::model::{Message, StopReason, TokenUsage};
+use crate::model::{StopReason, TokenUsage};
 use crate::money::Usd;
 use crate::run::Run;
+use crate::run::state::storage::Unused;
 use crate::time::Timestamp;
-use crate::tool::{ErrorKind, ToolError};
+use crate::tool::ErrorKind;
 
-/// What a run knows of its agents and models beside their steps.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Agents {
+/// What a run knows of its calls of models beside their steps.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct ModelCalls {
     pub(super) calls: BTreeMap<StepIndex, ModelState>,
-    /// The approved calls, with the arguments of a person who has changed them.
-    pub(crate) approved: BTreeMap<StepIndex, Option<Json>>,
-    /// The conversations that agents continue. Only the live actor has any.
-    pub(crate) recalled: BTreeMap<StepIndex, Result<Arc<[Message]>, ToolError>>,
 }
-
-crate::run::state::equality::equal_by!(Agents, folded: [calls, approved], ignored: [recalled]);
 
 /// A step that has called a model.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -66,9 +61,25 @@ pub struct ModelUse {
     pub stop: Option<StopReason>,
 }
 
-impl Agents {
+impl Unused for ModelCalls {
+    fn unused() -> &'static Self {
+        static UNUSED: ModelCalls = ModelCalls {
+            calls: BTreeMap::new(),
+        };
+        &UNUSED
+    }
+}
+
+impl ModelCalls {
+    /// Whether the last request of the step was for a summary.
+    pub(in crate::run) fn asked_for_summary(&self, step: StepIndex) -> bool {
+        self.calls
+            .get(&step)
+            .is_some_and(|state| state.request.purpose == Purpose::Summary)
+    }
+
     /// The step asks anew, in another round or as the next call of a poll.
-    pub(crate) fn start_over(&mut self, step: StepIndex) {
+    pub(in crate::run) fn start_over(&mut self, step: StepIndex) {
         if let Some(state) = self.calls.get_mut(&step) {
             state.failures.clear();
             state.rejected.clear();
@@ -79,7 +90,7 @@ impl Agents {
 impl Run {
     /// The model, tokens and cost of a step, if it has called a model.
     pub fn model_use(&self, step: StepIndex) -> Option<&ModelUse> {
-        self.agents.calls.get(&step).map(|state| &state.used)
+        self.facts.models.calls.get(&step).map(|state| &state.used)
     }
 
     /// The fold of a request.
@@ -98,7 +109,7 @@ impl Run {
                 at,
             );
         }
-        let state = self.agents.calls.entry(step).or_default();
+        let state = self.facts.models.calls.entry(step).or_default();
         state.request = request.clone();
         state.is_open = true;
         state.input_tokens = None;
@@ -112,7 +123,8 @@ impl Run {
     /// The fold of its end.
     pub(in crate::run) fn settle_call(&mut self, step: StepIndex, end: &Settlement, at: Timestamp) {
         let Some(state) = self
-            .agents
+            .facts
+            .models
             .calls
             .get_mut(&step)
             .filter(|state| state.is_open)
@@ -149,7 +161,7 @@ impl Run {
 
     /// An attempt ends. If its request has not settled and may have been sent, it costs its reservation.
     pub(in crate::run) fn forfeit(&mut self, step: StepIndex, at: Timestamp) {
-        if !self.agents.calls.is_empty() {
+        if self.facts.models.is_used() {
             self.settle_call(
                 step,
                 &Settlement {

@@ -58,7 +58,7 @@ impl Run {
                 .clone()
                 .filter(|_| is_whole || self.last_summary(step).is_none());
         }
-        let missing = self.payloads.take_missing(self.seq.next());
+        let missing = self.take_missing();
         missing
             .is_empty()
             .then_some(Some(conversation))
@@ -71,7 +71,7 @@ impl Run {
 
     /// The turn of an agent that has replaced all before it.
     pub(super) fn last_summary(&self, agent: StepIndex) -> Option<u32> {
-        let mut parts = self.graph.parts_inside(agent);
+        let mut parts = self.facts.graph.parts_inside(agent);
         Some(
             parts
                 .rfind(|part| self.is_summary(part.first) && self.output(part.first).is_some())?
@@ -91,7 +91,7 @@ impl Run {
             self.add_repairs(step, &mut messages);
             let structured = || {
                 Some(Reply::of_text(
-                    self.payloads.value(self.output(step)?)?.to_string(),
+                    self.payload(self.output(step)?)?.to_string(),
                 ))
             };
             let reply = if task.schema.is_some() {
@@ -107,6 +107,7 @@ impl Run {
             .filter(|_| !extent.is_whole)
             .unwrap_or(0);
         for turn in self
+            .facts
             .graph
             .parts_inside(step)
             .filter(|part| part.call == 0 && part.number >= first)
@@ -123,7 +124,7 @@ impl Run {
                 continue;
             }
             let results = reply.calls.iter().zip(1..).filter_map(|(call, position)| {
-                let called = self.graph.agent_step(step, turn.number, position);
+                let called = self.facts.graph.agent_step(step, turn.number, position);
                 let result =
                     called.and_then(|called| self.result_text(called, turn.number, extent));
                 let not_run = || {
@@ -148,13 +149,14 @@ impl Run {
     /// The answers of a model step that could not be used, each with the request to repair it.
     fn add_repairs(&self, step: StepIndex, messages: &mut Vec<Message>) {
         let rejected = self
-            .agents
+            .facts
+            .models
             .calls
             .get(&step)
             .into_iter()
             .flat_map(|state| &state.rejected);
         for rejected in rejected
-            .filter_map(|rejected| self.payloads.value(rejected))
+            .filter_map(|rejected| self.payload(rejected))
             .map(Json::to_value)
         {
             let [text, problem] =
@@ -179,7 +181,7 @@ impl Run {
         let read = |value: &Json| {
             let is_stub = turn < extent.stubs_before || value.size() > limits::READ_RESULT_BYTES;
             stub(value.size()).filter(|_| is_stub).unwrap_or_else(|| {
-                let text = self.payloads.value(value).map_or("", Json::as_str);
+                let text = self.payload(value).map_or("", Json::as_str);
                 let noted = media::noted(text);
                 let text = noted.as_deref().unwrap_or(text);
                 excerpt(
@@ -190,11 +192,11 @@ impl Run {
                 )
             })
         };
-        let edited = self.agents.approved.get(&step).and_then(Option::as_ref);
+        let edited = self.facts.approved.get(&step).and_then(Option::as_ref);
         let edited = edited.map_or_else(String::new, |input| {
             format!(
                 "\n(A person has changed the arguments to {}.)",
-                read(&hide::json(self.payloads.value(input).unwrap_or(input)))
+                read(&hide::json(self.payload(input).unwrap_or(input)))
             )
         });
         if let Some(output) = self.output(step) {

@@ -35,7 +35,12 @@ impl Run {
                 request.model
             ));
         }
-        let total = self.ledger.account(None).spent.plus(request.amounts());
+        let total = self
+            .facts
+            .ledger
+            .account(None)
+            .spent
+            .plus(request.amounts());
         BudgetKind::ALL
             .into_iter()
             .try_for_each(|kind| match budget.limit(kind) {
@@ -51,16 +56,16 @@ impl Run {
 
     /// The fold of a request: it costs its reservation until it has settled.
     pub(in crate::run) fn reserve_planning(&mut self, request: &Reservation) {
-        self.ledger.planning = request.amounts();
-        let account = self.ledger.account_mut(None);
+        self.facts.ledger.planning = request.amounts();
+        let account = self.facts.ledger.account_mut(None);
         account.spent = account.spent.plus(request.amounts());
         account.is_unpriced |= request.reserved_usd.is_none();
     }
 
     /// The fold of its end.
     pub(in crate::run) fn settle_planning(&mut self, end: &Settlement) {
-        let reserved: Amounts = std::mem::take(&mut self.ledger.planning);
-        let account = self.ledger.account_mut(None);
+        let reserved: Amounts = std::mem::take(&mut self.facts.ledger.planning);
+        let account = self.facts.ledger.account_mut(None);
         account.spent = account.spent.minus(reserved).plus(end.cost(reserved));
     }
 }

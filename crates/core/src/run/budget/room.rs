@@ -34,14 +34,17 @@ impl Run {
     }
 
     fn held_for_room(&self) -> impl Iterator<Item = StepIndex> {
-        self.held
+        self.facts
+            .agenda
+            .held
             .iter()
-            .filter_map(|(step, hold)| (*hold == Hold::Room).then_some(*step))
+            .copied()
+            .filter(|step| self.hold(*step) == Some(Hold::Room))
     }
 
     /// Whether a held call may get room in its budgets without a person or a child run.
     pub(in crate::run) fn may_get_room(&self) -> bool {
-        if self.held.is_empty() || self.children.are_open() {
+        if self.facts.agenda.held.is_empty() || self.facts.children.are_open() {
             return false;
         }
         let asked: BTreeSet<BudgetOwner> =

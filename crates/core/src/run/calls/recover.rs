@@ -68,7 +68,7 @@ impl Run {
     /// The calls of a run that was just loaded which a crash has ended, and which may be repeated.
     fn interrupted_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
         let running = self.calls_running_here();
-        let waiting = self.ready.iter();
+        let waiting = self.facts.agenda.ready.iter();
         let waiting = waiting.filter_map(|step| Some((*step, self.step(*step)?)));
         let calls = running.chain(waiting.filter(|(_, state)| state.is_lost()));
         calls.filter(|(step, _)| self.delivery(*step) == Delivery::AtLeastOnce)
@@ -127,7 +127,7 @@ impl Run {
         let once = |step: StepIndex| self.delivery(step) == Delivery::AtMostOnce;
         // Inside of a loop or group such a failure may be one that the plan allows for.
         let fails_run = |(step, definition, _): &(StepIndex, &Step, &StepState)| {
-            let is_own = self.graph.part_of(*step) == PartIndex(0);
+            let is_own = self.facts.graph.part_of(*step) == PartIndex(0);
             is_own && once(*step) && definition.on_error == OnError::Fail
         };
         let failing = self.phase == Phase::Failing || lost.iter().any(fails_run);

@@ -13,7 +13,7 @@ use crate::event::WaitKind;
 use crate::ids::StepIndex;
 use crate::limits::{BREAKER_WAIT, Limits};
 use crate::plan::Delivery;
-use crate::run::{Decision, Outcome, Run, StepState, StepStatus};
+use crate::run::{Decision, Outcome, Run, StepStatus, StepWait};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -21,14 +21,13 @@ impl Run {
     /// The fold of a call that waits in the queue. Its attempt continues, and keeps its reservation.
     pub(in crate::run) fn enter_tool_queue(&mut self, step: StepIndex, kind: WaitKind) {
         self.leave(step);
-        self.enqueue(step, kind);
-        self.change(step, |state| state.is_in_tool_queue = true);
+        self.enqueue(step, StepWait::ToolQueue(kind));
     }
 
     /// The fold of a call that has got its permit.
     pub(in crate::run) fn leave_tool_queue(&mut self, step: StepIndex) {
         self.leave(step);
-        self.running += 1;
+        self.facts.calls.running += 1;
     }
 
     /// Whether a call that has waited may begin only when its `step_taken` is durable. After a crash that was counted, this
@@ -36,7 +35,7 @@ impl Run {
     pub fn needs_durable_permit(&self, step: StepIndex) -> bool {
         self.definition(step).is_some_and(|definition| {
             let is_harmless = definition.is_pure()
-                && !self.is_suspect
+                && !self.facts.calls.is_suspect
                 && self.delivery(step) == Delivery::AtLeastOnce;
             !is_harmless || definition.is_model_call()
         })
@@ -58,40 +57,33 @@ impl Run {
     pub fn gated_calls(&self) -> impl Iterator<Item = (StepIndex, WaitKind)> {
         let waiting = self.steps_that_are(StepStatus::Waiting);
         waiting.filter_map(|(step, state)| {
-            let kind = state.waits_for();
-            let is_retry = kind == WaitKind::Retry && state.retry_at.is_some();
-            let is_gated = is_retry || state.held_up == Some(WaitKind::Rate);
+            let kind = state.wait_kind()?;
+            let is_gated = matches!(
+                (state.waiting?, kind),
+                (StepWait::NextAttempt { .. }, WaitKind::Retry)
+                    | (StepWait::Observed { .. }, WaitKind::Rate)
+            );
             (is_gated && self.tool(step).is_some()).then_some((step, kind))
         })
     }
 
-    /// Shows a call that waits for its next attempt as waiting for a breaker. Only for readers.
-    pub fn show_behind_breaker(&mut self, step: StepIndex) {
-        self.change(step, |state| state.held_up = Some(WaitKind::Breaker));
-    }
-
-    /// Shows when the rate that a call waits for allows the next call. Only for readers.
-    pub fn show_next_call(&mut self, step: StepIndex, at: Timestamp) {
-        self.next_calls.insert(step, at);
-    }
-
-    /// The time that [`Run::show_next_call`] has set.
-    pub fn next_call_at(&self, step: StepIndex) -> Option<Timestamp> {
-        self.next_calls.get(&step).copied()
-    }
-
     /// When a step that readers see as waiting for its tool fails if the tool still refuses it; `None` without a limit.
     pub fn gives_up_at(&self, step: StepIndex) -> Option<Timestamp> {
-        let is_waiting = |state: &&StepState| state.status == StepStatus::Waiting;
-        let state = self.step(step).filter(is_waiting)?;
-        let kind = state.waits_for();
-        // A wait for the next attempt has no limit, also if it is shown as one for a breaker.
-        let is_retry = kind == WaitKind::Retry || state.held_up.and(state.retry_at).is_some();
-        if is_retry || self.hold(step).is_some() || self.is_paused() {
-            return None;
-        }
-        // A step sleeps only for a breaker, or for a pause that its endpoint has asked for.
-        let is_cut_off = kind == WaitKind::Breaker || state.held_up.is_none();
+        let state = self.step(step).filter(|_| !self.is_paused())?;
+        let is_cut_off = match (state.waiting?, state.wait_kind()?) {
+            // A wait for the next attempt has no limit, even if it is shown as one for a breaker.
+            (_, WaitKind::Retry) => return None,
+            // A step sleeps only for a breaker, or for a pause that its endpoint has asked for.
+            (
+                StepWait::NextAttempt {
+                    is_behind_breaker: false,
+                    ..
+                },
+                _,
+            ) => true,
+            (StepWait::Observed { .. }, kind) => kind == WaitKind::Breaker,
+            _ => return None,
+        };
         let own = self.definition(step)?.start_within;
         let limit = own.or(is_cut_off.then_some(BREAKER_WAIT))?;
         Some(

@@ -10,12 +10,12 @@
 
 use std::sync::Arc;
 
-use crate::event::{Event, TaskLease, WaitKind};
+use crate::event::{Event, TaskLease};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::run::machine::report::cancelled;
-use crate::run::{Decision, Input, Phase, Rejected, Rest, Run, StartStep, StepState, StepStatus};
+use crate::run::{Decision, Input, Phase, Rejected, Rest, Run, StartStep, StepState, StepWait};
 use crate::time::Timestamp;
 
 impl Run {
@@ -51,7 +51,7 @@ impl Run {
     /// The attempt that an input moves, and its event. What is known already has no event, and neither has a new reason
     /// to wait for a worker: that would wake every run that waits. Readers get the current one from the board.
     fn event_of_move(&self, input: Input) -> Option<(StepIndex, Attempt, Option<Event>)> {
-        let queued = |step: StepIndex| self.step(step).and_then(|state| state.queued);
+        let queued = |step: StepIndex| self.step(step).and_then(StepState::queued);
         let waiting =
             |kind, text: Option<Arc<str>>, until| Event::StepWaiting { kind, text, until };
         Some(match input {
@@ -108,12 +108,12 @@ impl Run {
         })
     }
 
-    /// The fold of an attempt that waits for a worker.
-    pub(in crate::run) fn enqueue(&mut self, step: StepIndex, kind: WaitKind) {
-        self.running += 1;
-        self.queued += 1;
+    /// The fold of an attempt that waits for a worker, or in the queue of its tool.
+    pub(in crate::run) fn enqueue(&mut self, step: StepIndex, wait: StepWait) {
+        self.facts.calls.running += 1;
+        self.facts.calls.queued += 1;
         self.change(step, |state| {
-            state.queued = Some(kind);
+            state.waiting = Some(wait);
             state.lease = None;
         });
     }
@@ -125,9 +125,9 @@ impl Run {
         until: Timestamp,
         lease: Option<Arc<TaskLease>>,
     ) {
-        self.running += 1;
-        self.outside += 1;
-        self.deadlines.insert((until, step));
+        self.facts.calls.running += 1;
+        self.facts.calls.outside += 1;
+        self.facts.agenda.deadlines.insert((until, step));
         self.change(step, |state| {
             (state.until, state.lease) = (Some(until), lease)
         });
@@ -142,10 +142,10 @@ impl Run {
         step: StepIndex,
     ) -> Result<Option<Box<StartStep>>, Vec<Json>> {
         let start = self.step(step).and_then(|state| {
-            let input = self.payloads.value(state.input.as_ref()?)?;
+            let input = self.payload(state.input.as_ref()?)?;
             self.start_of(step, state.attempt, input.clone())
         });
-        let missing = self.payloads.take_missing(self.seq.next());
+        let missing = self.take_missing();
         if missing.is_empty() {
             Ok(start)
         } else {
@@ -156,39 +156,18 @@ impl Run {
     /// Whether as many calls run as the run may have, and none of them on this node.
     pub fn is_full_elsewhere(&self, limits: &Limits) -> bool {
         self.phase == Phase::Running
-            && self.running >= limits.parallel_steps
-            && self.running == self.outside + self.queued
-            && self.unsettled.is_empty()
+            && self.facts.calls.running >= limits.parallel_steps
+            && self.facts.calls.running == self.facts.calls.outside + self.facts.calls.queued
+            && self.facts.agenda.unsettled.is_empty()
     }
 
     /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers or tools,
     /// since their queues are in memory; if it has children to ask; and if calls ran during its pause.
     pub fn restore_at(&self) -> Option<Timestamp> {
         let was_busy = self.is_paused() && (self.rest() == Rest::Busy || self.is_queued());
-        match self.queued > 0 || self.children.are_open() || was_busy {
+        match self.facts.calls.queued > 0 || self.facts.children.are_open() || was_busy {
             true => Some(self.created_at),
             false => self.wake_at(),
-        }
-    }
-
-    /// Shows an attempt that had to wait as running, since a worker has just taken it. Only for readers.
-    pub fn show_taken(&mut self, step: StepIndex) {
-        if let Some(state) = self.steps.get_mut(step.position())
-            && state.status == StepStatus::Running
-        {
-            self.queued -= usize::from(state.queued.take().is_some());
-        }
-    }
-
-    /// Shows the attempts that wait for workers or tools as waiting, with the recorded reason. Only for readers.
-    pub fn show_queued(&mut self) {
-        if self.queued == 0 {
-            return;
-        }
-        let calls = self.running_calls();
-        let queued = calls.filter_map(|(step, state)| Some((step, state.queued?)));
-        for (step, kind) in queued.collect::<Vec<_>>() {
-            self.show_waiting(step, kind);
         }
     }
 }

@@ -50,7 +50,8 @@ impl Run {
         let limit = |owner| self.budget(owner)?.limit(kind);
         let is_whole = kind == BudgetKind::Time || limit(Some(step)).is_some();
         let shares = self.budget_owners(step).filter_map(|owner| {
-            let left = limit(owner)?.saturating_sub(self.ledger.account(owner).spent_at(now)[kind]);
+            let left =
+                limit(owner)?.saturating_sub(self.facts.ledger.account(owner).spent_at(now)[kind]);
             let share = if is_whole {
                 left
             } else {
@@ -65,32 +66,36 @@ impl Run {
     /// their items.
     fn part_of_rest(&self, step: StepIndex, owner: Option<StepIndex>, left: u64) -> u64 {
         let timed = self
+            .facts
+            .agenda
             .timers
             .iter()
-            .chain(&self.deadlines)
+            .chain(&self.facts.agenda.deadlines)
             .map(|(_, step)| step);
         let starting = self
+            .facts
+            .agenda
             .unsettled
             .iter()
-            .chain(&self.ready)
-            .chain(self.held.keys());
+            .chain(&self.facts.agenda.ready)
+            .chain(&self.facts.agenda.held);
         let steps: BTreeSet<_> = starting
             .chain(timed)
-            .chain(self.asking.keys())
-            .chain(&self.children.open)
+            .chain(self.facts.agenda.asking.keys())
+            .chain(&self.facts.children.open)
             .copied()
             .collect();
         let inside = steps.into_iter().filter(|step| {
-            !self.groups.contains_key(step)
-                && owner.is_none_or(|owner| self.graph.is_inside(*step, owner))
+            !self.facts.groups.contains_key(step)
+                && owner.is_none_or(|owner| self.facts.graph.is_inside(*step, owner))
         });
         let items = |step| {
-            self.items_in(self.graph.part_of(step))
+            self.items_in(self.facts.graph.part_of(step))
                 .map(|(items, _)| u128::from(items.max(1)))
         };
         let own = items(step).unwrap_or(1);
         let calls = if owner.is_none() {
-            self.running as u128
+            self.facts.calls.running as u128
         } else {
             0
         };
@@ -112,7 +117,7 @@ impl Run {
         });
         let clocks = self
             .budget_owners(step)
-            .map(|owner| self.ledger.account(owner).spent[BudgetKind::Time])
+            .map(|owner| self.facts.ledger.account(owner).spent[BudgetKind::Time])
             .collect();
         Grant {
             budget,
@@ -170,7 +175,7 @@ impl Run {
                 owner,
                 self.budget(owner)?
                     .limit(kind)?
-                    .saturating_sub(self.ledger.account(owner).spent[kind]),
+                    .saturating_sub(self.facts.ledger.account(owner).spent[kind]),
             ))
         };
         let (owner, _) = self

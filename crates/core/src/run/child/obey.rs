@@ -18,7 +18,7 @@ impl Run {
         };
         let is_newer = order.seq > last.seq;
         if order.command == Command::Undo {
-            return is_newer && self.status().is_ended() && self.undos.standing() > 0;
+            return is_newer && self.status().is_ended() && self.facts.undos.standing() > 0;
         }
         if !self.status().is_ended() {
             return is_newer;
@@ -45,7 +45,7 @@ impl Run {
             .chain(self.steps_that_are(StepStatus::Cancelled));
         let is_once = |step| {
             self.definition(step).is_some_and(Step::is_call)
-                && self.graph.undone_by(step).is_none()
+                && self.facts.graph.undone_by(step).is_none()
                 && self.delivery(step) == Delivery::AtMostOnce
         };
         self.address(
@@ -113,7 +113,7 @@ impl Run {
 
     /// The fold of `parent_ordered`.
     pub(in crate::run) fn take_order(&mut self, order: &ParentOrder, at: Timestamp) {
-        self.parent.order = Some(Box::new(order.clone()));
+        self.facts.parent = Some(Box::new(order.clone()));
         if order.command != Command::Stop {
             return;
         }
@@ -149,7 +149,7 @@ impl Run {
         ChildReport::Ended(Box::new(ChildOutcome {
             end: ChildEnd {
                 is_done: result.is_some(),
-                not_undone: self.undos.standing(),
+                not_undone: self.facts.undos.standing(),
                 spent,
                 failed_items,
                 failures,

@@ -18,11 +18,11 @@ impl Run {
         match input {
             Input::ChildChanged(address) => {
                 if let Some(step) = self.find(address.as_str()) {
-                    self.children.due.entry(step).or_default();
+                    self.live.due_children.entry(step).or_default();
                 }
             }
             Input::ChildReported(step, _, ChildReport::Missing) => {
-                _ = self.children.due.insert(*step, true)
+                _ = self.live.due_children.insert(*step, true)
             }
             Input::ChildReported(.., ChildReport::Unreached) => {
                 self.check_children_by(now.after(CHILD_ORDER_PAUSE))
@@ -32,27 +32,37 @@ impl Run {
     }
 
     fn check_children_by(&mut self, at: Timestamp) {
-        self.children.check_at = Some(self.children.check_at.map_or(at, |before| before.min(at)));
+        self.live.check_children_at = Some(
+            self.live
+                .check_children_at
+                .map_or(at, |before| before.min(at)),
+        );
     }
 
     /// Sends the orders that are due at the end of a turn.
     pub(in crate::run) fn order_children(&mut self, now: Timestamp, turn: &mut Turn) {
-        if !self.children.are_open() {
-            self.children.check_at = None;
+        if !self.facts.children.are_open() {
+            self.live.check_children_at = None;
             return;
         }
-        let mut due = std::mem::take(&mut self.children.due);
-        if self.children.check_at.take_if(|at| *at <= now).is_some() {
-            for step in &self.children.open {
+        let mut due = std::mem::take(&mut self.live.due_children);
+        if self
+            .live
+            .check_children_at
+            .take_if(|at| *at <= now)
+            .is_some()
+        {
+            for step in &self.facts.children.open {
                 due.entry(*step).or_default();
             }
         }
         for (step, may_create) in due {
             let Some(child) = self
+                .facts
                 .children
                 .all
                 .get(&step)
-                .filter(|_| self.children.open.contains(&step))
+                .filter(|_| self.facts.children.open.contains(&step))
             else {
                 continue;
             };
@@ -76,7 +86,7 @@ impl Run {
         let (command, seq) = child.command;
         // An undo needs no plan, and a slice has none while a retry has not begun its loop again.
         let may_start = command != Command::Undo;
-        let may_restart = child.restarts.total > 0 || self.undos.released.contains(&step);
+        let may_restart = child.restarts.total > 0 || self.facts.undos.released.contains(&step);
         let above = self
             .parent()
             .into_iter()
@@ -121,7 +131,7 @@ impl Run {
                 _ => None,
             },
             sources: child.sources.clone(),
-            may_repeat: self.undos.released.contains(&step),
+            may_repeat: self.facts.undos.released.contains(&step),
             labels: accepted.labels.clone(),
             trace: accepted.span(self.id, SpanKey::Attempt(step, self.last_attempt(step))),
         })

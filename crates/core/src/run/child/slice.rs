@@ -96,7 +96,7 @@ impl Run {
         input.retain(|name, _| slices.inputs.may_use(name));
         let (all, list) = (
             self.items_of(around)?,
-            self.payloads.value(self.step(around)?.input.as_ref()?)?,
+            self.payload(self.step(around)?.input.as_ref()?)?,
         );
         to_json(&SliceInput {
             scheduled_at: (self.plan.as_ref()?)
@@ -134,10 +134,11 @@ impl Run {
             return Ok(None);
         }
         let lists = self
+            .facts
             .graph
             .inside(step)
             .iter()
-            .filter_map(|part| self.payloads.value(self.result_of(*part)?));
+            .filter_map(|part| self.payload(self.result_of(*part)?));
         let all: Vec<&str> = lists
             .flat_map(|list| items(list.as_str().trim_ascii()))
             .collect();
@@ -167,8 +168,8 @@ impl Run {
     pub(in crate::run) fn slice_input(&self) -> Option<&SliceInput> {
         self.plan.as_ref()?.slice.as_ref()?;
         let input = self.whole_input()?;
-        self.parent
-            .slice
+        self.live
+            .slice_input
             .get_or_init(|| serde_json::from_str(input.as_str()).ok().map(Arc::new))
             .as_deref()
     }

@@ -22,16 +22,12 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<Option<Shortfall>, ToolError> {
-        let earlier = self.children.all.get(&step);
+        let earlier = self.facts.children.all.get(&step);
         let input = match earlier
             .filter(|child| !child.is_stale)
             .map(|child| &child.input)
         {
-            Some(input) => self
-                .payloads
-                .value(input)
-                .cloned()
-                .unwrap_or_else(Json::null),
+            Some(input) => self.payload(input).cloned().unwrap_or_else(Json::null),
             None => self.input_of_child(step)?,
         };
         if let Some(kept) = self.kept_for_input(step, &input) {
@@ -86,8 +82,9 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) {
-        let is_current = self.children.open.contains(&step) && !self.status().is_ended();
+        let is_current = self.facts.children.open.contains(&step) && !self.status().is_ended();
         let Some(child) = self
+            .facts
             .children
             .all
             .get(&step)

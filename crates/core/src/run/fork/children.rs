@@ -11,7 +11,7 @@ use crate::run::{ChildSource, Run};
 impl Run {
     /// In the source: the child of a step, with its key.
     pub(super) fn remembered_child(&self, step: StepIndex) -> Option<(RunId, u128)> {
-        let own = self.children.forkable(step);
+        let own = self.facts.children.forkable(step);
         let child = own.or_else(|| Some(self.kept(step)?.child?.0))?;
         Some((child, self.child_key(step)?))
     }
@@ -42,7 +42,12 @@ impl Run {
         &self,
         step: StepIndex,
     ) -> (Option<Seq>, Box<[TakenItems]>) {
-        let Some(key) = self.memory.as_ref().and_then(|_| self.child_key(step)) else {
+        let Some(key) = self
+            .facts
+            .memory
+            .as_ref()
+            .and_then(|_| self.child_key(step))
+        else {
             return (None, Box::default());
         };
         if self.slice_of(step).is_none() {
@@ -71,7 +76,7 @@ impl Run {
             .into_iter()
             .chain(items)
             .filter_map(|(event, indexes)| {
-                let memory = self.memory.as_mut()?;
+                let memory = self.facts.memory.as_mut()?;
                 let step = memory.steps.get(&event)?.clone();
                 memory.mark_used(&step, event, indexes);
                 // Without a list of items, a node of an earlier version can use the source too. With `from` the list

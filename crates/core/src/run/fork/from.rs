@@ -93,7 +93,7 @@ impl Run {
         let words = behind_prefix(name, &self.name_of(around))?;
         let (index, inside) = words.split_at(words.find('.').unwrap_or(words.len()));
         let offset = index.parse::<u32>().ok()?.checked_sub(first)?;
-        let (count, _) = self.items_in(self.graph.part_of(step))?;
+        let (count, _) = self.items_in(self.facts.graph.part_of(step))?;
         // A child of a single item that this run has kept may have had another index.
         let kept = self.kept(step).and_then(|kept| kept.items.as_ref());
         let first = kept.map_or(first, |items| items.first);
@@ -112,7 +112,7 @@ impl Run {
         while let Some(step) = open.pop() {
             let found = self
                 .definition(step)
-                .zip(self.graph.part(self.graph.part_of(step)));
+                .zip(self.facts.graph.part(self.facts.graph.part_of(step)));
             let Some((definition, part)) = found.filter(|_| changed.insert(step)) else {
                 continue;
             };
@@ -121,7 +121,7 @@ impl Run {
                 .filter(|around| self.has_turns(*around))
                 .into_iter();
             let next_turn = turns
-                .flat_map(|around| self.graph.parts_inside(around))
+                .flat_map(|around| self.facts.graph.parts_inside(around))
                 .filter(|other| {
                     other.number == part.number + 1
                         || other.number == part.number && part.call == 0 && other.call > 0

@@ -100,7 +100,7 @@ impl Run {
 
     /// `None` while the list is not in memory.
     fn item_digests(&self, around: StepIndex, indexes: Range<u32>) -> Option<Vec<u64>> {
-        let list = self.payloads.value(self.step(around)?.input.as_ref()?)?;
+        let list = self.payload(self.step(around)?.input.as_ref()?)?;
         let all = self.items_of(around)?;
         indexes
             .map_while(|index| all.get(list, index))
@@ -114,7 +114,7 @@ impl Run {
     /// The items of the source whose steps the child of this slice may keep; `key` is that of its loop. `None`
     /// if no items of that loop are remembered.
     pub(super) fn find_items(&self, step: StepIndex, key: u128) -> Option<Box<[TakenItems]>> {
-        let pool = self.memory.as_ref()?.pools.get(&key)?;
+        let pool = self.facts.memory.as_ref()?.pools.get(&key)?;
         let ((around, slices, first), own) = (self.slice_of(step)?, self.remembered_items(step)?);
         let mut found = pool.equal_to(&own);
         if found.len() < own.digests.len() {

@@ -52,9 +52,7 @@ impl Run {
         let input = self.resolve(step, "input", &definition.input).ok()?;
         let event = self.find_by_key(step, &input)?;
         if let Some(Repeat::Until { condition, .. }) = definition.repeat.as_deref() {
-            let output = self
-                .payloads
-                .value(&self.memory.as_ref()?.steps.get(&event)?.output)?;
+            let output = self.payload(&self.facts.memory.as_ref()?.steps.get(&event)?.output)?;
             self.is_poll_done(step, condition, output)
                 .ok()
                 .filter(|is_done| *is_done)?;
@@ -73,6 +71,7 @@ impl Run {
         let input = self.input_of_child(step).ok()?;
         let event = self.find_by_key(step, &input)?;
         let mut end = self
+            .facts
             .memory
             .as_ref()?
             .steps
@@ -91,7 +90,7 @@ impl Run {
 
     /// Of several with the same key the one with the same address, else the first.
     pub(super) fn find_unused(&self, step: StepIndex, key: u128) -> Option<Seq> {
-        let memory = self.memory.as_ref()?;
+        let memory = self.facts.memory.as_ref()?;
         let same = memory.by_address.get(self.address(step)?.as_str());
         let same = same.and_then(|event| memory.by_key.get(&(key, *event)));
         let (_, event) = same.or_else(|| {
@@ -146,6 +145,7 @@ impl Run {
         let planned = self.planned_addresses(&link.name);
         let places: BTreeSet<String> = planned.iter().map(|address| place(address)).collect();
         let mut unused = self
+            .facts
             .memory
             .iter()
             .flat_map(|memory| memory.by_address.keys());
@@ -155,7 +155,7 @@ impl Run {
     /// An agent with the same input follows that of the source for as long as its conversation is the same. From then
     /// on its tool calls are recognized by their arguments.
     fn find_in_agent(&self, agent: StepIndex, step: StepIndex) -> Option<(Json, Seq)> {
-        let part = self.graph.part(self.graph.part_of(step))?;
+        let part = self.facts.graph.part(self.facts.graph.part_of(step))?;
         if part.call == 0 {
             let input = self.input_of_turn(step);
             let event = self
@@ -164,8 +164,8 @@ impl Run {
             return Some((input, event));
         }
         let (memory, turn) = (
-            self.memory.as_ref()?,
-            self.graph.agent_step(agent, part.number, 0)?,
+            self.facts.memory.as_ref()?,
+            self.facts.graph.agent_step(agent, part.number, 0)?,
         );
         let call = self
             .reply(turn)?
@@ -190,9 +190,13 @@ impl Run {
     }
 
     fn find_turn(&self, agent: StepIndex, turn: u32) -> Option<Seq> {
-        let memory = self.memory.as_ref().filter(|_| !self.is_fresh(agent))?;
+        let memory = self
+            .facts
+            .memory
+            .as_ref()
+            .filter(|_| !self.is_fresh(agent))?;
         let (source, _) = self
-            .kept(self.graph.agent_step(agent, 1, 0)?)?
+            .kept(self.facts.graph.agent_step(agent, 1, 0)?)?
             .source_step
             .rsplit_once('.')?;
         memory.by_address.get(&*format!("{source}.{turn}")).copied()

@@ -27,9 +27,9 @@ impl Run {
                 json!(["child", self.terms_of_child(step)?, self.digest(input)?])
             }
             (Action::Wait(wait), _) => self.terms_of_wait(step, wait)?,
-            (Action::Call(_), Some(agent)) if self.graph.call(step).is_none() => self
+            (Action::Call(_), Some(agent)) if self.facts.graph.call(step).is_none() => self
                 .terms_of_agent(agent)
-                .filter(|_| self.graph.agent_step(agent, 1, 0) == Some(step))?,
+                .filter(|_| self.facts.graph.agent_step(agent, 1, 0) == Some(step))?,
             (Action::Call(_), _) => json!(["call", self.tool(step)?, self.digest(input)?]),
             (Action::Steps(_), _) => return None,
         };
@@ -39,7 +39,7 @@ impl Run {
     /// The key of a child run, without its plan and input. The slices of a loop share theirs.
     pub(super) fn child_key(&self, step: StepIndex) -> Option<u128> {
         let work = match self.slice_of(step) {
-            _ if self.graph.call(step).is_some() => return None,
+            _ if self.facts.graph.call(step).is_some() => return None,
             Some((around, ..)) => json!([
                 "slices",
                 self.items_around(around),
@@ -105,8 +105,9 @@ impl Run {
         let child = slices.plan(0, 1, 0);
         let is_fixed = slices.size > 1 || child["steps"].to_string().contains("index");
         let first = self
+            .facts
             .graph
-            .part(self.graph.part_of(step))?
+            .part(self.facts.graph.part_of(step))?
             .number
             .saturating_mul(slices.size);
         Some(json!([
@@ -153,7 +154,7 @@ impl Run {
     /// The hash of a value. A large one is not read for that.
     pub(super) fn hash(&self, value: &Json) -> Option<PayloadHash> {
         Some(if value.size() <= SORTED_INPUT_BYTES {
-            let mut sorted = self.payloads.value(value)?.to_value();
+            let mut sorted = self.payload(value)?.to_value();
             sorted.sort_all_objects();
             PayloadHash::of(sorted.to_string().as_bytes())
         } else {

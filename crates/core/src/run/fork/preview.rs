@@ -44,7 +44,8 @@ impl Preview {
         let unknown = source.map_or_else(Vec::new, |source| source.unknown_outcomes.clone());
         let mut run = Run::empty(id);
         run.turn([Input::Submit(Box::new(submission))], now, &limits);
-        run.memory
+        run.facts
+            .memory
             .iter_mut()
             .for_each(|memory| memory.is_preview = true);
         let mut input = Input::Start;
@@ -108,9 +109,9 @@ impl Run {
             } else if state.status == StepStatus::Pending && !self.part_of(step).is_stopped {
                 preview.called.push(name.clone());
                 preview.uncertain.push(name);
-            } else if state.is_active() && !self.groups.contains_key(&step) {
+            } else if state.is_active() && !self.facts.groups.contains_key(&step) {
                 // Its own memory decides what a child run calls.
-                if self.children.is_forked(step) {
+                if self.facts.children.is_forked(step) {
                     preview.uncertain.push(name.clone());
                 }
                 preview.called.push(name);

@@ -38,7 +38,7 @@ impl Run {
         let (mut forgotten, mut changed) = self.behind(from);
         for step in self
             .taken_back()
-            .filter(|step| !self.children.has_undone_itself(*step))
+            .filter(|step| !self.facts.children.has_undone_itself(*step))
         {
             forgotten.insert(step);
             changed.extend(self.outward_steps(step));
@@ -58,7 +58,7 @@ impl Run {
                 self.remembered(step, inside)
                     .inspect(|_| _ = whole.insert(step)),
             );
-            missing.extend(self.payloads.take_missing(self.seq.next()));
+            missing.extend(self.take_missing());
         }
         let hash = |value: &Json| value.reference().map(|payload| payload.hash);
         missing.sort_unstable_by_key(hash);
@@ -84,13 +84,15 @@ impl Run {
     /// `from` has the steps that are forgotten in its child run.
     fn remembered(&self, step: StepIndex, from: &[String]) -> Option<Remembered> {
         let (state, null) = (self.step(step)?, Json::null());
-        let whole = |value| self.payloads.value(value).unwrap_or(&null).clone();
+        let whole = |value| self.payload(value).unwrap_or(&null).clone();
         // Neither an undo, nor a step of a loop that a retry has begun anew.
         let address = self.address(step).filter(|address| {
-            self.graph.undone_by(step).is_none() && self.find(address.as_str()) == Some(step)
+            self.facts.graph.undone_by(step).is_none() && self.find(address.as_str()) == Some(step)
         })?;
         let error = match state.status {
-            StepStatus::Completed if from.is_empty() && !self.children.has_undone_itself(step) => {
+            StepStatus::Completed
+                if from.is_empty() && !self.facts.children.has_undone_itself(step) =>
+            {
                 None
             }
             StepStatus::Failed if from.is_empty() && self.is_read_by_model(step) => {
@@ -123,7 +125,7 @@ impl Run {
                 .map(Box::new),
             is_summary: self.is_summary(step),
             edited: self
-                .agents
+                .facts
                 .approved
                 .get(&step)
                 .and_then(Option::as_ref)
@@ -133,7 +135,8 @@ impl Run {
 
     /// Whether the step is a call of an agent that has completed with its result in the conversation.
     fn is_read_by_model(&self, step: StepIndex) -> bool {
-        self.graph
+        self.facts
+            .graph
             .call(step)
             .and(self.agent_of(step))
             .is_some_and(|agent| self.output(agent).is_some())
@@ -146,8 +149,9 @@ impl Run {
         offsets: &[StepIndex],
     ) -> impl Iterator<Item = StepIndex> {
         let first = self
+            .facts
             .graph
-            .part(self.graph.part_of(step))
+            .part(self.facts.graph.part_of(step))
             .map_or(StepIndex(0), |part| part.first);
         offsets.iter().map(move |offset| first.plus(*offset))
     }

@@ -11,7 +11,7 @@ use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, Repeat, Step};
 use crate::run::state::part::{Group, Items, Progress};
-use crate::run::{Run, StepState, StepStatus};
+use crate::run::{Run, StepState, StepStatus, StepWait};
 use crate::time::Timestamp;
 
 impl Run {
@@ -20,10 +20,10 @@ impl Run {
         let Some(plan) = self.plan.clone() else {
             return;
         };
-        let Some((first, body)) = self.graph.steps_of(&plan, index) else {
+        let Some((first, body)) = self.facts.graph.steps_of(&plan, index) else {
             return;
         };
-        self.parts.push(Progress {
+        self.facts.parts.push(Progress {
             open: u32::try_from(body.steps.len()).unwrap_or(u32::MAX),
             ..Progress::default()
         });
@@ -45,17 +45,17 @@ impl Run {
         if !is_call || part.is_stopped {
             self.note(step);
         } else if !part.is_held {
-            self.ready.push_back(step);
+            self.facts.agenda.ready.push_back(step);
         }
     }
 
     /// Takes the calls from the front of the queue that cannot start any more. Those behind one that can are left
     /// for later: so what ends or is stopped costs no search, and the queue is empty when nothing can start.
     fn trim_ready(&mut self) {
-        while let Some(step) = self.ready.front().copied()
+        while let Some(step) = self.facts.agenda.ready.front().copied()
             && !self.can_start(step)
         {
-            self.ready.pop_front();
+            self.facts.agenda.ready.pop_front();
         }
     }
 
@@ -80,23 +80,24 @@ impl Run {
             items: is_each.then(|| Items::of(input).in_slices(size)),
             ..Group::default()
         };
-        self.groups.insert(step, group);
+        self.facts.groups.insert(step, group);
         // It has parts already if it begins again after undos.
         match self.is_agent(step) {
-            true => self.graph.detach(step),
-            false => self.graph.rewind(step),
+            true => self.facts.graph.detach(step),
+            false => self.facts.graph.rewind(step),
         }
-        self.promised += self.promised_by(step);
+        self.facts.promised += self.promised_by(step);
         self.limit_group(step);
     }
 
     /// How many steps a loop will bring into the run for items that have not begun, at least.
     pub(in crate::run) fn promised_by(&self, step: StepIndex) -> usize {
-        let group = self.groups.get(&step);
+        let group = self.facts.groups.get(&step);
         let Some(items) = group.and_then(|group| group.items.as_ref()) else {
             return 0;
         };
-        let left = (items.count() as usize).saturating_sub(self.graph.ever_inside(step).len());
+        let left =
+            (items.count() as usize).saturating_sub(self.facts.graph.ever_inside(step).len());
         let body = self.definition(step).and_then(Step::body);
         let plan = self.plan.as_deref();
         let each = plan
@@ -110,7 +111,10 @@ impl Run {
         let timeout = self.definition(step).and_then(|step| step.timeout);
         let until = (timeout.zip(self.step(step)))
             .map(|(timeout, state)| state.attempted_at.after(timeout));
-        self.deadlines.extend(until.map(|until| (until, step)));
+        self.facts
+            .agenda
+            .deadlines
+            .extend(until.map(|until| (until, step)));
         self.change(step, |state| state.until = until);
     }
 
@@ -125,16 +129,16 @@ impl Run {
         let Some(plan) = self.plan.clone() else {
             return;
         };
-        self.promised -= self.promised_by(step);
-        let parts = self.graph.add(&plan, step, numbers, calls);
-        self.promised += self.promised_by(step);
+        self.facts.promised -= self.promised_by(step);
+        let parts = self.facts.graph.add(&plan, step, numbers, calls);
+        self.facts.promised += self.promised_by(step);
         self.limit_group(step);
         self.change(step, |state| state.status = StepStatus::Running);
-        if let Some(group) = self.groups.get_mut(&step) {
+        if let Some(group) = self.facts.groups.get_mut(&step) {
             group.open += u32::try_from(parts.len()).unwrap_or(u32::MAX);
         }
         for part in parts {
-            match (part.0 as usize) < self.parts.len() {
+            match (part.0 as usize) < self.facts.parts.len() {
                 true => self.admit(part, at),
                 false => self.enter(part),
             }
@@ -144,16 +148,21 @@ impl Run {
     /// The step is not done; its next call or turn begins at `next`.
     pub(in crate::run) fn repeat(&mut self, step: StepIndex, at: Timestamp, next: Timestamp) {
         self.change(step, |state| state.repeat(at));
-        match self.groups.contains_key(&step) {
+        match self.facts.groups.contains_key(&step) {
             true => {
-                self.deadlines.insert((next, step));
-                self.change(step, |state| state.until = Some(next));
+                self.facts.agenda.deadlines.insert((next, step));
+                self.change(step, |state| {
+                    state.waiting = Some(StepWait::NextTurn);
+                    state.until = Some(next);
+                });
             }
             false => {
-                self.agents.start_over(step);
+                self.facts.models.start_over(step);
 
-                self.timers.insert((next, step));
-                self.change(step, |state| state.retry_at = Some(next));
+                self.facts.agenda.timers.insert((next, step));
+                self.change(step, |state| {
+                    state.waiting = Some(StepWait::next_attempt(next))
+                });
             }
         }
     }
@@ -162,15 +171,15 @@ impl Run {
     pub(in crate::run) fn account(&mut self, step: StepIndex, was_active: bool, at: Timestamp) {
         let Some(state) = self.step(step) else { return };
         let (is_active, status) = (state.is_active(), state.status);
-        let index = self.graph.part_of(step);
-        if let Some(part) = self.parts.get_mut(index.0 as usize) {
+        let index = self.facts.graph.part_of(step);
+        if let Some(part) = self.facts.parts.get_mut(index.0 as usize) {
             part.active += u32::from(is_active);
             part.active -= u32::from(was_active);
             part.open -= u32::from(status.is_ended() && status != StepStatus::Cancelled);
         }
         if status.is_ended() {
             self.close_part(index);
-            if let Some(around) = self.graph.part(index).and_then(|part| part.parent) {
+            if let Some(around) = self.facts.graph.part(index).and_then(|part| part.parent) {
                 self.fill_places(around, at);
             }
         }
@@ -182,8 +191,8 @@ impl Run {
     pub(in crate::run) fn note(&mut self, step: StepIndex) {
         self.update_command(step);
         match self.follows(step) {
-            true => _ = self.unsettled.insert(step),
-            false => _ = self.unsettled.remove(&step),
+            true => _ = self.facts.agenda.unsettled.insert(step),
+            false => _ = self.facts.agenda.unsettled.remove(&step),
         }
     }
 
@@ -198,7 +207,7 @@ impl Run {
         if !is_stopped && (part.is_held || state.blocked_by > 0) {
             return false;
         }
-        if self.held.contains_key(&step) {
+        if self.facts.agenda.held.contains(&step) {
             return is_stopped || self.is_hold_answered(step);
         }
         match (&definition.action, state.status) {
@@ -233,7 +242,7 @@ impl Run {
         state: &StepState,
         is_stopped: bool,
     ) -> bool {
-        let Some(group) = self.groups.get(&step) else {
+        let Some(group) = self.facts.groups.get(&step) else {
             return false;
         };
         if is_stopped || group.is_stopped || group.open == 0 {
@@ -244,15 +253,16 @@ impl Run {
         let Some(Repeat::Each { max_parallel, .. }) = definition.repeat.as_deref() else {
             return false;
         };
-        let begun = self.graph.inside(step).len();
+        let begun = self.facts.graph.inside(step).len();
         let items = group.items.as_ref().map_or(0, Items::count);
         group.open < *max_parallel && begun < items as usize
     }
 
     /// Counts the part as over when nothing is left to do in it.
     pub(in crate::run) fn close_part(&mut self, index: PartIndex) {
-        let parent = self.graph.part(index).and_then(|part| part.parent);
-        let (Some(parent), Some(part)) = (parent, self.parts.get_mut(index.0 as usize)) else {
+        let parent = self.facts.graph.part(index).and_then(|part| part.parent);
+        let (Some(parent), Some(part)) = (parent, self.facts.parts.get_mut(index.0 as usize))
+        else {
             return;
         };
         if part.is_over || !part.is_done() {
@@ -262,14 +272,14 @@ impl Run {
         let part = *part;
         let is_fatal = part
             .failed
-            .is_some_and(|step| self.ledger.fatal.contains(&step));
+            .is_some_and(|step| self.facts.ledger.fatal.contains(&step));
         // A slice fails only if more items have failed than the loop tolerates.
         let tolerated = if is_fatal || self.is_sliced(parent) {
             0
         } else {
             self.tolerated(parent)
         };
-        let Some(group) = self.groups.get_mut(&parent) else {
+        let Some(group) = self.facts.groups.get_mut(&parent) else {
             return;
         };
         group.open -= 1;
@@ -287,6 +297,7 @@ impl Run {
             .definition(step)
             .and_then(|step| step.repeat.as_deref());
         let items = self
+            .facts
             .groups
             .get(&step)
             .and_then(|group| group.items.as_ref());
@@ -306,7 +317,7 @@ impl Run {
 
     /// Nothing new begins in this part.
     pub(in crate::run) fn stop(&mut self, index: PartIndex) {
-        let Some(part) = self.parts.get_mut(index.0 as usize) else {
+        let Some(part) = self.facts.parts.get_mut(index.0 as usize) else {
             return;
         };
         if std::mem::replace(&mut part.is_stopped, true) {
@@ -315,7 +326,7 @@ impl Run {
         let Some(plan) = self.plan.clone() else {
             return;
         };
-        let Some((first, body)) = self.graph.steps_of(&plan, index) else {
+        let Some((first, body)) = self.facts.graph.steps_of(&plan, index) else {
             return;
         };
         for offset in 0..body.steps.len() {
@@ -330,21 +341,25 @@ impl Run {
 
     /// Nothing new begins inside of this step.
     pub(in crate::run) fn stop_inside(&mut self, step: StepIndex) {
-        let has_open = self.groups.get(&step).is_some_and(|group| group.open > 0);
+        let has_open = self
+            .facts
+            .groups
+            .get(&step)
+            .is_some_and(|group| group.open > 0);
         if has_open {
             self.stop_group(step);
         }
-        if let Some(group) = self.groups.get_mut(&step) {
+        if let Some(group) = self.facts.groups.get_mut(&step) {
             group.is_stopped = true;
         }
     }
 
     fn stop_group(&mut self, step: StepIndex) {
-        let Some(group) = self.groups.get_mut(&step) else {
+        let Some(group) = self.facts.groups.get_mut(&step) else {
             return;
         };
         group.is_stopped = true;
-        for part in self.graph.inside(step).to_vec() {
+        for part in self.facts.graph.inside(step).to_vec() {
             if !self.part(part).is_over {
                 self.stop(part);
                 self.close_part(part);

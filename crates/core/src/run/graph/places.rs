@@ -64,7 +64,7 @@ impl Run {
             && place
                 .item
                 .as_deref()
-                .is_none_or(|item| self.graph.is_in_item(plan, step, item))
+                .is_none_or(|item| self.facts.graph.is_in_item(plan, step, item))
     }
 
     /// The name under which the run keeps what this step takes next: its own, or that of a link to it, whichever has
@@ -75,14 +75,19 @@ impl Run {
             let place = LinkPlace::read(kept);
             place.is_some_and(|place| self.is_at(step, &place))
         };
-        let linked = self.signals.kept_in_items(name).into_iter().filter(is_here);
+        let linked = self
+            .facts
+            .signals
+            .kept_in_items(name)
+            .into_iter()
+            .filter(is_here);
         let names = linked.cloned().chain([name.into()]);
-        names.min_by_key(|name| self.signals.oldest(name).unwrap_or(Seq(u64::MAX)))
+        names.min_by_key(|name| self.facts.signals.oldest(name).unwrap_or(Seq(u64::MAX)))
     }
 
     /// What was sent for this step, if it waits for that.
     pub(in crate::run) fn signal_for(&self, step: StepIndex) -> Option<&Given> {
-        self.signals.for_step(step, &self.kept_for(step)?)
+        self.facts.signals.for_step(step, &self.kept_for(step)?)
     }
 }
 

@@ -15,14 +15,14 @@ impl Run {
     }
 
     pub(in crate::run) fn items_of(&self, step: StepIndex) -> Option<&Items> {
-        self.groups.get(&step)?.items.as_ref()
+        self.facts.groups.get(&step)?.items.as_ref()
     }
 
     /// Of a step that stands for a slice: its loop, how that is divided, and the index of its first item.
     pub(in crate::run) fn slice_of(&self, step: StepIndex) -> Option<(StepIndex, &Slices, u32)> {
         let (slices, part) = (
             self.definition(step)?.slices()?,
-            self.graph.part(self.graph.part_of(step))?,
+            self.facts.graph.part(self.facts.graph.part_of(step))?,
         );
         Some((
             part.parent?,
@@ -33,7 +33,7 @@ impl Run {
 
     /// How many items a part has and how many of them have failed, if it is a slice.
     pub(in crate::run) fn items_in(&self, part: PartIndex) -> Option<(u32, u32)> {
-        let step = self.graph.part(part)?.first;
+        let step = self.facts.graph.part(part)?.first;
         let (around, slices, first) = self.slice_of(step)?;
         let items = self
             .items_of(around)?
@@ -53,14 +53,15 @@ impl Run {
         &self,
         step: StepIndex,
     ) -> impl Iterator<Item = &ChildEnd> {
-        self.graph
+        self.facts
+            .graph
             .parts_inside(step)
             .filter_map(|part| self.child_end(part.first))
     }
 
     /// The last end of the child of a step, also if that was a child of the source of this fork.
     pub(in crate::run) fn child_end(&self, step: StepIndex) -> Option<&ChildEnd> {
-        let own = self.children.all.get(&step).map(|child| &child.end);
+        let own = self.facts.children.all.get(&step).map(|child| &child.end);
         own.or_else(|| self.kept(step)?.child_end.as_deref())
     }
 
@@ -93,6 +94,7 @@ impl Run {
     /// The fold of a retry of a loop: slices with failed items start over, also if these were tolerated.
     pub(in crate::run) fn reopen_slices(&mut self, step: StepIndex) {
         let slices: Vec<StepIndex> = self
+            .facts
             .graph
             .parts_inside(step)
             .map(|part| part.first)
@@ -100,11 +102,15 @@ impl Run {
             .collect();
         for slice in slices {
             if let Some(child) = self
+                .facts
                 .children
                 .all
                 .get_mut(&slice)
                 .filter(|child| child.end.failed_items > 0)
-                && let Some(part) = self.parts.get_mut(self.graph.part_of(slice).0 as usize)
+                && let Some(part) = self
+                    .facts
+                    .parts
+                    .get_mut(self.facts.graph.part_of(slice).0 as usize)
             {
                 child.end = ChildEnd::default();
                 part.failed = Some(slice);
@@ -118,6 +124,7 @@ impl Run {
         self.phase == Phase::Completed
             && self.plan.as_ref().is_some_and(|plan| plan.slice.is_some())
             && self
+                .facts
                 .groups
                 .get(&StepIndex(0))
                 .is_some_and(|group| group.failed > 0)

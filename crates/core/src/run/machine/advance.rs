@@ -36,7 +36,7 @@ impl Run {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
-        let cause = self.groups.get(&step).and_then(|group| group.cause);
+        let cause = self.facts.groups.get(&step).and_then(|group| group.cause);
         if let Some(cause) = cause.filter(|_| self.phase != Phase::Cancelling) {
             return self.fail_with(step, state, cause, decision);
         }
@@ -85,7 +85,7 @@ impl Run {
             decision.note(Event::StepSkipped.of(step, Attempt(0)));
             return Ok(());
         }
-        if self.memory.is_some() && self.try_keep(step, limits, decision) {
+        if self.facts.memory.is_some() && self.try_keep(step, limits, decision) {
             return Ok(());
         }
         let attempt = state.attempt.next();
@@ -131,14 +131,14 @@ impl Run {
             let parts = count_items(&list)?.div_ceil(size as usize);
             // After an undo it has parts already.
             self.check_growth(
-                parts.saturating_sub(self.graph.ever_inside(step).len()),
+                parts.saturating_sub(self.facts.graph.ever_inside(step).len()),
                 body,
                 limits,
             )?;
             return Ok(Some(list));
         }
         self.check_growth(1, body, limits)?;
-        let input = match self.graph.call(step) {
+        let input = match self.facts.graph.call(step) {
             Some(_) => self.input_of_call(step, limits, decision)?,
             None => {
                 Some(self.input_of_agent(step, self.resolve(step, "input", &definition.input)?)?)
@@ -170,7 +170,7 @@ impl Run {
         more: usize,
         limits: &Limits,
     ) -> Result<(), ToolError> {
-        let others = self.steps.len().saturating_add(self.promised);
+        let others = self.steps.len().saturating_add(self.facts.promised);
         let total = more.saturating_add(others);
         if total <= limits.steps {
             return Ok(());
@@ -192,10 +192,10 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), ToolError> {
-        let Some((group, state)) = self.groups.get(&step).zip(self.step(step)) else {
+        let Some((group, state)) = self.facts.groups.get(&step).zip(self.step(step)) else {
             return Ok(());
         };
-        let parts = self.graph.inside(step);
+        let parts = self.facts.graph.inside(step);
         let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
         let next = match (definition.repeat.as_deref(), parts.last()) {
             (Some(Repeat::Each { max_parallel, .. }), _) => {
@@ -274,7 +274,7 @@ impl Run {
 
     /// The number of the turn that comes next.
     pub(super) fn next_turn(&self, step: StepIndex) -> Numbers {
-        let begun = u32::try_from(self.graph.inside(step).len()).unwrap_or(u32::MAX);
+        let begun = u32::try_from(self.facts.graph.inside(step).len()).unwrap_or(u32::MAX);
         Numbers {
             first: begun.saturating_add(1),
             count: 1,

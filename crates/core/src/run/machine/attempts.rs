@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::advance::failed;
-use crate::event::{Event, Fact, Purpose};
+use crate::event::{Event, Fact};
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::LONGEST_DURATION;
 use crate::plan::{Delivery, Step};
@@ -57,6 +57,7 @@ impl Run {
         }
         self.granted_delivery(step).or_else(|| {
             let is_once = self
+                .live
                 .catalog
                 .get()?
                 .spec(self.tool(step)?.as_str())?
@@ -72,7 +73,7 @@ impl Run {
 
     /// The longest time of one attempt; `None` means what the tool declares.
     pub fn timeout(&self, step: StepIndex) -> Option<Duration> {
-        match self.graph.call(step) {
+        match self.facts.graph.call(step) {
             Some(call) => call.timeout_ms.map(Duration::from_millis),
             None => self.definition(step)?.timeout,
         }
@@ -131,10 +132,7 @@ impl Run {
 
     /// Whether the step was last asked for a summary.
     pub(in crate::run) fn is_summary(&self, step: StepIndex) -> bool {
-        self.agents
-            .calls
-            .get(&step)
-            .is_some_and(|state| state.request.purpose == Purpose::Summary)
+        self.facts.models.asked_for_summary(step)
             || self.kept(step).is_some_and(|kept| kept.is_summary)
     }
 }

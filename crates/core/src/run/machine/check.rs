@@ -120,8 +120,8 @@ impl Run {
             Event::RunPlanned { .. } | Event::ModelCalled(_) | Event::ModelSettled(_) => {
                 self.phase == Phase::Pending && self.plan.is_none()
             }
-            Event::RunForked { .. } => self.phase == Phase::Pending && self.memory.is_none(),
-            Event::RunRemembered(_) => self.phase == Phase::Pending && self.memory.is_some(),
+            Event::RunForked { .. } => self.phase == Phase::Pending && self.facts.memory.is_none(),
+            Event::RunRemembered(_) => self.phase == Phase::Pending && self.facts.memory.is_some(),
             Event::RunAdmitted { .. } => self.is_queued(),
             Event::RunStarted => {
                 !self.is_queued() && self.phase == Phase::Pending && self.plan.is_some()
@@ -268,7 +268,7 @@ impl Run {
             self.phase.as_str(),
             self.round,
             self.part(PartIndex(0)).open,
-            self.running
+            self.facts.calls.running
         )
     }
 

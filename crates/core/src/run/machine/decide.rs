@@ -133,7 +133,7 @@ impl Run {
                 decision.note(Event::RunPlanned {
                     plan: plan.source.clone(),
                 });
-                if self.slot {
+                if self.live.slot {
                     self.start(Some(&plan), limits, decision);
                 }
             }

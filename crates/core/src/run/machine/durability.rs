@@ -34,7 +34,7 @@ impl Run {
             ),
             // Of a run that was accepted earlier it must be on disk, or a step that kills the process
             // could do so for ever.
-            Event::RunStarted => lazy_if(self.unsaved != Seq(0), Lazy),
+            Event::RunStarted => lazy_if(self.live.unsaved != Seq(0), Lazy),
             Event::StepStarted { .. } => {
                 lazy_if(step().is_some_and(|step| self.starts_lazily(step)), Lazy)
             }
@@ -86,7 +86,7 @@ impl Run {
     /// one where nothing else on disk shows that the run was at work, or that could crash its process for ever; and
     /// each one once a crash was counted, so that the next is counted against the right step.
     fn starts_lazily(&self, step: &Step) -> bool {
-        let is_alone = self.running == 0 && self.unsaved == Seq(0);
-        !step.is_call() || step.is_pure() && !is_alone && !self.is_suspect
+        let is_alone = self.facts.calls.running == 0 && self.live.unsaved == Seq(0);
+        !step.is_call() || step.is_pure() && !is_alone && !self.facts.calls.is_suspect
     }
 }

@@ -19,7 +19,7 @@ impl Run {
     pub fn failed_step(&self) -> Option<StepIndex> {
         let is_of_step = matches!(self.failure?, FailureReason::Step | FailureReason::Budget);
         let outermost = self.first_failure().filter(|_| is_of_step);
-        std::iter::successors(outermost, |step| self.groups.get(step)?.cause).last()
+        std::iter::successors(outermost, |step| self.facts.groups.get(step)?.cause).last()
     }
 
     /// The step whose rejection has failed the run.
@@ -44,7 +44,7 @@ impl Run {
             Phase::Failing if root.active == 0 && self.is_stopped_by_parent() => {
                 decision.note(Event::RunCancelled)
             }
-            Phase::Running if root.open == 0 && !self.children.are_open() => {
+            Phase::Running if root.open == 0 && !self.facts.children.are_open() => {
                 decision.note(self.completion(limits))
             }
             Phase::Failing if root.active == 0 => decision.note(self.step_failure()),
@@ -76,7 +76,7 @@ impl Run {
 
     /// Asks for every running attempt to be aborted, but for that of `except`.
     pub(super) fn abort_running(&self, except: Option<StepIndex>, decision: &mut Decision) {
-        if self.running == 0 {
+        if self.facts.calls.running == 0 {
             return;
         }
         for (step, state) in self.running_calls() {
@@ -101,7 +101,7 @@ impl Run {
         let active = active.map(|(position, state)| (StepIndex::from_position(position), state));
         let (groups, leaves): (Vec<_>, Vec<_>) = active
             .filter(|(step, _)| is_meant(*step))
-            .partition(|(step, _)| self.groups.contains_key(step));
+            .partition(|(step, _)| self.facts.groups.contains_key(step));
         for (step, state) in leaves.into_iter().chain(groups.into_iter().rev()) {
             decision.note(cancelled(step, state.attempt));
         }
@@ -112,11 +112,9 @@ impl Run {
             let result = output.unwrap_or_else(|| self.default_result());
             match over_payload("output", &result, limits) {
                 // The output of a loop is not stored as a whole so far.
-                None if result.reference().is_some_and(|list| !list.is_stored()) => Ok(self
-                    .payloads
-                    .value(&result)
-                    .cloned()
-                    .unwrap_or_else(Json::null)),
+                None if result.reference().is_some_and(|list| !list.is_stored()) => {
+                    Ok(self.payload(&result).cloned().unwrap_or_else(Json::null))
+                }
                 None => Ok(result),
                 Some(error) => Err(error),
             }

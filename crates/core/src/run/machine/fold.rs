@@ -54,7 +54,7 @@ impl Run {
         plan: impl FnOnce(&Json) -> Option<Arc<Plan>>,
     ) -> Result<(), FoldError> {
         if let Some(compiled) = record.event.plan().and_then(plan) {
-            self.attached = Some(compiled);
+            self.live.attached = Some(compiled);
         }
         self.apply(record)
     }
@@ -73,7 +73,7 @@ impl Run {
                 seq: record.seq,
                 findings,
             })?;
-            self.attached = Some(Arc::new(plan));
+            self.live.attached = Some(Arc::new(plan));
         }
         self.absorb(record);
         Ok(())
@@ -81,7 +81,8 @@ impl Run {
 
     /// Whether the attached plan was compiled from this text.
     fn has_attached(&self, text: &Json) -> bool {
-        self.attached
+        self.live
+            .attached
             .as_ref()
             .is_some_and(|plan| plan.source == *text)
     }
@@ -89,8 +90,8 @@ impl Run {
     /// Changes the run by a record that was checked, or that was decided on this very state.
     pub(in crate::run) fn absorb(&mut self, record: &Record) {
         self.seq = record.seq;
-        self.bytes += EVENT_BYTES + record.event.content_bytes();
-        self.payloads.absorb(record);
+        self.facts.bytes += EVENT_BYTES + record.event.content_bytes();
+        self.facts.payloads.absorb(record);
         match record.step {
             Some((step, attempt)) => self.absorb_of_step(step, attempt, record),
             None => self.absorb_of_run(record),
@@ -109,7 +110,7 @@ impl Run {
             Event::RunRemembered(step) => self.remember(record.seq, step),
             Event::RunPlanned { plan } => self.adopt_plan(plan),
             Event::RunAdmitted { .. } => {
-                self.open_claims -= 1;
+                self.facts.open_claims -= 1;
                 if self.phase == Phase::Running {
                     self.started_at = self.started_at.or(Some(at));
                 }
@@ -152,7 +153,7 @@ impl Run {
                 budget,
                 max_time_us,
             } => {
-                self.ledger.max_time = *max_time_us;
+                self.facts.ledger.max_time = *max_time_us;
                 self.set_budget(None, **budget);
             }
             // That its time is over changes nothing yet.
@@ -191,17 +192,24 @@ impl Run {
     }
 
     fn adopt_plan(&mut self, text: &Json) {
-        let Some(plan) = self.attached.take().filter(|plan| plan.source == *text) else {
+        let Some(plan) = self
+            .live
+            .attached
+            .take()
+            .filter(|plan| plan.source == *text)
+        else {
             return;
         };
-        self.graph = Graph::of(&plan);
+        self.facts.graph = Graph::of(&plan);
         self.plan = Some(plan);
         self.enter(PartIndex(0));
     }
 
     fn end(&mut self, phase: Phase, at: Timestamp) {
         self.phase = phase;
-        self.undos.stop();
+        if self.is_undoing() {
+            self.facts.undos.stop();
+        }
         self.end_pause(at);
         self.completed_at = Some(at);
     }

@@ -8,7 +8,7 @@
 use std::sync::{Arc, LazyLock};
 
 use super::messages::Decision;
-use crate::budget::{Budget, BudgetKind, OnExhausted};
+use crate::budget::{Budget, OnExhausted};
 use crate::event::{Event, WaitKind};
 use crate::expr::Template;
 use crate::ids::StepIndex;
@@ -16,30 +16,9 @@ use crate::json::Json;
 use crate::limits::Limits;
 use crate::plan::{Action, Step, Wait, WaitFor};
 use crate::run::waits::signal::rejection;
-use crate::run::{Run, StepStatus};
+use crate::run::{Hold, Run, StepStatus, StepWait};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
-
-/// Why a call has not started.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hold {
-    /// A person must approve it.
-    Approval,
-    /// A person must raise this limit of this step, or for `None` of the run.
-    Raise(Option<StepIndex>, BudgetKind),
-    /// Other calls must settle, or get their answer from a person.
-    Room,
-}
-
-impl Hold {
-    /// As users see it.
-    pub(in crate::run) fn kind(self) -> WaitKind {
-        match self {
-            Self::Approval => WaitKind::Approval,
-            Self::Raise(..) | Self::Room => WaitKind::Budget,
-        }
-    }
-}
 
 /// What a held call waits for, to those who answer it.
 static APPROVAL: LazyLock<Wait> = LazyLock::new(|| Wait {
@@ -51,7 +30,10 @@ static APPROVAL: LazyLock<Wait> = LazyLock::new(|| Wait {
 impl Run {
     /// Why a call has not started, if it is held.
     pub fn hold(&self, step: StepIndex) -> Option<Hold> {
-        self.held.get(&step).copied()
+        match self.step(step)?.waiting? {
+            StepWait::Held(hold) => Some(hold),
+            _ => None,
+        }
     }
 
     /// The wait of a step: that of the plan, or the approval that a call asks for or has got.
@@ -59,8 +41,9 @@ impl Run {
         match &self.definition(step)?.action {
             Action::Wait(wait) => Some(wait),
             Action::Call(_) | Action::Steps(_) | Action::Child(..) => {
-                (self.asking.contains_key(&step) || self.signals.answer(step).is_some())
-                    .then(|| &*APPROVAL)
+                (self.facts.agenda.asking.contains_key(&step)
+                    || self.facts.signals.answer(step).is_some())
+                .then(|| &*APPROVAL)
             }
         }
     }
@@ -77,21 +60,21 @@ impl Run {
             return;
         };
         let hold = match kind {
-            WaitKind::Budget => self.ledger.question.take().unwrap_or(Hold::Room),
+            WaitKind::Budget => self.facts.ledger.question.take().unwrap_or(Hold::Room),
             _ => Hold::Approval,
         };
-        state.ask(state.attempt, question, None, at);
-        self.held.insert(step, hold);
+        state.ask(StepWait::Held(hold), state.attempt, question, None, at);
+        self.facts.agenda.held.insert(step);
         if hold != Hold::Room {
-            self.signals.ask_again(step);
-            self.asking.insert(step, WaitKind::Approval);
+            self.facts.signals.ask_again(step);
+            self.facts.agenda.asking.insert(step, WaitKind::Approval);
         }
     }
 
     /// The fold of a call that may start now. Its approval holds for all attempts and rounds.
     pub(super) fn end_hold(&mut self, step: StepIndex, input: Option<&Json>) {
-        if self.graph.call(step).is_some() {
-            self.agents
+        if self.facts.graph.call(step).is_some() {
+            self.facts
                 .approved
                 .entry(step)
                 .or_insert_with(|| input.cloned());
@@ -106,7 +89,7 @@ impl Run {
 
     /// Whether a person has let this call of an agent start.
     pub fn is_call_approved(&self, step: StepIndex) -> bool {
-        self.agents.approved.contains_key(&step)
+        self.facts.approved.contains_key(&step)
     }
 
     /// Whether the step has failed because its approval was refused.
@@ -118,7 +101,7 @@ impl Run {
 
     /// Whether a person has answered the question of a held call.
     pub(in crate::run) fn is_hold_answered(&self, step: StepIndex) -> bool {
-        self.asking.contains_key(&step) && self.signals.sent_to(step).is_some()
+        self.facts.agenda.asking.contains_key(&step) && self.facts.signals.sent_to(step).is_some()
     }
 
     /// Lets a held call start or fail, as the person has decided.
@@ -129,14 +112,10 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) {
-        let Some(given) = self.signals.sent_to(step) else {
+        let Some(given) = self.facts.signals.sent_to(step) else {
             return;
         };
-        let said = self
-            .payloads
-            .value(&given.data)
-            .unwrap_or(&given.data)
-            .to_value();
+        let said = self.payload(&given.data).unwrap_or(&given.data).to_value();
         let input = Some(&said["input"]).filter(|input| !input.is_null());
         let release = |input| self.about(step, Event::StepReleased { input });
         let error = rejection(given.by.as_deref(), said["comment"].as_str());

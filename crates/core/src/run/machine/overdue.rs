@@ -65,10 +65,11 @@ impl Run {
         let mut active = Vec::new();
         let mut around = vec![step];
         while let Some(step) = around.pop() {
-            let open = self.graph.inside(step).iter();
+            let open = self.facts.graph.inside(step).iter();
             for part in open.filter(|part| !self.part(**part).is_over) {
                 let plan = self.plan.as_deref();
-                let Some((first, body)) = plan.and_then(|plan| self.graph.steps_of(plan, *part))
+                let Some((first, body)) =
+                    plan.and_then(|plan| self.facts.graph.steps_of(plan, *part))
                 else {
                     continue;
                 };
@@ -92,7 +93,7 @@ impl Run {
             let Some(state) = self.step(*step) else {
                 continue;
             };
-            if state.status == StepStatus::Running && !self.groups.contains_key(step) {
+            if state.status == StepStatus::Running && !self.facts.groups.contains_key(step) {
                 decision.effects.push(Effect::AbortStep {
                     step: *step,
                     attempt: state.attempt,

@@ -10,7 +10,7 @@ use crate::time::Timestamp;
 impl Run {
     /// Whether the run is paused.
     pub fn is_paused(&self) -> bool {
-        self.paused_at.is_some()
+        self.facts.paused_at.is_some()
     }
 
     /// Pauses or resumes the run, unless it is in that state already.
@@ -24,7 +24,7 @@ impl Run {
 
     /// The earliest deadline of a step. During a pause only those of running calls count.
     pub(super) fn first_deadline(&self) -> Option<(Timestamp, StepIndex)> {
-        let mut deadlines = self.deadlines.iter().copied();
+        let mut deadlines = self.facts.agenda.deadlines.iter().copied();
         deadlines.find(|(_, step)| {
             !self.is_paused() || self.definition(*step).is_some_and(Step::is_call)
         })
@@ -32,15 +32,15 @@ impl Run {
 
     /// The fold of a pause.
     pub(super) fn begin_pause(&mut self, at: Timestamp) {
-        self.paused_at = Some(at);
+        self.facts.paused_at = Some(at);
         self.update_commands();
     }
 
     /// The fold of an event after which the run is not paused.
     pub(in crate::run) fn end_pause(&mut self, at: Timestamp) {
-        if let Some(since) = self.paused_at {
+        if let Some(since) = self.facts.paused_at {
             self.resume_clocks(at);
-            self.paused_at = None;
+            self.facts.paused_at = None;
             self.postpone(|time| time.after(at.since(since)));
         }
         self.update_commands();
@@ -48,16 +48,18 @@ impl Run {
 
     /// Moves the end of every duration. A point in time stays, and so does the timeout of a running call.
     fn postpone(&mut self, later: impl Fn(Timestamp) -> Timestamp) {
-        for (until, step) in std::mem::take(&mut self.deadlines) {
+        for (until, step) in std::mem::take(&mut self.facts.agenda.deadlines) {
             let until = match self.definition(step).map(|step| &step.action) {
                 Some(Action::Call(_)) => until,
                 Some(Action::Wait(wait)) if matches!(wait.on, WaitFor::Time(_)) => until,
                 _ => later(until),
             };
-            self.deadlines.insert((until, step));
+            self.facts.agenda.deadlines.insert((until, step));
             self.change(step, |state| state.until = Some(until));
         }
-        self.timers = self
+        self.facts.agenda.timers = self
+            .facts
+            .agenda
             .timers
             .iter()
             .map(|(at, step)| (later(*at), *step))
@@ -67,7 +69,7 @@ impl Run {
             .iter_mut()
             .filter(|state| state.status == StepStatus::Waiting)
         {
-            state.retry_at = state.retry_at.map(&later);
+            state.reschedule(&later);
             state.refused_since = state.refused_since.map(&later);
         }
     }

@@ -18,13 +18,13 @@ impl Run {
 
     /// Whether it waits for a place.
     pub fn is_queued(&self) -> bool {
-        self.open_claims > 0 && matches!(self.phase, Phase::Pending | Phase::Running)
+        self.facts.open_claims > 0 && matches!(self.phase, Phase::Pending | Phase::Running)
     }
 
     /// The place that it waits for.
     pub fn queued_for(&self) -> Option<&Claim> {
         let accepted = self.accepted.as_ref().filter(|_| self.is_queued())?;
-        accepted.claims.iter().nth_back(self.open_claims - 1)
+        accepted.claims.iter().nth_back(self.facts.open_claims - 1)
     }
 
     /// Its tick in the zone of its plan's schedule; its start, if it was started by hand. `None` without a schedule, and
@@ -37,7 +37,7 @@ impl Run {
 
     /// A round begins without any place.
     pub(super) fn begin_queuing(&mut self) {
-        self.open_claims = self.claims(self.round).count();
+        self.facts.open_claims = self.claims(self.round).count();
     }
 
     /// The run has got a slot.
@@ -64,7 +64,7 @@ impl Run {
         decision.note(Event::RunAdmitted {
             key: claim.key.clone(),
         });
-        if self.open_claims == 1 && self.phase == Phase::Pending && self.slot {
+        if self.facts.open_claims == 1 && self.phase == Phase::Pending && self.live.slot {
             self.start(self.plan.as_deref(), limits, decision);
         }
     }

@@ -295,6 +295,7 @@ impl Run {
     /// inside of it names that one already.
     pub(in crate::run) fn blame(&self, step: StepIndex, message: &str) -> Arc<str> {
         let is_named = self
+            .facts
             .groups
             .get(&step)
             .is_some_and(|group| group.cause.is_some())

@@ -19,20 +19,26 @@ impl Run {
     /// What the run waits for.
     pub fn rest(&self) -> Rest {
         // What continues outside the node needs no actor here.
-        let is_outside = self.running == self.outside + self.queued;
-        let is_settled = self.ready.is_empty() && self.unsettled.is_empty() && !self.may_get_room();
+        let is_outside =
+            self.facts.calls.running == self.facts.calls.outside + self.facts.calls.queued;
+        let is_settled = self.facts.agenda.ready.is_empty()
+            && self.facts.agenda.unsettled.is_empty()
+            && !self.may_get_room();
         let has_work =
-            self.part(PartIndex(0)).open > 0 || self.children.are_open() || self.is_undoing();
-        let awaits_children = self.children.are_open() && self.unsettled.is_empty();
+            self.part(PartIndex(0)).open > 0 || self.facts.children.are_open() || self.is_undoing();
+        let awaits_children =
+            self.facts.children.are_open() && self.facts.agenda.unsettled.is_empty();
         let asleep = || self.wake_at().map_or(Rest::UntilTold, Rest::Until);
         match self.phase {
             _ if self.is_queued() => Rest::UntilTold,
             Phase::Running if is_outside && (self.is_paused() || is_settled && has_work) => {
                 asleep()
             }
-            Phase::Failing if is_outside && (self.running > 0 || awaits_children) => asleep(),
+            Phase::Failing if is_outside && (self.facts.calls.running > 0 || awaits_children) => {
+                asleep()
+            }
             // Its children may need its slot to undo their steps.
-            Phase::Cancelling if self.running == 0 && awaits_children => asleep(),
+            Phase::Cancelling if self.facts.calls.running == 0 && awaits_children => asleep(),
             Phase::Empty | Phase::Pending | Phase::Running | Phase::Failing | Phase::Cancelling => {
                 Rest::Busy
             }
@@ -43,6 +49,8 @@ impl Run {
     /// When the earliest timer of the run is due; `None` when nothing waits.
     pub fn wake_at(&self) -> Option<Timestamp> {
         let retry = self
+            .facts
+            .agenda
             .timers
             .first()
             .filter(|_| !self.is_paused())
@@ -50,7 +58,7 @@ impl Run {
         retry
             .into_iter()
             .chain(self.next_deadline())
-            .chain(self.children.check_at())
+            .chain(self.live.check_children_at)
             .min()
     }
 

@@ -18,9 +18,9 @@ use crate::time::Timestamp;
 impl Run {
     /// Takes the end of the run back. Returns the last round in which its steps have run.
     pub(in crate::run) fn open_round(&mut self, round: Round, at: Timestamp) -> Round {
-        let ended = self.undos.work_round.take().unwrap_or(self.round);
+        let ended = self.facts.undos.work_round.take().unwrap_or(self.round);
         self.round = round;
-        self.reopened_at = Some(at);
+        self.facts.reopened_at = Some(at);
         self.begin_queuing();
         self.result = None;
         self.error = None;
@@ -37,7 +37,7 @@ impl Run {
         let (mut over, stale) = (Vec::new(), self.stale_steps(None));
         while let Some((first, body)) = parts
             .pop()
-            .and_then(|part| self.graph.steps_of(plan?, part))
+            .and_then(|part| self.facts.graph.steps_of(plan?, part))
         {
             for offset in 0..body.steps.len() {
                 let step = first.plus(StepIndex::from_position(offset));
@@ -46,7 +46,8 @@ impl Run {
                 over.extend(has_failed.then_some(step));
                 if stale.contains_key(&step) {
                     parts.extend(
-                        self.graph
+                        self.facts
+                            .graph
                             .inside(step)
                             .iter()
                             .filter(|_| !self.is_agent(step)),
@@ -62,7 +63,7 @@ impl Run {
 
     /// The items or turns of a step that had not come to a good end.
     pub(in crate::run) fn open_parts(&self, step: StepIndex) -> impl Iterator<Item = PartIndex> {
-        let parts = self.graph.inside(step).iter().copied();
+        let parts = self.facts.graph.inside(step).iter().copied();
         parts.filter(|part| !self.part(*part).is_completed())
     }
 
@@ -94,7 +95,7 @@ impl Run {
         &self,
         restart: Option<&Restart>,
     ) -> BTreeMap<StepIndex, bool> {
-        let mut undone = self.undos.undone.clone();
+        let mut undone = self.facts.undos.undone.clone();
         let own = self
             .plan
             .iter()
@@ -102,7 +103,7 @@ impl Run {
             .map(StepIndex::from_position);
         let mut open = Vec::from_iter(own.map_while(|step| restart.map(|_| (step, false))));
         let is_all_undone = restart.is_some_and(|restart| restart.is_undone);
-        undone.extend(self.children.asked_to_undo());
+        undone.extend(self.facts.children.asked_to_undo());
         for step in &undone.clone() {
             undone.extend(
                 self.outward_steps(*step)
@@ -128,11 +129,12 @@ impl Run {
                 .flat_map(|step| &step.dependents);
             open.extend(dependents.map(|step| (*step, false)));
             let parts = self
+                .facts
                 .graph
                 .ever_inside(step)
                 .iter()
                 .filter(|_| !self.is_agent(step));
-            for part in parts.filter_map(|part| self.graph.part(*part)) {
+            for part in parts.filter_map(|part| self.facts.graph.part(*part)) {
                 let steps = (part.first.0..).take(plan.body(part.body).steps.len());
                 open.extend(steps.map(|step| (StepIndex(step), is_undone)));
             }
@@ -143,7 +145,7 @@ impl Run {
     /// The completion of a stale step that has had this input before.
     pub(in crate::run) fn kept_for_input(&self, step: StepIndex, input: &Json) -> Option<Fact> {
         // A step that was assumed to be done has no input.
-        let before = self.undos.earlier.get(&step)?.input.as_ref();
+        let before = self.facts.undos.earlier.get(&step)?.input.as_ref();
         self.earlier_completion(step)
             .filter(|_| before.is_none_or(|before| is_same(before, input)))
     }
@@ -151,6 +153,7 @@ impl Run {
     pub(in crate::run) fn earlier_completion(&self, step: StepIndex) -> Option<Fact> {
         let has_begun = self.step(step)?.started_at.is_some();
         let output = self
+            .facts
             .undos
             .earlier
             .get(&step)
@@ -174,12 +177,15 @@ impl Run {
         over: &[StepIndex],
     ) -> BTreeSet<StepIndex> {
         let stale = self.stale_steps(restart);
-        let again = stale.keys().chain(over).chain(self.undos.earlier.keys());
+        let again = stale
+            .keys()
+            .chain(over)
+            .chain(self.facts.undos.earlier.keys());
         let is_releasable = |step: &StepIndex| {
             let completed = self
                 .step(*step)
                 .filter(|state| state.status == StepStatus::Completed)
-                .or_else(|| self.undos.earlier.get(step));
+                .or_else(|| self.facts.undos.earlier.get(step));
             self.child(*step).is_some()
                 || stale.get(step) != Some(&true)
                     && completed.is_some_and(|state| self.was_called_once(*step, state))
@@ -206,22 +212,22 @@ impl Run {
         if let Some(accepted) = &mut self.accepted {
             Arc::make_mut(accepted).input = input.clone();
         }
-        self.parent.slice.take();
-        self.planned_input.take();
+        self.live.slice_input.take();
+        self.live.planned_input.take();
     }
 
     /// A step starts over: features forget its earlier tries. One that `has_begun` its own steps continues with them.
     pub(in crate::run) fn forget_tries(&mut self, step: StepIndex, has_begun: bool) {
-        self.agents.start_over(step);
+        self.facts.models.start_over(step);
         if !has_begun {
-            self.signals.ask_again(step);
+            self.facts.signals.ask_again(step);
         }
     }
 
     /// A stale step has not begun in the new round.
     pub(in crate::run) fn forget_stale(&mut self, step: StepIndex, is_undone: bool) {
         self.release_kept(step, is_undone);
-        self.groups.remove(&step);
+        self.facts.groups.remove(&step);
         self.forget_tries(step, false);
     }
 }

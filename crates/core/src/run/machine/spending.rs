@@ -28,12 +28,12 @@ impl Run {
         now: Timestamp,
     ) -> Option<Shortfall> {
         self.budget_owners(step).find_map(|owner| {
-            let (budget, account) = (self.budget(owner)?, self.ledger.account(owner));
+            let (budget, account) = (self.budget(owner)?, self.facts.ledger.account(owner));
             let mut total = account.spent_at(now).plus(account.reserved).plus(need);
             if budget.on_exhausted() == OnExhausted::Finish {
                 let own = self
                     .agent_of(step)
-                    .and_then(|agent| self.ledger.kept.get(&agent));
+                    .and_then(|agent| self.facts.ledger.kept.get(&agent));
                 total = total.plus(account.kept.minus(own.copied().unwrap_or_default()));
             }
             let is_short = |kind: &BudgetKind| {

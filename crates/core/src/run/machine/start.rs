@@ -31,7 +31,7 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
-        if !self.held.is_empty() {
+        if !self.facts.agenda.held.is_empty() {
             self.start_held(now, limits, decision, turn);
         }
         while self.has_place(limits, turn)
@@ -43,7 +43,9 @@ impl Run {
 
     /// Whether another call may start in this turn.
     pub(in crate::run) fn has_place(&self, limits: &Limits, turn: &Turn) -> bool {
-        self.may_begin_work() && self.running < limits.parallel_steps && !self.must_pause(turn)
+        self.may_begin_work()
+            && self.facts.calls.running < limits.parallel_steps
+            && !self.must_pause(turn)
     }
 
     /// Whether the run as a whole lets steps begin.
@@ -69,9 +71,9 @@ impl Run {
 
     /// Steps whose back-off is over come before those that never ran.
     fn next_to_start(&self, now: Timestamp) -> Option<StepIndex> {
-        match self.timers.first() {
+        match self.facts.agenda.timers.first() {
             Some((at, step)) if *at <= now => Some(*step),
-            Some(_) | None => self.ready.front().copied(),
+            Some(_) | None => self.facts.agenda.ready.front().copied(),
         }
     }
 
@@ -82,7 +84,7 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), ToolError> {
-        if self.memory.is_some() && self.try_keep(step, limits, decision) {
+        if self.facts.memory.is_some() && self.try_keep(step, limits, decision) {
             return Ok(());
         }
         if self.definition(step).is_some_and(Step::is_child) {
@@ -193,13 +195,10 @@ impl Run {
         // A further attempt of a round gets what the first got: nothing it depends on has changed.
         if let Some(input) = self.step(step).and_then(|state| state.input.as_ref()) {
             return Ok(Some(
-                self.payloads
-                    .value(input)
-                    .cloned()
-                    .unwrap_or_else(Json::null),
+                self.payload(input).cloned().unwrap_or_else(Json::null),
             ));
         }
-        if self.graph.call(step).is_some() {
+        if self.facts.graph.call(step).is_some() {
             return self.input_of_call(step, limits, decision);
         }
         if self.agent_of(step).is_some() {
@@ -232,7 +231,7 @@ impl Run {
             if decision.events.is_empty()
                 && may_follow
                 && !self.must_pause(turn)
-                && let Some(step) = self.unsettled.first().copied()
+                && let Some(step) = self.facts.agenda.unsettled.first().copied()
             {
                 self.follow(step, now, limits, decision);
                 debug_assert!(

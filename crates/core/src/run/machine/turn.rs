@@ -108,7 +108,7 @@ impl Run {
 
     /// Whether what follows from the run's state must wait for the next turn.
     pub(super) fn must_pause(&self, turn: &Turn) -> bool {
-        turn.is_full() || self.payloads.is_loading()
+        turn.is_full() || self.live.payloads.is_loading()
     }
 
     /// Decides and applies one input.
@@ -121,12 +121,13 @@ impl Run {
         turn: &mut Turn,
     ) -> Result<(), Rejected> {
         if let Input::Loaded(payloads) = &mut input {
-            self.payloads
+            self.live
+                .payloads
                 .loaded(std::mem::take(payloads), self.seq.next());
         }
         if let Input::Recalled(agent, messages) = &input {
-            self.agents.recalled.insert(*agent, messages.clone());
-            self.payloads.loaded(Vec::new(), self.seq.next());
+            self.live.recalled.insert(*agent, messages.clone());
+            self.live.payloads.loaded(Vec::new(), self.seq.next());
         }
         self.note_child_input(&input, now);
         let aside = self.prepare(&input)?;
@@ -137,9 +138,9 @@ impl Run {
             }
         }
         if aside.plan.is_some() {
-            self.attached = aside.plan;
+            self.live.attached = aside.plan;
         }
-        self.slot |= aside.slot;
+        self.live.slot |= aside.slot;
         if !self.commit(decision, now, limits, turn) {
             return Err(Rejected::NotLoaded);
         }
@@ -214,6 +215,8 @@ impl Run {
     fn next_timer(&self, now: Timestamp) -> Option<Timestamp> {
         let later = (Timestamp(now.0.saturating_add(1)), StepIndex(0));
         let next = self
+            .facts
+            .agenda
             .timers
             .range(later..)
             .next()
@@ -221,7 +224,7 @@ impl Run {
             .into_iter();
         next.map(|(at, _)| *at)
             .chain(self.next_deadline())
-            .chain(self.children.check_at())
+            .chain(self.live.check_children_at)
             .min()
     }
 
@@ -244,8 +247,8 @@ impl Run {
         limits: &Limits,
         turn: &mut Turn,
     ) -> bool {
-        let was_loading = self.payloads.is_loading();
-        let missing = self.payloads.take_missing(self.seq.next());
+        let was_loading = self.live.payloads.is_loading();
+        let missing = self.take_missing();
         if !missing.is_empty() {
             *decision = Decision::default();
             // One request at a time: this decision is made again, and asks again.
@@ -262,15 +265,15 @@ impl Run {
                 turn.input_bytes += input.size();
             }
             let inline_bytes = self.inline_bytes(&record, limits);
-            self.payloads.set_apart(&mut record, inline_bytes);
+            self.live.payloads.set_apart(&mut record, inline_bytes);
             // What is decided on a state always fits it; the tests hold this for every event.
             debug_assert_eq!(self.check(&record), Ok(()));
             match self.durability(&record) {
                 Durability::Eager => turn.eager = true,
-                Durability::BeforeEffects => self.unsaved = record.seq,
+                Durability::BeforeEffects => self.live.unsaved = record.seq,
                 Durability::Lazy => {}
             }
-            if self.makes_spans {
+            if self.live.makes_spans {
                 turn.spans
                     .extend(self.span_ended_by(&record, &turn.records));
             }
@@ -278,7 +281,7 @@ impl Run {
             turn.records.push(record);
         }
         if matches!(decision.effects.last(), Some(Effect::Recall(..))) {
-            self.payloads.pause();
+            self.live.payloads.pause();
         }
         turn.effects.append(&mut decision.effects);
         true

@@ -50,17 +50,14 @@ impl Run {
 
     /// All steps for which [`Self::is_outcome_unknown`] holds. A run can complete with such calls.
     pub fn unknown_calls(&self) -> impl Iterator<Item = StepIndex> {
-        let candidates = match self.had_unanswered {
-            true => self.steps.len(),
-            false => 0,
-        };
-        let steps = (0..candidates).map(StepIndex::from_position);
+        let steps = self.facts.calls.unanswered.iter().copied();
         steps.filter(|step| self.is_outcome_unknown(*step))
     }
 
     /// False only if [`Self::unknown_calls`] has none. It looks at the steps only of a run that has ended.
     pub fn may_have_unknown_calls(&self) -> bool {
-        self.had_unanswered && (!self.status().is_ended() || self.unknown_calls().next().is_some())
+        !self.facts.calls.unanswered.is_empty()
+            && (!self.status().is_ended() || self.unknown_calls().next().is_some())
     }
 
     /// The calls with an unknown outcome, unless a person has checked them.

@@ -2,7 +2,7 @@
 
 use crate::event::WaitKind;
 use crate::ids::StepIndex;
-use crate::run::{Run, StepStatus};
+use crate::run::{Run, StepState, StepStatus};
 
 /// What a `step_waiting` event means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +43,6 @@ impl Run {
     /// Whether the running attempt of a step is recorded as waiting in the queue of its tool. Such a call counts as not
     /// made if it ends now. A pure one may just have begun, but the fold cannot depend on what tools declare.
     pub fn is_in_tool_queue(&self, step: StepIndex) -> bool {
-        self.step(step).is_some_and(|state| state.is_in_tool_queue)
+        self.step(step).is_some_and(StepState::is_in_tool_queue)
     }
 }

@@ -17,9 +17,9 @@ const NAMED_CALLS: usize = 5;
 
 impl Run {
     fn needs_release(&self, step: StepIndex) -> bool {
-        let earlier = self.undos.earlier.get(&step);
+        let earlier = self.facts.undos.earlier.get(&step);
         earlier.is_some_and(|earlier| self.was_called_once(step, earlier))
-            && !self.undos.released.contains(&step)
+            && !self.facts.undos.released.contains(&step)
             && self
                 .step(step)
                 .is_some_and(|state| state.started_at.is_none())
@@ -35,7 +35,7 @@ impl Run {
             advice(&self.name_of(step))
         );
         // Users who find them one retry at a time would repeat the first one in each.
-        let others = self.undos.earlier.keys().copied();
+        let others = self.facts.undos.earlier.keys().copied();
         let others = others.filter(|other| *other != step && self.needs_release(*other));
         let others = Vec::from_iter(
             others

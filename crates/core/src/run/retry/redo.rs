@@ -30,8 +30,8 @@ impl Run {
                     && self.child_end(step).is_none_or(|end| end.failed_items == 0)
             });
             match completed.cloned() {
-                _ if is_undone => _ = self.undos.earlier.remove(&step),
-                Some(state) => _ = self.undos.earlier.insert(step, state),
+                _ if is_undone => _ = self.facts.undos.earlier.remove(&step),
+                Some(state) => _ = self.facts.undos.earlier.insert(step, state),
                 None => {}
             }
             self.change(step, |state| *state = state.reopened(ended, false));
@@ -40,17 +40,21 @@ impl Run {
                 Some(around) => stale.get(&around) == Some(&true),
                 None => restart.is_some_and(|restart| restart.is_undone),
             };
-            self.children.mark_stale(step, is_undone, is_around_undone);
-            for part in self.graph.ever_inside(step).to_vec() {
-                if let Some((first, body)) = self.graph.steps_of(plan, part).filter(|_| is_group) {
+            self.facts
+                .children
+                .mark_stale(step, is_undone, is_around_undone);
+            for part in self.facts.graph.ever_inside(step).to_vec() {
+                if let Some((first, body)) =
+                    self.facts.graph.steps_of(plan, part).filter(|_| is_group)
+                {
                     self.recount(part, first, body);
                 }
             }
         }
-        self.undos.undone.clear();
-        self.undos.released.clear();
+        self.facts.undos.undone.clear();
+        self.facts.undos.released.clear();
         if restart.is_some_and(|restart| restart.is_undone) {
-            self.undos.forget_effects();
+            self.facts.undos.forget_effects();
         }
     }
 
@@ -58,7 +62,9 @@ impl Run {
     pub(in crate::run) fn kept_instead(&self, step: StepIndex, start: &Event) -> Option<Fact> {
         match start {
             Event::StepStarted { input } => self.kept_for_input(step, input),
-            Event::StepWaiting { text, .. } if *text == self.undos.earlier.get(&step)?.question => {
+            Event::StepWaiting { text, .. }
+                if *text == self.facts.undos.earlier.get(&step)?.question =>
+            {
                 self.earlier_completion(step)
             }
             _ => None,
@@ -67,7 +73,7 @@ impl Run {
 
     /// The fold of such a completion.
     pub(in crate::run) fn restore_kept(&mut self, step: StepIndex) {
-        if let Some(earlier) = self.undos.earlier.get(&step)
+        if let Some(earlier) = self.facts.undos.earlier.get(&step)
             && earlier.attempt == self.last_attempt(step)
         {
             let before = (earlier.input.clone(), earlier.question.clone());
@@ -77,7 +83,7 @@ impl Run {
                 state.delivery = delivery;
             });
             if self.is_agent(step) {
-                self.groups.entry(step).or_default();
+                self.facts.groups.entry(step).or_default();
             }
         }
     }

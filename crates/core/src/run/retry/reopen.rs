@@ -37,9 +37,9 @@ impl Run {
         };
         self.phase = Phase::Running;
         self.started_at = self.started_at.or((!self.is_queued()).then_some(at));
-        self.ledger.reopen();
-        self.ready.clear();
-        self.unsettled.clear();
+        self.facts.ledger.reopen();
+        self.facts.agenda.ready.clear();
+        self.facts.agenda.unsettled.clear();
         self.reset_stale(&plan, ended, restart);
         self.reopen_part(&plan, PartIndex(0), ended);
         self.admit(PartIndex(0), at);
@@ -47,7 +47,7 @@ impl Run {
 
     /// Opens a part: what is done in it is kept. Nothing of it begins before it is admitted.
     fn reopen_part(&mut self, plan: &Plan, index: PartIndex, ended: Round) {
-        let Some((first, body)) = self.graph.steps_of(plan, index) else {
+        let Some((first, body)) = self.facts.graph.steps_of(plan, index) else {
             return;
         };
         let range = first.position()..first.position() + body.steps.len();
@@ -57,7 +57,7 @@ impl Run {
         let over = to_start_over(body, states);
         for offset in over {
             let step = first.plus(offset);
-            let has_begun = self.groups.contains_key(&step);
+            let has_begun = self.facts.groups.contains_key(&step);
             self.change(step, |state| *state = state.reopened(ended, has_begun));
             self.forget_tries(step, has_begun);
             if has_begun {
@@ -74,8 +74,8 @@ impl Run {
         for part in &open {
             self.reopen_part(plan, *part, ended);
         }
-        let begun = self.graph.inside(step).len();
-        if let Some(group) = self.groups.get_mut(&step) {
+        let begun = self.facts.graph.inside(step).len();
+        if let Some(group) = self.facts.groups.get_mut(&step) {
             let count = |parts: usize| u32::try_from(parts).unwrap_or(u32::MAX);
             *group = Group {
                 open: count(open.len()),
@@ -85,7 +85,7 @@ impl Run {
                 ..Group::default()
             };
         }
-        self.promised += self.promised_by(step);
+        self.facts.promised += self.promised_by(step);
     }
 
     /// What can begin in a part that was opened again does so.
@@ -93,10 +93,10 @@ impl Run {
         let Some(plan) = self.plan.clone() else {
             return;
         };
-        let Some((first, body)) = self.graph.steps_of(&plan, index) else {
+        let Some((first, body)) = self.facts.graph.steps_of(&plan, index) else {
             return;
         };
-        if let Some(part) = self.parts.get_mut(index.0 as usize) {
+        if let Some(part) = self.facts.parts.get_mut(index.0 as usize) {
             part.is_held = false;
         }
         for offset in 0..body.steps.len() {
@@ -135,7 +135,7 @@ impl Run {
             // A group has one part, and the calls of an agent run side by side.
             None => usize::MAX,
         };
-        while let Some(group) = self.groups.get_mut(&step)
+        while let Some(group) = self.facts.groups.get_mut(&step)
             && !group.is_stopped
             && (group.open as usize).saturating_sub(group.held.len()) < places
             && let Some(part) = group.held.pop_front()
@@ -157,7 +157,7 @@ impl Run {
             let open = dependencies.filter(|step| ended.get(step.position()) == Some(&false));
             state.blocked_by = u32::try_from(open.count()).unwrap_or(u32::MAX);
         }
-        if let Some(part) = self.parts.get_mut(index.0 as usize) {
+        if let Some(part) = self.facts.parts.get_mut(index.0 as usize) {
             let open = ended.iter().filter(|ended| !**ended).count();
             *part = Progress {
                 open: u32::try_from(open).unwrap_or(u32::MAX),

@@ -2,7 +2,7 @@
 
 use crate::event::Event;
 use crate::ids::{Address, StepIndex};
-use crate::run::{Decision, Phase, Rejected, Run};
+use crate::run::{Decision, Phase, Rejected, Run, StepState};
 use crate::time::Timestamp;
 
 impl Run {
@@ -18,7 +18,7 @@ impl Run {
         let Some((step, state)) = found.and_then(|step| Some((step, self.step(step)?))) else {
             return Err(Rejected::NoSuchStep(name()));
         };
-        match state.retry_at.filter(|_| self.phase == Phase::Running) {
+        match state.retry_at().filter(|_| self.phase == Phase::Running) {
             None => return Err(Rejected::NoNextAttempt(name())),
             Some(_) if self.is_paused() => return Err(Rejected::Paused),
             Some(due) if due <= now => {}
@@ -29,10 +29,10 @@ impl Run {
 
     /// The fold of `step_retry_requested`.
     pub(in crate::run) fn make_due(&mut self, step: StepIndex, at: Timestamp) {
-        if let Some(due) = self.step(step).and_then(|state| state.retry_at) {
-            self.timers.remove(&(due, step));
-            self.timers.insert((at, step));
-            self.change(step, |state| state.retry_at = Some(at));
+        if let Some(due) = self.step(step).and_then(StepState::retry_at) {
+            self.facts.agenda.timers.remove(&(due, step));
+            self.facts.agenda.timers.insert((at, step));
+            self.change(step, |state| state.reschedule(|_| at));
         }
     }
 }

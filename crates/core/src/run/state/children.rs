@@ -1,26 +1,22 @@
 //! What a run knows of its child runs, and of its parent.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
+use super::storage::Unused;
 use crate::budget::{Amounts, Budget};
 use crate::event::{ChildEnd, Command, ParentOrder, Restarts};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::run::child::slice::SliceInput;
 use crate::run::{ChildSource, Run};
 use crate::time::Timestamp;
 
 /// The child runs of a run.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Children {
     pub(in crate::run) all: BTreeMap<StepIndex, Child>,
     /// Those that are not known to have ended.
     pub(in crate::run) open: BTreeSet<StepIndex>,
-    /// Those that get their order at the end of the turn, and whether it may create them. Only for the live run.
-    pub(in crate::run) due: BTreeMap<StepIndex, bool>,
-    /// When all get it again. Only for the live run.
-    pub(in crate::run) check_at: Option<Timestamp>,
 }
 
 /// The child run of one step.
@@ -45,27 +41,20 @@ pub(in crate::run) struct Child {
     pub(in crate::run) end: ChildEnd,
 }
 
-/// What a child run has from its parent.
-#[derive(Clone, Debug, Default)]
-pub(in crate::run) struct Parent {
-    /// The last order.
-    pub(in crate::run) order: Option<Box<ParentOrder>>,
-    /// The input of a slice, once an expression has read it.
-    pub(in crate::run) slice: OnceLock<Option<Arc<SliceInput>>>,
+impl Unused for Children {
+    fn unused() -> &'static Self {
+        static UNUSED: Children = Children {
+            all: BTreeMap::new(),
+            open: BTreeSet::new(),
+        };
+        &UNUSED
+    }
 }
-
-crate::run::state::equality::equal_by!(Children, folded: [all, open], ignored: [due, check_at]);
-crate::run::state::equality::equal_by!(Parent, folded: [order], ignored: [slice]);
 
 impl Children {
     /// Whether any is not known to have ended.
     pub(in crate::run) fn are_open(&self) -> bool {
         !self.open.is_empty()
-    }
-
-    /// When they are asked again.
-    pub(in crate::run) fn check_at(&self) -> Option<Timestamp> {
-        self.check_at
     }
 
     /// A retry looks at the step again, since it or a step before it was undone.
@@ -83,15 +72,6 @@ impl Children {
             child.command.0 = Command::Run;
             child.is_stale = true;
             child.end = ChildEnd::default();
-        }
-    }
-
-    /// Opens a child that has ended, so that it runs its undos.
-    pub(in crate::run) fn ask_to_undo(&mut self, step: StepIndex, seq: Seq) {
-        if let Some(child) = self.all.get_mut(&step) {
-            (child.command, child.opened) = ((Command::Undo, seq), seq);
-            self.open.insert(step);
-            self.due.insert(step, false);
         }
     }
 
@@ -141,21 +121,30 @@ pub(in crate::run) struct Grant {
 impl Run {
     /// The child run of a step, once it was requested.
     pub fn child(&self, step: StepIndex) -> Option<RunId> {
-        self.children.all.get(&step).map(|child| child.run)
+        self.facts.children.all.get(&step).map(|child| child.run)
     }
 
     /// Whether it has requested any child run.
     pub fn has_children(&self) -> bool {
-        !self.children.all.is_empty()
+        !self.facts.children.all.is_empty()
     }
 
     /// Whether it waits for child runs.
     pub fn has_open_children(&self) -> bool {
-        self.children.are_open()
+        self.facts.children.are_open()
     }
 
     /// The last order of its parent, if this is a child run.
     pub fn parent(&self) -> Option<&ParentOrder> {
-        self.parent.order.as_deref()
+        self.facts.parent.as_deref()
+    }
+
+    /// Opens a child that has ended, so that it runs its undos.
+    pub(in crate::run) fn ask_child_to_undo(&mut self, step: StepIndex) {
+        if let Some(child) = self.facts.children.all.get_mut(&step) {
+            (child.command, child.opened) = ((Command::Undo, self.seq), self.seq);
+            self.facts.children.open.insert(step);
+            self.live.due_children.insert(step, false);
+        }
     }
 }

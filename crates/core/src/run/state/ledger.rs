@@ -8,11 +8,12 @@ use serde::{Serialize, Serializer};
 
 use super::status::Phase;
 use super::step::StepStatus;
+use super::wait::Hold;
 use crate::budget::{Amounts, Budget, BudgetKind, OnExhausted};
 use crate::event::WaitKind;
 use crate::ids::StepIndex;
 use crate::plan::Step;
-use crate::run::{Hold, Run};
+use crate::run::Run;
 use crate::time::Timestamp;
 
 /// The step that has a budget; `None` for the run.
@@ -131,7 +132,8 @@ impl Ledger {
 impl Run {
     /// The budget of a step, or for `None` that of the run.
     pub fn budget(&self, owner: Option<StepIndex>) -> Option<Budget> {
-        self.ledger
+        self.facts
+            .ledger
             .changed
             .get(&owner)
             .copied()
@@ -142,7 +144,7 @@ impl Run {
     pub fn spent(&self, owner: Option<StepIndex>) -> Option<Spent> {
         owner
             .is_none_or(|step| self.has_account(step))
-            .then(|| Spent(self.ledger.account(owner)))
+            .then(|| Spent(self.facts.ledger.account(owner)))
     }
 
     pub(in crate::run) fn planned_budget(&self, owner: BudgetOwner) -> Option<Budget> {
@@ -181,8 +183,9 @@ impl Run {
                 self.charge_account(Some(step), at, &change);
             }
             next = self
+                .facts
                 .graph
-                .part(self.graph.part_of(step))
+                .part(self.facts.graph.part_of(step))
                 .and_then(|part| part.parent);
         }
         self.charge_account(None, at, change);
@@ -195,8 +198,8 @@ impl Run {
         at: Timestamp,
         change: impl FnOnce(&mut Account),
     ) {
-        let at = self.paused_at.unwrap_or(at);
-        let account = self.ledger.account_mut(owner);
+        let at = self.facts.paused_at.unwrap_or(at);
+        let account = self.facts.ledger.account_mut(owner);
         account.spent[BudgetKind::Time] = account.time_at(at);
         account.since = at;
         change(account);
@@ -207,7 +210,7 @@ impl Run {
 
     /// Lets all clocks continue at the end of a pause.
     pub(in crate::run) fn resume_clocks(&mut self, at: Timestamp) {
-        let steps: Vec<StepIndex> = self.ledger.steps.keys().copied().collect();
+        let steps: Vec<StepIndex> = self.facts.ledger.steps.keys().copied().collect();
         for owner in steps.into_iter().map(Some).chain([None]) {
             self.charge_account(owner, at, |account| account.since = at);
         }
@@ -220,8 +223,11 @@ impl Run {
         room: Option<Amounts>,
         at: Timestamp,
     ) {
-        let before = self.ledger.kept.remove(&agent);
-        self.ledger.kept.extend(room.map(|room| (agent, room)));
+        let before = self.facts.ledger.kept.remove(&agent);
+        self.facts
+            .ledger
+            .kept
+            .extend(room.map(|room| (agent, room)));
         if before != room {
             let (before, room) = (before.unwrap_or_default(), room.unwrap_or_default());
             self.charge(agent, at, |account| {
@@ -247,10 +253,12 @@ impl Run {
             // No budget limits an undo, and a child has a clock of its own.
             _ if self.is_undoing() => false,
             Some(StepStatus::Waiting) if self.definition(step).is_some_and(Step::is_child) => false,
-            Some(StepStatus::Running) => !self.groups.contains_key(&step),
+            Some(StepStatus::Running) => !self.facts.groups.contains_key(&step),
             Some(StepStatus::Waiting) => {
-                !self.held.contains_key(&step)
+                !self.facts.agenda.held.contains(&step)
                     && self
+                        .facts
+                        .agenda
                         .asking
                         .get(&step)
                         .is_none_or(|kind| *kind == WaitKind::Signal)
@@ -275,8 +283,8 @@ impl Run {
         let budget = self
             .budget(owner)
             .filter(|budget| budget.on_exhausted() == OnExhausted::Fail);
-        let max_time = self.ledger.max_time.filter(|_| owner.is_none());
-        let account = self.ledger.account_mut(owner);
+        let max_time = self.facts.ledger.max_time.filter(|_| owner.is_none());
+        let account = self.facts.ledger.account_mut(owner);
         let limit = budget
             .and_then(|budget| budget.limit(BudgetKind::Time))
             .or(max_time)
@@ -284,14 +292,18 @@ impl Run {
         let left = limit.map(|limit| limit.saturating_sub(account.spent[BudgetKind::Time]));
         let deadline = left.map(|left| account.since.after(Duration::from_micros(left)));
         if let Some(before) = std::mem::replace(&mut account.deadline, deadline) {
-            self.ledger.deadlines.remove(&(before, owner));
+            self.facts.ledger.deadlines.remove(&(before, owner));
         }
-        self.ledger.deadlines.extend(deadline.map(|at| (at, owner)));
+        self.facts
+            .ledger
+            .deadlines
+            .extend(deadline.map(|at| (at, owner)));
     }
 
     /// The budget that runs out of time first.
     pub(in crate::run) fn time_limit(&self) -> Option<(Timestamp, BudgetOwner)> {
-        self.ledger
+        self.facts
+            .ledger
             .deadlines
             .first()
             .copied()
@@ -300,8 +312,8 @@ impl Run {
 
     /// The fold of a new budget.
     pub(in crate::run) fn set_budget(&mut self, owner: BudgetOwner, budget: Budget) {
-        self.ledger.changed.insert(owner, budget);
-        self.ledger.account_mut(owner).exhausted = None;
+        self.facts.ledger.changed.insert(owner, budget);
+        self.facts.ledger.account_mut(owner).exhausted = None;
         self.set_deadline(owner);
     }
 
@@ -315,13 +327,14 @@ impl Run {
     ) {
         let around: Vec<StepIndex> = self.outward_steps(step).collect();
         let owner = levels_up.and_then(|levels| around.get(levels).copied());
-        self.ledger.account_mut(owner).exhausted = Some(action);
+        self.facts.ledger.account_mut(owner).exhausted = Some(action);
         match action {
             OnExhausted::Fail => self
+                .facts
                 .ledger
                 .fatal
                 .extend(around.into_iter().take_while(|step| Some(*step) != owner)),
-            OnExhausted::Ask => self.ledger.question = Some(Hold::Raise(owner, kind)),
+            OnExhausted::Ask => self.facts.ledger.question = Some(Hold::Raise(owner, kind)),
             OnExhausted::Finish => {}
         }
     }

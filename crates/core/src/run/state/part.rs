@@ -1,8 +1,9 @@
 //! How far the parts of a run are, and the steps that have parts.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
+use super::storage::Memo;
 use crate::expr::items;
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
@@ -41,7 +42,7 @@ impl Progress {
 }
 
 /// A step that has steps of its own, once it has begun.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Group {
     /// Parts that are not over.
     pub(in crate::run) open: u32,
@@ -58,32 +59,24 @@ pub(in crate::run) struct Group {
     /// Parts that a retry has opened again and that wait for a place, in their order.
     pub(in crate::run) held: VecDeque<PartIndex>,
     /// The input of an agent, once it was read.
-    pub(in crate::run) task: OnceLock<Arc<ModelTask>>,
+    pub(in crate::run) task: Memo<Arc<ModelTask>>,
     /// The output, once somebody has asked for it: it follows from the steps.
-    pub(in crate::run) output: OnceLock<Json>,
+    pub(in crate::run) output: Memo<Json>,
     /// The same of the error, which lists all items that have failed.
-    pub(in crate::run) error: OnceLock<Option<Json>>,
+    pub(in crate::run) error: Memo<Option<Json>>,
 }
 
-crate::run::state::equality::equal_by!(
-    Group,
-    folded: [open, failed, cause, is_stopped, turns_before, items, held],
-    ignored: [task, output, error],
-);
-
 /// The items of a list, each found without a look at those before it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Items {
     count: u32,
     /// Items for each part.
     size: u32,
     /// Where each item begins and ends in the text, once one was needed. Shared, since readers get copies of a run.
-    places: OnceLock<Arc<[(u32, u32)]>>,
+    places: Memo<Arc<[(u32, u32)]>>,
     /// The hashes of all items, once a fork has needed them.
-    pub(in crate::run) digests: OnceLock<Arc<BTreeSet<u64>>>,
+    pub(in crate::run) digests: Memo<Arc<BTreeSet<u64>>>,
 }
-
-crate::run::state::equality::equal_by!(Items, folded: [count, size], ignored: [places, digests]);
 
 impl Items {
     /// The items of a JSON array, which may be stored apart.
@@ -95,8 +88,8 @@ impl Items {
         Self {
             count: u32::try_from(count).unwrap_or(u32::MAX),
             size: 1,
-            places: OnceLock::new(),
-            digests: OnceLock::new(),
+            places: Memo::default(),
+            digests: Memo::default(),
         }
     }
 

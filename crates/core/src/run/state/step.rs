@@ -1,9 +1,10 @@
 //! A step of a run: where it stands, and how each event about it changes that.
 
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use crate::cause::Cause;
-use crate::event::{TaskLease, WaitKind};
+use super::wait::StepWait;
+use crate::event::TaskLease;
 use crate::ids::{Attempt, Round};
 use crate::json::Json;
 use crate::names::named;
@@ -74,50 +75,19 @@ pub struct StepState {
     pub status: StepStatus,
     /// Last attempt started; 0 before the first.
     pub attempt: Attempt,
-    /// Attempts of this round that failed; those that were interrupted do not count.
-    pub failed_attempts: u32,
-    /// Attempts lost to crashes that the step may have caused, in a row, over all rounds.
-    pub lost_attempts: u32,
-    /// Attempts of this round that were lost in a row, whether or not the step was blamed.
-    pub losses: u32,
-    /// Whether the attempt before the current one was lost to a crash.
-    pub was_lost: bool,
     /// When its last attempt started.
     pub attempted_at: Timestamp,
-    /// Whether the last call of the tool got no answer, or one that was not kept, and may have had its
-    /// effect.
-    pub is_unanswered: bool,
-    /// The round whose idempotency key the step still uses, since an earlier round left it without an
-    /// answer; `None` for the current round.
-    pub key_round: Option<Round>,
     /// Dependencies that have not ended.
     pub blocked_by: u32,
-    /// When the next attempt is due, while waiting.
-    pub retry_at: Option<Timestamp>,
-    /// Since when its tool has refused it, if it has done so since the last attempt.
-    pub refused_since: Option<Timestamp>,
-    /// Why its tool has not taken the call yet; only readers get to know that.
-    pub held_up: Option<WaitKind>,
-    /// Why its running attempt waits for a worker or its tool, once that is recorded.
-    pub queued: Option<WaitKind>,
-    /// Whether that attempt waits in the queue of a tool of the node, and not for a worker.
-    pub is_in_tool_queue: bool,
-    /// On which terms a worker has taken its last attempt, once that is recorded.
-    pub lease: Option<Arc<TaskLease>>,
+    /// Why it waits, or why its running attempt does.
+    pub waiting: Option<StepWait>,
+    /// How its calls have gone so far. These fields can be read as if they were the step's own.
+    pub history: CallHistory,
     /// When the step ends or continues without a call: an attempt outside the node or a group has taken
     /// too long, a wait is over, the next turn begins.
     pub until: Option<Timestamp>,
     /// The question that it asks, or the name of the signal that it waits for.
     pub question: Option<Arc<str>>,
-    /// How often it has shown in this round that it is not done yet.
-    pub turns: u32,
-    /// Turns of earlier rounds behind which its turns are numbered, as long as it uses the idempotency key of such
-    /// a round.
-    pub turns_before: u32,
-    /// Whether budgets have counted its call; further attempts are free.
-    pub is_counted: bool,
-    /// The delivery that it has from its tool or its agent.
-    pub delivery: Option<Delivery>,
     /// Resolved input of the last attempt.
     pub input: Option<Json>,
     /// Output, once completed.
@@ -130,6 +100,52 @@ pub struct StepState {
     pub completed_at: Option<Timestamp>,
     /// Time of the last attempt, in microseconds.
     pub duration_us: u64,
+}
+
+/// What the earlier attempts of a step mean for its next one.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CallHistory {
+    /// Attempts of this round that failed; those that were interrupted do not count.
+    pub failed_attempts: u32,
+    /// Attempts lost to crashes that the step may have caused, in a row, over all rounds.
+    pub lost_attempts: u32,
+    /// Attempts of this round that were lost in a row, whether or not the step was blamed.
+    pub losses: u32,
+    /// Whether the attempt before the current one was lost to a crash.
+    pub was_lost: bool,
+    /// Whether the last call of the tool got no answer, or one that was not kept, and may have had its
+    /// effect.
+    pub is_unanswered: bool,
+    /// The round whose idempotency key the step still uses, since an earlier round left it without an
+    /// answer; `None` for the current round.
+    pub key_round: Option<Round>,
+    /// Since when its tool has refused it, if it has done so since the last attempt.
+    pub refused_since: Option<Timestamp>,
+    /// On which terms a worker has taken its last attempt, once that is recorded.
+    pub lease: Option<Arc<TaskLease>>,
+    /// How often it has shown in this round that it is not done yet.
+    pub turns: u32,
+    /// Turns of earlier rounds behind which its turns are numbered, as long as it uses the idempotency key of such
+    /// a round.
+    pub turns_before: u32,
+    /// Whether budgets have counted its call; further attempts are free.
+    pub is_counted: bool,
+    /// The delivery that it has from its tool or its agent.
+    pub delivery: Option<Delivery>,
+}
+
+impl Deref for StepState {
+    type Target = CallHistory;
+
+    fn deref(&self) -> &CallHistory {
+        &self.history
+    }
+}
+
+impl DerefMut for StepState {
+    fn deref_mut(&mut self) -> &mut CallHistory {
+        &mut self.history
+    }
 }
 
 impl StepState {
@@ -168,7 +184,7 @@ impl StepState {
                 self.refused_since = None;
             }
         }
-        self.retry_at = Some(retry_at);
+        self.waiting = Some(StepWait::next_attempt(retry_at));
         self.error = Some(error.clone());
         self.duration_us = duration_us;
     }
@@ -176,6 +192,7 @@ impl StepState {
     /// The step waits for something other than a call.
     pub(in crate::run) fn ask(
         &mut self,
+        wait: StepWait,
         attempt: Attempt,
         question: Option<&Arc<str>>,
         until: Option<Timestamp>,
@@ -183,6 +200,7 @@ impl StepState {
     ) {
         self.status = StepStatus::Waiting;
         self.attempt = attempt;
+        self.waiting = Some(wait);
         self.question = question.cloned();
         self.until = until;
         self.error = None;
@@ -270,13 +288,16 @@ impl StepState {
             false => 0,
         };
         Self {
-            turns_before,
             attempt: self.attempt,
-            lost_attempts: self.lost_attempts,
-            is_unanswered: self.is_unanswered,
-            key_round: self
-                .is_unanswered
-                .then_some(self.key_round.unwrap_or(ended)),
+            history: CallHistory {
+                turns_before,
+                lost_attempts: self.lost_attempts,
+                is_unanswered: self.is_unanswered,
+                key_round: self
+                    .is_unanswered
+                    .then_some(self.key_round.unwrap_or(ended)),
+                ..CallHistory::default()
+            },
             ..Self::default()
         }
     }
@@ -285,18 +306,6 @@ impl StepState {
     pub(in crate::run) fn recorded_delivery(&self) -> Option<Delivery> {
         let is_once = self.lease.as_ref().is_some_and(|lease| lease.is_once);
         is_once.then_some(Delivery::AtMostOnce).or(self.delivery)
-    }
-
-    /// What a call waits for that has begun and not ended: its tool, or the next attempt.
-    pub(in crate::run) fn waits_for(&self) -> WaitKind {
-        let refusal = self.error.as_ref().filter(|_| self.refused_since.is_some());
-        let refused_by = refusal.and_then(|error| match error.cause() {
-            Cause::BreakerOpen => Some(WaitKind::Breaker),
-            // For nothing else a step sleeps.
-            Cause::Unavailable => Some(WaitKind::Rate),
-            _ => None,
-        });
-        self.held_up.or(refused_by).unwrap_or(WaitKind::Retry)
     }
 
     /// A step continues with its own steps in another round.
@@ -319,7 +328,7 @@ impl StepState {
 
     /// Whether its call has begun on the run's node, and so ends with that node.
     pub(in crate::run) fn is_running_here(&self) -> bool {
-        self.status == StepStatus::Running && self.until.is_none() && self.queued.is_none()
+        self.status == StepStatus::Running && self.until.is_none() && self.waiting.is_none()
     }
 
     /// Whether its attempt was lost and the next has not started.

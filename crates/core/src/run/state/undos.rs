@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::status::Phase;
 use super::step::{StepState, StepStatus};
+use super::storage::Unused;
 use crate::event::FailureReason;
 use crate::ids::{Round, Seq, StepIndex};
 use crate::json::Json;
@@ -16,7 +17,7 @@ use crate::run::Run;
 pub(in crate::run) type Failure = Option<(FailureReason, Arc<str>)>;
 
 /// The undos of a run.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Undos {
     /// The steps with an undo whose effect stands.
     pub(in crate::run) done: BTreeMap<StepIndex, Done>,
@@ -76,6 +77,21 @@ pub struct UndoCounts {
     pub failed: u32,
     /// Steps whose undo runs or is yet to run.
     pub pending: u32,
+}
+
+impl Unused for Undos {
+    fn unused() -> &'static Self {
+        static UNUSED: Undos = Undos {
+            done: BTreeMap::new(),
+            undone: BTreeSet::new(),
+            earlier: BTreeMap::new(),
+            released: BTreeSet::new(),
+            work_round: None,
+            lost: 0,
+            undoing: None,
+        };
+        &UNUSED
+    }
 }
 
 impl Undos {
@@ -157,7 +173,7 @@ impl Undos {
 impl Run {
     /// Whether the steps of the run are over, and it takes them back before it ends.
     pub fn is_undoing(&self) -> bool {
-        self.undos.undoing.is_some()
+        self.facts.undos.undoing.is_some()
     }
 
     /// The steps whose effect is gone, may be gone, or is about to be undone.
@@ -165,19 +181,20 @@ impl Run {
         let is_ending =
             self.is_undoing() || matches!(self.phase, Phase::Failing | Phase::Cancelling);
         let owed = self
+            .facts
             .undos
             .done
             .iter()
             .filter(move |(_, done)| is_ending || done.undo_round.is_some());
         owed.map(|(step, _)| step)
-            .chain(&self.undos.undone)
+            .chain(&self.facts.undos.undone)
             .copied()
-            .chain(self.children.asked_to_undo())
+            .chain(self.facts.children.asked_to_undo())
     }
 
     /// Whether it has steps to undo if it fails now, or children that may have.
     pub(in crate::run) fn may_undo(&self) -> bool {
-        !self.undos.done.is_empty() || self.children.are_open()
+        !self.facts.undos.done.is_empty() || self.facts.children.are_open()
     }
 
     /// Notes that a step has had its effect, or may have had it.
@@ -202,7 +219,7 @@ impl Run {
             undo_round: None,
             by: UndoneBy::Call,
         };
-        self.undos.insert(step, done);
+        self.facts.undos.insert(step, done);
     }
 
     /// The fold of the end of an undo.
@@ -212,17 +229,17 @@ impl Run {
         status: StepStatus,
         key_round: Option<Round>,
     ) {
-        if let Some(undoing) = &mut self.undos.undoing {
+        if let Some(undoing) = &mut self.facts.undos.undoing {
             undoing.is_busy = false;
         }
         if status == StepStatus::Completed {
-            self.undos.undone.insert(undone);
+            self.facts.undos.undone.insert(undone);
             // Its outcome is known now, and its next call is a new one.
             self.change(undone, |state| state.is_unanswered = false);
         }
         if matches!(status, StepStatus::Completed | StepStatus::Skipped) {
-            self.undos.done.remove(&undone);
-        } else if let Some(done) = self.undos.done.get_mut(&undone) {
+            self.facts.undos.done.remove(&undone);
+        } else if let Some(done) = self.facts.undos.done.get_mut(&undone) {
             done.undo_round = key_round;
         }
     }

@@ -142,7 +142,7 @@ fn at_most_max_parallel_items_are_in_progress() {
         .map(|start| start.address.to_string())
         .collect();
     assert_eq!(next, ["each.2"]);
-    assert_eq!(bench.run.running, 2);
+    assert_eq!(bench.run.facts.calls.running, 2);
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn calls_end_before_a_run_that_would_grow_too_large() {
         ("page.0.link", StepStatus::Running),
         ("page.1.link", StepStatus::Failed),
     ]);
-    assert_eq!(bench.run.running, 8);
+    assert_eq!(bench.run.facts.calls.running, 8);
     for item in 0..8 {
         assert_eq!(bench.run.status(), RunStatus::Running);
         bench.complete(&format!("page.0.link.{item}"));

@@ -8,12 +8,12 @@ impl Bench {
     #[track_caller]
     pub(super) fn check_parts(&self) {
         let run = &self.run;
-        for step in run.groups.keys() {
+        for step in run.facts.groups.keys() {
             let repeat = run.definition(*step).unwrap().repeat.as_deref();
             let Some(Repeat::Each { max_parallel, .. }) = repeat else {
                 continue;
             };
-            let parts = run.graph.inside(*step).iter();
+            let parts = run.facts.graph.inside(*step).iter();
             let busy = parts.filter(|part| {
                 let part = run.part(**part);
                 !part.is_over && !part.is_held
@@ -28,7 +28,7 @@ impl Bench {
         if run.status().is_ended() {
             let active = run.steps.iter().filter(|state| state.is_active());
             assert_eq!(active.count(), 0, "a run has ended, and its steps have not");
-            assert_eq!(run.promised, 0, "no loop will go on");
+            assert_eq!(run.facts.promised, 0, "no loop will go on");
         }
     }
 
@@ -37,11 +37,11 @@ impl Bench {
     fn check_done(&self) {
         let run = &self.run;
         let is_done = |step: &&StepIndex| run.step(**step).unwrap().status == StepStatus::Completed;
-        let done = run.groups.keys().filter(is_done);
-        let parts = done.flat_map(|step| run.graph.inside(*step));
+        let done = run.facts.groups.keys().filter(is_done);
+        let parts = done.flat_map(|step| run.facts.graph.inside(*step));
         for part in parts.filter(|part| run.part(**part).failed.is_none()) {
             let plan = run.plan.as_deref().unwrap();
-            let (first, body) = run.graph.steps_of(plan, *part).unwrap();
+            let (first, body) = run.facts.graph.steps_of(plan, *part).unwrap();
             for state in run
                 .steps
                 .iter()

@@ -67,7 +67,7 @@ impl Bench {
             turn.eager |= next.eager;
         }
         if !self.store.is_caching {
-            self.run.payloads.clear();
+            self.run.live.payloads.clear();
         }
         (turn, answers)
     }

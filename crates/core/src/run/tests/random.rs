@@ -114,7 +114,7 @@ impl World {
             inputs
                 .iter()
                 .map(|input| {
-                    copy.payloads.loaded(Vec::new(), copy.seq);
+                    copy.live.payloads.loaded(Vec::new(), copy.seq);
                     // A turn of no input does what the turn of a refused input may do as well.
                     let mut idle = copy.clone();
                     let (idle_turn, _) = idle.turn([], now, limits);
@@ -196,7 +196,12 @@ impl World {
 
     fn assert_released(&self, step: StepIndex) {
         let run = &self.bench.run;
-        let first = run.graph.part(run.graph.part_of(step)).unwrap().first;
+        let first = run
+            .facts
+            .graph
+            .part(run.facts.graph.part_of(step))
+            .unwrap()
+            .first;
         for dependency in &run.definition(step).unwrap().depends_on {
             let status = run.step(first.plus(*dependency)).unwrap().status;
             assert!(

@@ -268,10 +268,12 @@ fn the_replay_check_compares_exactly_what_is_folded() {
         change(&mut other);
         other != run
     };
-    assert!(differs(|run| run.queued += 1));
-    assert!(differs(|run| run.is_suspect = true));
-    assert!(differs(|run| run.had_unanswered = true));
-    assert!(differs(|run| run.reopened_at = Some(Timestamp(1))));
+    assert!(differs(|run| run.facts.calls.queued += 1));
+    assert!(differs(|run| run.facts.calls.is_suspect = true));
+    assert!(differs(
+        |run| _ = run.facts.calls.unanswered.insert(StepIndex(0))
+    ));
+    assert!(differs(|run| run.facts.reopened_at = Some(Timestamp(1))));
     assert!(differs(|run| run.plan = None));
-    assert!(!differs(|run| run.slot = !run.slot));
+    assert!(!differs(|run| run.live.slot = !run.live.slot));
 }

@@ -15,6 +15,7 @@ pub(super) fn check_order(run: &Run, records: &[Record]) -> Result<(), String> {
     for record in records {
         let step = record.step.unwrap_or_default().0;
         let is_kept = copy
+            .facts
             .undos
             .earlier
             .get(&step)

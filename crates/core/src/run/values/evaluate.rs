@@ -64,7 +64,7 @@ impl Run {
     ) -> Result<Option<Json>, ToolError> {
         self.check_refusal(None)?;
         let plan = self.plan.as_deref();
-        let body = plan.and_then(|plan| self.graph.steps_of(plan, part));
+        let body = plan.and_then(|plan| self.facts.graph.steps_of(plan, part));
         let Some(output) = body.and_then(|(_, body)| body.output.as_ref()) else {
             return Ok(None);
         };
@@ -101,11 +101,11 @@ impl Run {
 
     /// Refuses to load more payloads than fit into memory together.
     pub(in crate::run) fn check_reads(&self, what: &str) -> Result<(), ToolError> {
-        let bytes = self.payloads.bytes_read();
+        let bytes = self.bytes_read();
         if bytes <= READ_PAYLOAD_BYTES {
             return Ok(());
         }
-        self.payloads.forget_reads();
+        self.live.payloads.forget_reads();
         let problem = format!(
             "{what}: the expressions read {bytes} bytes, more than the limit of {READ_PAYLOAD_BYTES} bytes; \
              let the steps before return less"
@@ -123,7 +123,7 @@ impl Run {
 
     /// The input of the run. That of a prompt was recorded before there was a plan with defaults.
     pub(in crate::run) fn whole_input(&self) -> Option<&Json> {
-        let given = self.payloads.value(&self.accepted.as_ref()?.input)?;
+        let given = self.payload(&self.accepted.as_ref()?.input)?;
         Some(
             match self
                 .plan
@@ -131,6 +131,7 @@ impl Run {
                 .filter(|plan| plan.declares_input && !self.is_written())
             {
                 Some(plan) => self
+                    .live
                     .planned_input
                     .get_or_init(|| with_defaults(&plan.input, given)),
                 None => given,

@@ -178,8 +178,8 @@ impl Run {
         let has_namesakes = self.planned_addresses(name).len() > 1;
         let is_ambiguous = has_namesakes && plan.answers.questions.contains(name);
         loop {
-            let here = self.graph.part(part)?;
-            let (body, prefix) = (plan.body(here.body), self.graph.prefix(plan, part));
+            let here = self.facts.graph.part(part)?;
+            let (body, prefix) = (plan.body(here.body), self.facts.graph.prefix(plan, part));
             let asks = |step: &Step| step.id.as_str() == name && plan.kind(step) == StepKind::Wait;
             if is_ambiguous && !matches!(body.kind, BodyKind::Single) && body.steps.iter().any(asks)
             {
@@ -194,7 +194,7 @@ impl Run {
             if is_boundary && answers_inside(plan, here.body, name) {
                 return prefix;
             }
-            part = self.graph.around(part)?;
+            part = self.facts.graph.around(part)?;
         }
     }
 
@@ -209,7 +209,10 @@ impl Run {
             return Vec::new();
         };
         // No link goes to a model, or comes from one.
-        if !definition.is_call() || definition.is_model_call() || self.graph.call(step).is_some() {
+        if !definition.is_call()
+            || definition.is_model_call()
+            || self.facts.graph.call(step).is_some()
+        {
             return Vec::new();
         }
         let marked = self.marked(step, &definition.input);
@@ -218,7 +221,7 @@ impl Run {
 
     /// What a template of the step gives with marks in place of links.
     fn marked(&self, step: StepIndex, template: &Template) -> Option<Json> {
-        let part = self.graph.part_of(step);
+        let part = self.facts.graph.part_of(step);
         let marked = Marked {
             inside: Inside::part(self, part),
             input: self.marked_input(part),
@@ -231,16 +234,17 @@ impl Run {
     fn marked_input(&self, mut part: PartIndex) -> Option<Json> {
         let plan = self.plan.as_deref()?;
         loop {
-            let parent = self.graph.part(part)?.parent?;
-            let (_, body) = self.graph.steps_of(plan, part)?;
+            let parent = self.facts.graph.part(part)?.parent?;
+            let (_, body) = self.facts.graph.steps_of(plan, part)?;
             if let BodyKind::Plan(called) = &body.kind {
-                let input = self.payloads.value(self.step(parent)?.input.as_ref()?)?;
-                let has_links = input.as_str().contains(LINK) && self.graph.call(parent).is_none();
+                let input = self.payload(self.step(parent)?.input.as_ref()?)?;
+                let has_links =
+                    input.as_str().contains(LINK) && self.facts.graph.call(parent).is_none();
                 let template = &self.definition(parent).filter(|_| has_links)?.input;
                 let given = self.marked(parent, template)?;
                 return Some(with_defaults(&called.input, &given));
             }
-            part = self.graph.part_of(parent);
+            part = self.facts.graph.part_of(parent);
         }
     }
 }

@@ -7,7 +7,7 @@
 //!   Input::Loaded <────────── Effect::Load            the decision is dropped, and made again
 //! ```
 //!
-//! A decision does not declare what it reads. Every read goes through [`Payloads::value`], which notes what is
+//! A decision does not declare what it reads. Every read goes through [`Run::payload`], which notes what is
 //! missing, and nothing is committed that was decided without a value.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,14 +27,19 @@ use crate::tool::{ErrorKind, ToolError};
 /// About what a reference takes in an event, in bytes.
 const REFERENCE_BYTES: usize = 110;
 
-/// The payloads of a run.
-#[derive(Clone, Debug, Default)]
-pub(in crate::run) struct Payloads {
+/// The payloads that the events of a run name.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct NamedPayloads {
     /// Each payload with the first event that names it.
     named: BTreeMap<PayloadHash, Seq>,
     /// Their bytes.
     bytes: usize,
-    /// Those in memory, each with the last event that needed it. Only the live actor has any.
+}
+
+/// The payloads that a run has in memory.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct PayloadCache {
+    /// Each with the last event that needed it.
     cached: BTreeMap<PayloadHash, (Payload, Seq)>,
     /// Those that were loaded once, and the bytes of those that had to be loaded again.
     loaded_once: BTreeSet<PayloadHash>,
@@ -43,8 +48,6 @@ pub(in crate::run) struct Payloads {
     /// Whether a decision waits for payloads. None is dropped meanwhile, or it might never have all of them.
     is_loading: bool,
 }
-
-crate::run::state::equality::equal_by!(Payloads, folded: [named, bytes], ignored: [cached, loaded_once, reloaded_bytes, reads, is_loading]);
 
 /// The references that the decision in progress has read. Behind a lock, since a decision only borrows its run.
 #[derive(Debug, Default)]
@@ -62,45 +65,22 @@ impl Clone for Reads {
     }
 }
 
-impl Payloads {
-    /// The value itself, or that of a reference. `None` when that is not in memory: the caller may continue with
-    /// any value then, since its decision is dropped.
-    pub(in crate::run) fn value<'a>(&'a self, value: &'a Json) -> Option<&'a Json> {
-        let Some(payload) = value.reference() else {
-            return Some(value);
-        };
-        self.reads.lock().insert(payload.hash, value.clone());
-        let cached = self.cached.get(&payload.hash);
-        cached.map(|(payload, _)| &payload.value)
-    }
-
-    /// Bytes of the payloads that the decision in progress has read, or tried to.
-    pub(in crate::run) fn bytes_read(&self) -> usize {
-        match self.named.is_empty() {
-            true => 0,
-            false => self.reads.lock().values().map(Json::size).sum(),
+impl NamedPayloads {
+    /// The fold: counts the payload that an event names.
+    pub(in crate::run) fn absorb(&mut self, record: &Record) {
+        if let Some(payload) = record.event.value().and_then(Json::reference) {
+            self.named.entry(payload.hash).or_insert_with(|| {
+                self.bytes += payload.bytes;
+                record.seq
+            });
         }
     }
+}
 
+impl PayloadCache {
     /// The decision in progress does not depend on what it has read so far.
     pub(in crate::run) fn forget_reads(&self) {
         self.reads.lock().clear();
-    }
-
-    /// Ends a decision, whose first event would be `next`. Returns the references that it could not read.
-    pub(in crate::run) fn take_missing(&mut self, next: Seq) -> Vec<Json> {
-        let mut missing = Vec::new();
-        if self.named.is_empty() {
-            return missing;
-        }
-        for (hash, reference) in std::mem::take(&mut *self.reads.lock()) {
-            match self.cached.get_mut(&hash) {
-                Some((_, needed)) => *needed = next,
-                None => missing.push(reference),
-            }
-        }
-        self.is_loading |= !missing.is_empty();
-        missing
     }
 
     /// Whether a decision waits for [`Input::Loaded`].
@@ -138,16 +118,6 @@ impl Payloads {
         }
     }
 
-    /// The fold: counts the payload that an event names.
-    pub(in crate::run) fn absorb(&mut self, record: &Record) {
-        if let Some(payload) = record.event.value().and_then(Json::reference) {
-            self.named.entry(payload.hash).or_insert_with(|| {
-                self.bytes += payload.bytes;
-                record.seq
-            });
-        }
-    }
-
     /// Drops payloads from memory that are durable with the events up to `saved`, least recently used first. There
     /// is room for two of the largest, and for those that were dropped too early, so that a loop does not read its values
     /// again for each item.
@@ -180,6 +150,53 @@ impl Payloads {
 }
 
 impl Run {
+    /// The value itself, or that of a reference. `None` when that is not in memory: the caller may continue with any
+    /// value then, since its decision is dropped.
+    pub(in crate::run) fn payload<'a>(&'a self, value: &'a Json) -> Option<&'a Json> {
+        let Some(payload) = value.reference() else {
+            return Some(value);
+        };
+        let cache = &self.live.payloads;
+        cache.reads.lock().insert(payload.hash, value.clone());
+        cache
+            .cached
+            .get(&payload.hash)
+            .map(|(payload, _)| &payload.value)
+    }
+
+    /// Bytes of the payloads that the decision in progress has read, or tried to.
+    pub(super) fn bytes_read(&self) -> usize {
+        match self.facts.payloads.named.is_empty() {
+            true => 0,
+            false => self
+                .live
+                .payloads
+                .reads
+                .lock()
+                .values()
+                .map(Json::size)
+                .sum(),
+        }
+    }
+
+    /// Ends a decision. Returns the references that it could not read.
+    pub(in crate::run) fn take_missing(&mut self) -> Vec<Json> {
+        let mut missing = Vec::new();
+        if self.facts.payloads.named.is_empty() {
+            return missing;
+        }
+        let cache = &mut self.live.payloads;
+        let reads = std::mem::take(&mut *cache.reads.lock());
+        for (hash, reference) in reads {
+            match cache.cached.get_mut(&hash) {
+                Some((_, needed)) => *needed = self.seq.next(),
+                None => missing.push(reference),
+            }
+        }
+        cache.is_loading |= !missing.is_empty();
+        missing
+    }
+
     /// The largest value that stays in this event, in bytes.
     pub(in crate::run) fn inline_bytes(&self, record: &Record, limits: &Limits) -> usize {
         match (&record.event, record.step) {
@@ -197,12 +214,13 @@ impl Run {
 
     /// Bytes of the run's payloads that are stored apart.
     pub fn payload_bytes(&self) -> usize {
-        self.payloads.bytes
+        self.facts.payloads.bytes
     }
 
     /// The large payloads that it has in memory.
     pub fn large_payloads(&self) -> impl Iterator<Item = &Json> {
         let values = self
+            .live
             .payloads
             .cached
             .values()
@@ -212,13 +230,13 @@ impl Run {
 
     /// Whether a decision waits for [`Input::Loaded`].
     pub fn is_loading(&self) -> bool {
-        self.payloads.is_loading
+        self.live.payloads.is_loading
     }
 
     /// Drops its large payloads from memory; it loads again what it needs. All its events must be durable, and it must
     /// not be [loading](Run::is_loading).
     pub fn drop_large_payloads(&mut self) {
-        let payloads = &mut self.payloads;
+        let payloads = &mut self.live.payloads;
         payloads
             .cached
             .retain(|_, (payload, _)| payload.value.size() <= UNCOUNTED_BYTES);
@@ -231,8 +249,8 @@ impl Run {
     pub fn new_payloads(&self, records: &[Record]) -> Vec<Payload> {
         let new = |record: &Record| {
             let hash = &record.event.value()?.reference()?.hash;
-            let (payload, _) = self.payloads.cached.get(hash)?;
-            (self.payloads.named.get(hash) == Some(&record.seq)).then(|| payload.clone())
+            let (payload, _) = self.live.payloads.cached.get(hash)?;
+            (self.facts.payloads.named.get(hash) == Some(&record.seq)).then(|| payload.clone())
         };
         records.iter().filter_map(new).collect()
     }
@@ -277,9 +295,12 @@ impl Run {
         if value.size() <= limits.inline_bytes {
             return self.over_events(value.size(), limits);
         }
-        let (total, limit) = (self.payloads.bytes + value.size(), limits.run_payload_bytes);
+        let (total, limit) = (
+            self.facts.payloads.bytes + value.size(),
+            limits.run_payload_bytes,
+        );
         let hash = || PayloadHash::of(value.as_str().as_bytes());
-        if total <= limit || self.payloads.named.contains_key(&hash()) {
+        if total <= limit || self.facts.payloads.named.contains_key(&hash()) {
             return self.over_events(REFERENCE_BYTES, limits);
         }
         let problem = format!(
@@ -290,7 +311,7 @@ impl Run {
     }
 
     fn over_events(&self, size: usize, limits: &Limits) -> Option<ToolError> {
-        let (total, limit) = (self.bytes + EVENT_BYTES + size, limits.run_bytes);
+        let (total, limit) = (self.facts.bytes + EVENT_BYTES + size, limits.run_bytes);
         (total > limit).then(|| {
             let problem = format!(
                 "run would take {total} bytes, more than the limit of {limit} bytes a run; raise \
@@ -302,7 +323,7 @@ impl Run {
 
     /// Gives such a copy the payloads that it has asked for.
     pub fn lend(&mut self, payloads: Vec<Payload>) {
-        self.payloads.loaded(payloads, self.seq.next());
+        self.live.payloads.loaded(payloads, self.seq.next());
     }
 }
 

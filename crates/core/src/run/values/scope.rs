@@ -43,10 +43,10 @@ impl<'a> Inside<'a> {
 
     /// At this step.
     pub(in crate::run) fn step(run: &'a Run, step: StepIndex) -> Self {
-        let undone = run.graph.undone_by(step);
+        let undone = run.facts.graph.undone_by(step);
         Self {
             undone,
-            ..Self::part(run, run.graph.part_of(undone.unwrap_or(step)))
+            ..Self::part(run, run.facts.graph.part_of(undone.unwrap_or(step)))
         }
     }
 
@@ -60,15 +60,15 @@ impl<'a> Inside<'a> {
 
     /// The value of an input or output, which may be stored apart.
     fn value(&self, value: Option<&'a Json>) -> Option<&'a Json> {
-        self.run.payloads.value(value?)
+        self.run.payload(value?)
     }
 
     fn find(&self, step: StepRef) -> Option<StepIndex> {
         let mut part = self.part;
         for _ in 0..step.up {
-            part = self.run.graph.around(part)?;
+            part = self.run.facts.graph.around(part)?;
         }
-        let found = self.run.graph.part(part)?.first.plus(step.index);
+        let found = self.run.facts.graph.part(part)?.first.plus(step.index);
         // In the undo of an item, the id of the loop stands for that item.
         let id = |step| self.run.definition(step).map(|step| &step.id);
         Some(
@@ -82,13 +82,13 @@ impl<'a> Inside<'a> {
     fn nearest(&self, is_wanted: impl Fn(&Repeat) -> bool) -> Option<(StepIndex, u32)> {
         let mut part = self.part;
         loop {
-            let here = self.run.graph.part(part)?;
+            let here = self.run.facts.graph.part(part)?;
             let parent = here.parent?;
             let repeat = self.run.definition(parent)?.repeat.as_deref();
             if repeat.is_some_and(&is_wanted) {
                 return Some((parent, here.number));
             }
-            part = self.run.graph.part_of(parent);
+            part = self.run.facts.graph.part_of(parent);
         }
     }
 
@@ -113,19 +113,19 @@ impl ScopeSource for Inside<'_> {
     fn input(&self) -> &Json {
         let mut part = self.part;
         let input = loop {
-            let Some(parent) = self.run.graph.part(part).and_then(|part| part.parent) else {
+            let Some(parent) = self.run.facts.graph.part(part).and_then(|part| part.parent) else {
                 if let Some(slice) = self.run.slice_input().filter(|_| self.part != PartIndex(0)) {
                     return &slice.input;
                 }
                 break self.run.whole_input();
             };
             let plan = self.run.plan.as_deref();
-            let body = plan.and_then(|plan| self.run.graph.steps_of(plan, part));
+            let body = plan.and_then(|plan| self.run.facts.graph.steps_of(plan, part));
             let kind = body.map(|(_, body): (StepIndex, &Body)| &body.kind);
             if matches!(kind, Some(BodyKind::Plan(_))) {
                 break self.run.step(parent).and_then(|state| state.input.as_ref());
             }
-            part = self.run.graph.part_of(parent);
+            part = self.run.facts.graph.part_of(parent);
         };
         self.value(input).unwrap_or(&*NOTHING)
     }
@@ -164,10 +164,10 @@ impl ScopeSource for Inside<'_> {
         match word {
             Word::Item => {
                 let (step, number) = self.item()?;
-                let items = self.run.groups.get(&step)?.items.as_ref()?;
+                let items = self.run.facts.groups.get(&step)?.items.as_ref()?;
                 let list = self.value(self.run.step(step)?.input.as_ref())?;
                 items
-                    .get(list, self.run.graph.position(step, number)?)
+                    .get(list, self.run.facts.graph.position(step, number)?)
                     .map(Cow::Borrowed)
             }
             Word::Index => Some(Cow::Owned(self.item()?.1.to_string())),
@@ -188,7 +188,7 @@ impl ScopeSource for Inside<'_> {
                 let Some(before) = turn.checked_sub(2) else {
                     return Some(&*NOTHING);
                 };
-                let part = self.run.graph.inside(step).get(before as usize)?;
+                let part = self.run.facts.graph.inside(step).get(before as usize)?;
                 self.value(self.run.result_of(*part))
             }
             Word::Output => match self.undone {
@@ -222,13 +222,13 @@ impl Run {
         if let Some(output) = &state.output {
             return Some(output);
         }
-        let group = self.groups.get(&step)?;
+        let group = self.facts.groups.get(&step)?;
         Some(group.output.get_or_init(|| self.joined(step)))
     }
 
     /// The results of the parts of a step: a list for a `for_each`, else that of the last.
     fn joined(&self, step: StepIndex) -> Json {
-        let parts = self.graph.inside(step);
+        let parts = self.facts.graph.inside(step);
         let repeat = self
             .definition(step)
             .and_then(|step| step.repeat.as_deref());
@@ -249,7 +249,7 @@ impl Run {
         if self.part(index).failed.is_some() {
             return None;
         }
-        let (first, body) = self.graph.steps_of(self.plan.as_deref()?, index)?;
+        let (first, body) = self.facts.graph.steps_of(self.plan.as_deref()?, index)?;
         let last = body.steps.len().checked_sub(1)?;
         self.output(first.plus(StepIndex::from_position(last)))
     }
@@ -257,7 +257,7 @@ impl Run {
     /// Why a step failed, as expressions see it; of a loop also its failed items.
     pub fn error_of(&self, step: StepIndex) -> Option<Json> {
         let has_ended = self.step(step)?.status.is_ended();
-        match self.groups.get(&step).filter(|_| has_ended) {
+        match self.facts.groups.get(&step).filter(|_| has_ended) {
             Some(group) => group.error.get_or_init(|| self.find_error(step)).clone(),
             None => self.find_error(step),
         }
@@ -271,10 +271,10 @@ impl Run {
                 .flat_map(|end| end.failures.clone())
                 .collect();
         }
-        let failed = self.graph.inside(step).iter().filter_map(|part| {
+        let failed = self.facts.graph.inside(step).iter().filter_map(|part| {
             let error = self.step(self.part(*part).failed?)?.error.as_ref()?;
             Some(FailedItem {
-                index: self.graph.part(*part)?.number,
+                index: self.facts.graph.part(*part)?.number,
                 kind: error.kind,
                 message: error.message.clone(),
             })

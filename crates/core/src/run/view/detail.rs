@@ -160,7 +160,10 @@ pub fn step_detail_view<'a>(
     records: &'a [Record],
     step: StepIndex,
 ) -> Option<impl Serialize + 'a> {
-    let (state, part) = (run.step(step)?, run.graph.part(run.graph.part_of(step))?);
+    let (state, part) = (
+        run.step(step)?,
+        run.facts.graph.part(run.facts.graph.part_of(step))?,
+    );
     let mut history = attempts(records, step, run.definition(step)?.is_call());
     let last = history
         .last()
@@ -213,9 +216,9 @@ impl EventWindow {
         let is_there = |record: &Record| match (place, record.step) {
             (None, _) => true,
             (Some((Some(wanted), _)), Some((step, _))) => {
-                step == wanted || run.graph.is_inside(step, wanted)
+                step == wanted || run.facts.graph.is_inside(step, wanted)
             }
-            (Some((_, Some(part))), Some((step, _))) => run.graph.is_in_part(step, part),
+            (Some((_, Some(part))), Some((step, _))) => run.facts.graph.is_in_part(step, part),
             _ => false,
         };
         let mut rounds = Rounds::default();

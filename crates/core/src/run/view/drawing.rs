@@ -94,7 +94,7 @@ impl<'a> Painter<'a> {
     fn under(&mut self, address: &str) -> Option<Siblings> {
         let (run, plan, prefix) = (self.run, self.plan, format!("{address}."));
         let Some(step) = run.find(address) else {
-            let (first, body) = run.graph.steps_of(plan, run.find_part(address)?)?;
+            let (first, body) = run.facts.graph.steps_of(plan, run.find_part(address)?)?;
             return Some(self.list(&prefix, body, &[first], 0));
         };
         let definition = run.definition(step)?;
@@ -103,6 +103,7 @@ impl<'a> Painter<'a> {
             Some(_) if plan.agent(definition).is_some() => self.turns(address, &[step], true),
             Some(_) if definition.repeat.is_some() => {
                 let parts = run
+                    .facts
                     .graph
                     .inside(step)
                     .iter()
@@ -229,7 +230,7 @@ impl<'a> Painter<'a> {
         let mut turns = BTreeMap::from([(1, Vec::new())]);
         for part in agent
             .iter()
-            .flat_map(|agent| self.run.graph.parts_inside(*agent))
+            .flat_map(|agent| self.run.facts.graph.parts_inside(*agent))
         {
             turns.entry(part.number).or_default().push(part.first);
         }
@@ -280,7 +281,7 @@ impl<'a> Painter<'a> {
 
     /// One box for an item or turn of a loop.
     fn item(&self, address: &str, index: PartIndex) -> Option<Shape> {
-        let part = self.run.graph.part(index)?;
+        let part = self.run.facts.graph.part(index)?;
         if matches!(self.plan.body(part.body).kind, BodyKind::Single) {
             return Some(self.single(part.first));
         }
@@ -357,7 +358,7 @@ impl<'a> Painter<'a> {
     fn firsts(&self, steps: &[StepIndex]) -> Vec<StepIndex> {
         let parts = steps
             .iter()
-            .flat_map(|step| self.run.graph.parts_inside(*step));
+            .flat_map(|step| self.run.facts.graph.parts_inside(*step));
         parts.map(|part| part.first).collect()
     }
 }

@@ -101,7 +101,7 @@ fn open_wait(run: &Run, step: StepIndex) -> Option<OpenWait> {
 
 fn past_wait(run: &Run, step: StepIndex) -> Option<PastWait> {
     let (wait, state) = (wait_of(run, step)?, run.step(step)?);
-    let answer = run.signals.answer(step);
+    let answer = run.facts.signals.answer(step);
     let approved = match state.status {
         StepStatus::Completed => Some(true),
         StepStatus::Failed => Some(false),

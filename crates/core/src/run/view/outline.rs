@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::Names;
-use super::step::{PartCounts, Waiting, duration_ms, shown_status, waiting_for};
+use super::step::{Situation, duration_ms, shown_status};
 use super::summary::{SummaryView, summary_view};
 use crate::ids::{Address, Attempt, StepId, StepIndex, ToolName};
 use crate::limits::OUTLINE_ERROR_CHARS;
@@ -62,14 +62,8 @@ struct StepLine<'a> {
     started_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     completed_at: Option<Timestamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    waiting_for: Option<Waiting<'a>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    parts: Option<PartCounts>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    child_run: Option<crate::RunId>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    undone: bool,
+    #[serde(flatten)]
+    situation: Situation<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     spent: Option<Spent>,
     #[serde(flatten)]
@@ -125,15 +119,12 @@ fn line(run: &Run, step: StepIndex) -> Option<StepLine<'_>> {
             .nth(1)
             .and_then(|parent| run.address(parent)),
         plan_name: called_plan(run, step),
-        edited: matches!(run.agents.approved.get(&step), Some(Some(_))).then_some(true),
+        edited: matches!(run.facts.approved.get(&step), Some(Some(_))).then_some(true),
         error: error.map(|error| error.message.chars().take(OUTLINE_ERROR_CHARS).collect()),
         duration_ms: duration_ms(state),
         started_at: state.started_at,
         completed_at: state.completed_at,
-        waiting_for: waiting_for(run, step).map(Waiting::brief),
-        parts: PartCounts::of(run, step),
-        child_run: run.child(step),
-        undone: run.is_undone(step),
+        situation: Situation::of(run, step).brief(),
         spent: run.spent(Some(step)),
         model: run.model_use(step),
     })
@@ -141,7 +132,7 @@ fn line(run: &Run, step: StepIndex) -> Option<StepLine<'_>> {
 
 /// The steps of the same list that a step waits for.
 pub(super) fn dependencies(run: &Run, step: StepIndex) -> Option<Vec<Address>> {
-    let first = run.graph.part(run.graph.part_of(step))?.first;
+    let first = run.facts.graph.part(run.facts.graph.part_of(step))?.first;
     let offsets = run.definition(step)?.depends_on.iter();
     offsets
         .map(|offset| run.address(first.plus(*offset)))
@@ -150,7 +141,8 @@ pub(super) fn dependencies(run: &Run, step: StepIndex) -> Option<Vec<Address>> {
 
 /// The plan that an agent calls in this step.
 pub(super) fn called_plan(run: &Run, step: StepIndex) -> Option<&ToolName> {
-    run.graph
+    run.facts
+        .graph
         .call(step)
         .filter(|call| call.is_plan)
         .map(|call| &call.name)

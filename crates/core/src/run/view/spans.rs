@@ -5,8 +5,7 @@ use crate::budget::BudgetKind;
 use crate::event::{Event, Record, Settlement, WaitKind};
 use crate::ids::{Round, StepIndex};
 use crate::money::Usd;
-use crate::plan::Action;
-use crate::run::{Hold, Run, StepState, StepStatus};
+use crate::run::{Run, StepState, StepStatus, StepWait};
 use crate::tool::ErrorKind;
 use crate::trace::{Operation, Span, SpanKey, SpanOutcome};
 
@@ -16,7 +15,7 @@ const CONVERSATION_LABEL: &str = "conversation";
 impl Run {
     /// Sets whether turns return their spans ([`crate::run::Turn::spans`]).
     pub fn make_spans(&mut self, is_on: bool) {
-        self.makes_spans = is_on;
+        self.live.makes_spans = is_on;
     }
 
     /// The span that `record` ends, before it is applied. `earlier` are the records of its turn so far.
@@ -44,14 +43,14 @@ impl Run {
         let written = self.plan.as_ref().filter(|_| accepted.plan.is_some());
         Some(Span {
             context: accepted.span(self.id, SpanKey::Round(self.round))?,
-            parent: match self.reopened_at {
+            parent: match self.facts.reopened_at {
                 Some(_) => Some(SpanKey::Round(Round(1)).id(self.id)),
                 None => accepted.parent_span,
             },
             run: self.id,
             round: self.round,
             step: None,
-            start: self.reopened_at.unwrap_or(self.created_at),
+            start: self.facts.reopened_at.unwrap_or(self.created_at),
             end: record.at,
             operation: Operation::Run {
                 name: written.and_then(|plan| plan.name.clone()),
@@ -66,7 +65,7 @@ impl Run {
     fn step_span(&self, step: StepIndex, record: &Record, earlier: &[Record]) -> Option<Span> {
         let (state, id) = (self.step(step)?, &self.definition(step)?.id);
         let (leaf, mut cost) = (SpanKey::EndedBy(record.seq), None);
-        let (key, start, operation, outcome) = if self.groups.contains_key(&step) {
+        let (key, start, operation, outcome) = if self.facts.groups.contains_key(&step) {
             let outcome = end_of_step(&record.event)?;
             let operation = match self.is_agent(step) {
                 true => Operation::Agent(id.clone()),
@@ -89,7 +88,7 @@ impl Run {
                 operation,
                 outcome,
             )
-        } else if let Some(kind) = self.traced_wait(step, state) {
+        } else if let Some(kind) = traced_wait(state) {
             // The spans of a child run name it as their parent.
             let key = if kind == WaitKind::Child {
                 SpanKey::Attempt(step, state.attempt)
@@ -166,21 +165,6 @@ impl Run {
         ))
     }
 
-    /// What a step waits for, unless that is only the pause between two attempts.
-    fn traced_wait(&self, step: StepIndex, state: &StepState) -> Option<WaitKind> {
-        if state.status != StepStatus::Waiting {
-            return None;
-        }
-        match &self.definition(step)?.action {
-            Action::Wait(wait) => Some(wait.kind()),
-            Action::Child(..) => Some(self.hold(step).map_or(WaitKind::Child, Hold::kind)),
-            Action::Call(_) | Action::Steps(_) => {
-                let refusal = state.refused_since.map(|_| state.waits_for());
-                self.hold(step).map(Hold::kind).or(refusal)
-            }
-        }
-    }
-
     fn cost_so_far(&self, owner: Option<StepIndex>) -> Option<Usd> {
         self.spent(owner)?
             .of(BudgetKind::Usd)
@@ -217,4 +201,15 @@ fn end_of_wait(event: &Event) -> Option<SpanOutcome> {
         | Event::StepRepeats { .. } => Some(SpanOutcome::Completed),
         event => end_of_step(event),
     }
+}
+
+/// What a step waits for, unless that is only the pause between two attempts or turns.
+fn traced_wait(state: &StepState) -> Option<WaitKind> {
+    let is_pause = matches!(
+        state.waiting?,
+        StepWait::NextAttempt { .. } | StepWait::NextTurn
+    );
+    state
+        .wait_kind()
+        .filter(|_| !is_pause || state.refused_since.is_some())
 }

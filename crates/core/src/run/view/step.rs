@@ -10,9 +10,9 @@ use crate::event::WaitKind;
 use crate::ids::{Address, Attempt, PartIndex, RunId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::BRIEF_QUESTION_CHARS;
-use crate::plan::{Action, StepKind};
+use crate::plan::StepKind;
 use crate::run::values::hide;
-use crate::run::{Hold, ModelUse, Run, RunStatus, Spent, StepState, StepStatus};
+use crate::run::{ModelUse, Run, RunStatus, Spent, StepState, StepStatus};
 use crate::time::{Timestamp, milliseconds};
 
 /// A step as users see it.
@@ -33,6 +33,19 @@ pub struct StepView<'a> {
     duration_ms: Option<f64>,
     started_at: Option<Timestamp>,
     completed_at: Option<Timestamp>,
+    #[serde(flatten)]
+    situation: Situation<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    budget: Option<Budget>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    spent: Option<Spent>,
+    #[serde(flatten)]
+    model: Option<&'a ModelUse>,
+}
+
+/// What goes on around a step: its wait, its parts, its child run and its undo. Most steps have none of these.
+#[derive(Debug, Serialize)]
+pub(super) struct Situation<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting_for: Option<Waiting<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -41,12 +54,25 @@ pub struct StepView<'a> {
     child_run: Option<RunId>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     undone: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    budget: Option<Budget>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    spent: Option<Spent>,
-    #[serde(flatten)]
-    model: Option<&'a ModelUse>,
+}
+
+impl<'a> Situation<'a> {
+    pub(super) fn of(run: &'a Run, step: StepIndex) -> Self {
+        Self {
+            waiting_for: waiting_for(run, step),
+            parts: PartCounts::of(run, step),
+            child_run: run.child(step),
+            undone: run.is_undone(step),
+        }
+    }
+
+    /// The same with only the beginning of a long question.
+    pub(super) fn brief(self) -> Self {
+        Self {
+            waiting_for: self.waiting_for.map(Waiting::brief),
+            ..self
+        }
+    }
 }
 
 /// What a step waits for.
@@ -127,7 +153,7 @@ pub struct LoopProgress {
 impl LoopProgress {
     /// That of a step; `None` if it has not begun, or has no steps of its own.
     pub fn of(run: &Run, step: StepIndex) -> Option<Self> {
-        let group = run.groups.get(&step)?;
+        let group = run.facts.groups.get(&step)?;
         if run.is_sliced(step) {
             let PartCounts {
                 total,
@@ -147,7 +173,7 @@ impl LoopProgress {
         }
         Some(Self {
             total: group.items.as_ref().map(|items| items.count()),
-            begun: u32::try_from(run.graph.inside(step).len()).unwrap_or(u32::MAX),
+            begun: u32::try_from(run.facts.graph.inside(step).len()).unwrap_or(u32::MAX),
             running: group.open,
             failed: group.failed,
             is_stopped: group.is_stopped,
@@ -186,10 +212,7 @@ pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
         duration_ms: duration_ms(state),
         started_at: state.started_at,
         completed_at: state.completed_at,
-        waiting_for: waiting_for(run, step),
-        parts: PartCounts::of(run, step),
-        child_run: run.child(step),
-        undone: run.is_undone(step),
+        situation: Situation::of(run, step),
         budget: run.budget(Some(step)),
         spent: run.spent(Some(step)),
         model: run.model_use(step),
@@ -221,7 +244,7 @@ pub(super) fn steps_in(run: &Run, part: PartIndex) -> impl Iterator<Item = StepI
     let steps = run
         .plan
         .as_deref()
-        .and_then(|plan| run.graph.steps_of(plan, part));
+        .and_then(|plan| run.facts.graph.steps_of(plan, part));
     let steps = steps.map_or(0..0, |(first, body)| {
         first.position()..first.position() + body.steps.len()
     });
@@ -235,24 +258,17 @@ pub fn without_credentials(input: &Json) -> Cow<'_, Json> {
 
 /// What a step waits for; `None` when it does not wait.
 pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
-    let (definition, state) = (run.definition(step)?, run.step(step)?);
+    let state = run.step(step)?;
     if state.status == StepStatus::Running && all_waits(run, step) {
         return waiting_for(run, first_wait(run, step)?);
     }
     if state.status != StepStatus::Waiting {
         return None;
     }
-    let kind = match &definition.action {
-        Action::Wait(wait) => wait.kind(),
-        Action::Child(..) => run.hold(step).map_or(WaitKind::Child, Hold::kind),
-        Action::Call(_) | Action::Steps(_) => {
-            run.hold(step).map_or_else(|| state.waits_for(), Hold::kind)
-        }
-    };
     Some(Waiting {
-        kind,
+        kind: state.wait_kind()?,
         since: state.attempted_at,
-        until: state.until.or(state.retry_at),
+        until: state.until.or(state.retry_at()),
         gives_up_at: run.gives_up_at(step),
         text: state.question.as_deref().map(Cow::from),
         tool: run.tool(step),
@@ -265,7 +281,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
 /// What the run waits for: the question that was asked first, else what ends first.
 pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
     if let Some(claim) = run.queued_for().filter(|_| !run.is_paused()) {
-        let since = run.reopened_at.unwrap_or(run.created_at);
+        let since = run.facts.reopened_at.unwrap_or(run.created_at);
         return Some(Waiting {
             text: Some(Cow::from(&*claim.key)),
             ..Waiting::of_run(WaitKind::Concurrency, since)
@@ -274,18 +290,19 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
     if status != RunStatus::Waiting {
         return None;
     }
-    if let Some(since) = run.paused_at {
+    if let Some(since) = run.facts.paused_at {
         return Some(Waiting::of_run(WaitKind::Paused, since));
     }
     let waiting = run.steps_that_are(StepStatus::Waiting);
     let first = waiting.min_by_key(|(_, state): &(StepIndex, &StepState)| {
         let is_asked = state.question.is_some();
-        let end = state.until.or(state.retry_at);
+        let end = state.until.or(state.retry_at());
         (!is_asked, end.map_or(i64::MAX, |end| end.0))
     });
     match first {
         Some((step, _)) => waiting_for(run, step),
         None => run
+            .facts
             .children
             .are_open()
             .then(|| Waiting::of_run(WaitKind::Child, run.created_at)),
@@ -295,8 +312,8 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
 impl PartCounts {
     /// Those of a group or loop.
     pub(super) fn of(run: &Run, step: StepIndex) -> Option<Self> {
-        let group = run.groups.get(&step)?;
-        let parts = run.graph.inside(step);
+        let group = run.facts.groups.get(&step)?;
+        let parts = run.facts.graph.inside(step);
         let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
         let mut counts = Self {
             total: group.items.as_ref().map_or(begun, |items| items.length()),
@@ -335,7 +352,7 @@ fn has_failed_step(run: &Run, part: PartIndex) -> bool {
 
 /// Whether everything inside of a step that has begun waits.
 fn all_waits(run: &Run, step: StepIndex) -> bool {
-    let parts = run.graph.inside(step).iter();
+    let parts = run.facts.graph.inside(step).iter();
     let is_open = |part: &&PartIndex| !run.part(**part).is_over && !run.part(**part).is_held;
     let mut open = parts.filter(is_open).peekable();
     open.peek().is_some() && open.all(|part| is_waiting(run, *part))
@@ -344,6 +361,7 @@ fn all_waits(run: &Run, step: StepIndex) -> bool {
 /// The first wait inside of a step.
 fn first_wait(run: &Run, around: StepIndex) -> Option<StepIndex> {
     let steps = run
+        .facts
         .graph
         .inside(around)
         .iter()
@@ -359,7 +377,7 @@ fn first_wait(run: &Run, around: StepIndex) -> Option<StepIndex> {
 fn is_waiting(run: &Run, part: PartIndex) -> bool {
     let steps = steps_in(run, part);
     let mut active = steps.filter(|step| run.step(*step).is_some_and(StepState::is_active));
-    let waits = |step: StepIndex| match run.groups.contains_key(&step) {
+    let waits = |step: StepIndex| match run.facts.groups.contains_key(&step) {
         true => all_waits(run, step),
         false => run
             .step(step)

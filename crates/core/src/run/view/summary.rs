@@ -35,6 +35,13 @@ pub struct SummaryView<'a> {
     unknown_outcome_count: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting_for: Option<Waiting<'a>>,
+    #[serde(flatten)]
+    footer: Footer<'a>,
+}
+
+/// The last members of a run and of its summary: how it has ended, what it has cost, and its times.
+#[derive(Debug, Serialize)]
+pub(super) struct Footer<'a> {
     error: Option<&'a str>,
     reason: Option<FailureReason>,
     budget: Option<Budget>,
@@ -46,6 +53,23 @@ pub struct SummaryView<'a> {
     created_at: Timestamp,
     started_at: Option<Timestamp>,
     completed_at: Option<Timestamp>,
+}
+
+impl<'a> Footer<'a> {
+    pub(super) fn of(run: &'a Run, node: &'a str) -> Self {
+        Self {
+            error: run.error.as_deref(),
+            reason: run.failure,
+            budget: run.budget(None),
+            spent: run.spent(None),
+            seq: run.seq,
+            node,
+            scheduled_at: run.scheduled_at(),
+            created_at: run.created_at,
+            started_at: run.started_at,
+            completed_at: run.completed_at,
+        }
+    }
 }
 
 /// Steps by status.
@@ -94,18 +118,9 @@ pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> Summa
         retrying: retrying(run),
         unknown_outcome_count: Some(run.unchecked_calls().count()).filter(|count| *count > 0),
         waiting_for: run_waits_for(run, status).map(Waiting::brief),
-        error: run.error.as_deref(),
         parent: run.parent().map(|order| order.parent),
         undo: run.undo_counts(),
-        reason: run.failure,
-        budget: run.budget(None),
-        spent: run.spent(None),
-        seq: run.seq,
-        node,
-        scheduled_at: run.scheduled_at(),
-        created_at: run.created_at,
-        started_at: run.started_at,
-        completed_at: run.completed_at,
+        footer: Footer::of(run, node),
     }
 }
 

@@ -94,7 +94,7 @@ impl Run {
         is_kept: bool,
         limits: &Limits,
     ) -> Result<(), Rejected> {
-        if is_kept && self.signals.count() >= limits::KEPT_SIGNALS {
+        if is_kept && self.facts.signals.count() >= limits::KEPT_SIGNALS {
             return Err(Rejected::TooManySignals);
         }
         let over_run = || self.over_run(&signal.data, limits);

@@ -94,11 +94,12 @@ impl Run {
                 .is_some_and(|(_, item)| place.overlaps(item))
         };
         let linked = self
+            .facts
             .signals
             .kept_in_items(&place.name)
             .into_iter()
             .find(is_here);
-        self.signals.early(linked.unwrap_or(&place.name))
+        self.facts.signals.early(linked.unwrap_or(&place.name))
     }
 
     /// The waits of the plan at this place that are yet to come, or all of them when each has had its turn.

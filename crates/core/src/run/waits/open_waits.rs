@@ -43,20 +43,20 @@ impl OpenWaits {
 impl Run {
     /// The number of signals that no wait has taken, by name.
     pub fn unused_signals(&self) -> BTreeMap<&str, usize> {
-        self.signals.counts()
+        self.facts.signals.counts()
     }
 
     /// The steps with a wait that somebody can end and nobody has, in their order.
     pub fn open_waits(&self) -> impl Iterator<Item = (StepIndex, WaitKind)> {
-        let asking = self.asking.iter();
+        let asking = self.facts.agenda.asking.iter();
         asking
-            .filter(|(step, _)| !self.unsettled.contains(*step))
+            .filter(|(step, _)| !self.facts.agenda.unsettled.contains(*step))
             .map(|(step, kind)| (*step, *kind))
     }
 
     /// How many such waits there are, by kind. Most runs have none, and then it costs nothing.
     pub fn count_waits(&self) -> Box<[OpenWaits]> {
-        if self.asking.is_empty() {
+        if self.facts.agenda.asking.is_empty() {
             return Box::default();
         }
         let waits = self.open_waits().filter_map(|(step, kind)| {

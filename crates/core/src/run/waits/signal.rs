@@ -117,7 +117,7 @@ impl Run {
             at: record.at,
             seq: record.seq,
         };
-        self.signals.receive(name, step, given, key);
+        self.facts.signals.receive(name, step, given, key);
         if step.is_none() {
             self.note_waits(name);
         }
@@ -129,7 +129,7 @@ impl Run {
             return;
         };
         // Others may have waited for the same signal, and nobody for an answer to this step.
-        if self.signals.take(step, &name) {
+        if self.facts.signals.take(step, &name) {
             self.note_waits(&name);
         }
     }
@@ -144,7 +144,7 @@ impl Run {
 
     /// The steps that wait and that what is sent to this place can end, in their order.
     pub(in crate::run) fn waits_at(&self, place: &LinkPlace) -> Vec<StepIndex> {
-        let asking = self.asking.keys().copied();
+        let asking = self.facts.agenda.asking.keys().copied();
         asking.filter(|step| self.is_at(*step, place)).collect()
     }
 
@@ -161,7 +161,7 @@ impl Run {
         };
         let fact = match &wait.on {
             WaitFor::Approval(_) => {
-                let said = self.payloads.value(data).unwrap_or(data).to_value();
+                let said = self.payload(data).unwrap_or(data).to_value();
                 let comment = said.get("comment").and_then(Value::as_str);
                 if said.get("approved") == Some(&Value::Bool(true)) {
                     let output = json!({
@@ -232,7 +232,10 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
-        if signal.key.is_some_and(|key| self.signals.is_known(key)) {
+        if signal
+            .key
+            .is_some_and(|key| self.facts.signals.is_known(key))
+        {
             return Ok(());
         }
         let Some(plan) = self.plan.as_deref() else {
@@ -260,7 +263,7 @@ impl Run {
         let place = self.place_of(&signal.to);
         self.check_kind(signal.kind, &place.name, step)?;
         let answer = match step {
-            Some(step) => self.signals.answer(step),
+            Some(step) => self.facts.signals.answer(step),
             None => self.early_answer(&place),
         };
         if let Some(answer) = answer {
@@ -300,12 +303,12 @@ impl Run {
             let is_answerable = self
                 .wait(*step)
                 .is_some_and(|wait| wait.kind().is_answerable());
-            is_answerable && self.has_asked(*step) || self.signals.answer(*step).is_some()
+            is_answerable && self.has_asked(*step) || self.facts.signals.answer(*step).is_some()
         };
         let Some(step) = step.filter(waits) else {
             return Err(self.no_such_wait(address.as_str()));
         };
-        match self.is_open(step) || self.signals.answer(step).is_some() {
+        match self.is_open(step) || self.facts.signals.answer(step).is_some() {
             true => Ok(step),
             false => Err(Rejected::WaitIsOver(self.name_of(step))),
         }
@@ -321,7 +324,7 @@ impl Run {
             [step] => Ok(Some(step)),
             [] if is_signal => Ok(None),
             [] => match self.last_asked(place) {
-                Some(step) if self.signals.answer(step).is_some() => Ok(Some(step)),
+                Some(step) if self.facts.signals.answer(step).is_some() => Ok(Some(step)),
                 Some(step) => Err(Rejected::WaitIsOver(self.name_of(step))),
                 None => Ok(None),
             },
@@ -336,7 +339,7 @@ impl Run {
     /// Whether this step waits, and nobody has answered it.
     pub(in crate::run) fn is_open(&self, step: StepIndex) -> bool {
         let status = self.step(step).map(|state| state.status);
-        status == Some(StepStatus::Waiting) && self.signals.answer(step).is_none()
+        status == Some(StepStatus::Waiting) && self.facts.signals.answer(step).is_none()
     }
 
     /// The last step at a place whose wait has begun, in this round.
@@ -352,7 +355,7 @@ impl Run {
     }
 
     fn no_such_wait(&self, name: &str) -> Rejected {
-        let open = self.asking.keys().take(WAITS_LISTED);
+        let open = self.facts.agenda.asking.keys().take(WAITS_LISTED);
         Rejected::NoSuchWait {
             name: name.to_owned(),
             known: open.map(|step| self.name_of(*step)).collect(),

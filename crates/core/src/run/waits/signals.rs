@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::payload::PayloadHash;
+use crate::run::state::storage::Unused;
 use crate::time::Timestamp;
 
 /// Something that was sent.
@@ -63,7 +64,7 @@ impl From<&Given> for Answer {
 }
 
 /// The signals of a run.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct Signals {
     /// Those that no wait has taken, by name, oldest first.
     kept: BTreeMap<Arc<str>, VecDeque<Given>>,
@@ -73,6 +74,18 @@ pub(in crate::run) struct Signals {
     answers: BTreeMap<StepIndex, Answer>,
     /// Keys of the requests, so that a repeated one counts once.
     keys: BTreeSet<u128>,
+}
+
+impl Unused for Signals {
+    fn unused() -> &'static Self {
+        static UNUSED: Signals = Signals {
+            kept: BTreeMap::new(),
+            direct: BTreeMap::new(),
+            answers: BTreeMap::new(),
+            keys: BTreeSet::new(),
+        };
+        &UNUSED
+    }
 }
 
 impl Signals {

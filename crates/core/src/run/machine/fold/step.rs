@@ -5,7 +5,8 @@ use crate::ids::{Attempt, PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, OnError, Step};
 use crate::run::machine::waiting::WaitingFor;
-use crate::run::{Phase, Run, StepState, StepStatus};
+use crate::run::state::facts::RunFacts;
+use crate::run::{Phase, Run, StepState, StepStatus, StepWait};
 use crate::time::Timestamp;
 
 impl Run {
@@ -22,7 +23,7 @@ impl Run {
                 retry_at,
                 duration_us,
             } => self.move_step(step, at, |run| {
-                run.timers.insert((*retry_at, step));
+                run.facts.agenda.timers.insert((*retry_at, step));
                 run.change(step, |state| state.wait(error, at, *retry_at, *duration_us));
             }),
             Event::StepAttemptLost { suspected } => {
@@ -62,15 +63,24 @@ impl Run {
                 let (kind, text) = (*kind, text.as_ref());
                 match self.waiting_for(step, kind, text.is_some()) {
                     WaitingFor::ToolQueue => self.enter_tool_queue(step, kind),
-                    WaitingFor::Worker => self.move_step(step, at, |run| run.enqueue(step, kind)),
+                    WaitingFor::Worker => {
+                        self.move_step(step, at, |run| run.enqueue(step, StepWait::Worker(kind)))
+                    }
                     WaitingFor::Release => {
                         self.move_step(step, at, |run| run.begin_hold(step, kind, text, at))
                     }
                     WaitingFor::PlannedWait => self.move_step(step, at, |run| {
-                        run.deadlines.extend(until.map(|until| (until, step)));
-                        run.asking
+                        run.facts
+                            .agenda
+                            .deadlines
+                            .extend(until.map(|until| (until, step)));
+                        run.facts
+                            .agenda
+                            .asking
                             .extend(kind.is_answerable().then_some((step, kind)));
-                        run.change(step, |state| state.ask(attempt, text, *until, at));
+                        run.change(step, |state| {
+                            state.ask(StepWait::Planned(kind), attempt, text, *until, at)
+                        });
                     }),
                 }
             }
@@ -84,7 +94,7 @@ impl Run {
                 match self.status_of(step) == Some(StepStatus::Waiting) {
                     true => self.move_step(step, at, |run| run.end_hold(step, input.as_ref())),
                     // A retry has named it.
-                    false => _ = self.undos.released.insert(step),
+                    false => _ = self.facts.undos.released.insert(step),
                 }
             }
 
@@ -139,7 +149,7 @@ impl Run {
 
     /// Takes a step from where it is, lets `arrive` put it elsewhere, and updates all that counts it.
     fn move_step(&mut self, step: StepIndex, at: Timestamp, arrive: impl FnOnce(&mut Self)) {
-        if self.memory.is_some() {
+        if self.facts.memory.is_some() {
             self.note_fresh(step);
         }
         self.move_without_work(step, at, arrive);
@@ -162,7 +172,8 @@ impl Run {
     }
 
     fn lose_attempt(&mut self, step: StepIndex, suspected: bool) {
-        self.is_suspect |= suspected || self.step(step).is_some_and(|state| state.losses > 0);
+        self.facts.calls.is_suspect |=
+            suspected || self.step(step).is_some_and(|state| state.losses > 0);
         self.change(step, |state| state.lose(suspected));
         self.release(step);
     }
@@ -171,11 +182,14 @@ impl Run {
         self.change(step, |state| state.start(attempt, input, at));
         match self.definition(step).map(|step| &step.action) {
             Some(Action::Call(_)) => {
-                self.running += 1;
+                self.facts.calls.running += 1;
                 self.count_call(step, at);
             }
             Some(Action::Child(..)) => {
-                self.change(step, |state| state.status = StepStatus::Waiting);
+                self.change(step, |state| {
+                    state.status = StepStatus::Waiting;
+                    state.waiting = Some(StepWait::Child);
+                });
                 self.limit_group(step);
             }
             Some(Action::Steps(_) | Action::Wait(_)) | None => self.begin_group(step, input),
@@ -185,7 +199,9 @@ impl Run {
     pub(in crate::run) fn change(&mut self, step: StepIndex, change: impl FnOnce(&mut StepState)) {
         if let Some(state) = self.steps.get_mut(step.position()) {
             change(state);
-            self.had_unanswered |= state.has_ended_unanswered();
+            if state.has_ended_unanswered() {
+                self.facts.calls.unanswered.insert(step);
+            }
         }
     }
 
@@ -197,14 +213,18 @@ impl Run {
         change: impl FnOnce(&mut StepState),
     ) {
         self.change(step, change);
-        self.promised -= self.promised_by(step);
+        self.facts.promised -= self.promised_by(step);
         let status = self.step(step).map(|state| state.status);
         if matches!(status, Some(StepStatus::Completed | StepStatus::Failed)) {
             self.take_signal(step);
         }
         self.track_undo(step);
-        self.agents.recalled.remove(&step);
-        self.keep_room(step, None, at);
+        if !self.live.recalled.is_empty() {
+            self.live.recalled.remove(&step);
+        }
+        if self.facts.models.is_used() {
+            self.keep_room(step, None, at);
+        }
         self.stop_inside(step);
         self.release_dependents(step, at);
         if status == Some(StepStatus::Failed) {
@@ -212,44 +232,42 @@ impl Run {
         }
     }
 
-    /// Takes the step out of the list that its status put it in.
+    /// Takes the step out of the lists and counts that its status and its wait have put it in.
     pub(in crate::run) fn leave(&mut self, step: StepIndex) {
         let Some(state) = self.steps.get_mut(step.position()) else {
             return;
         };
+        let RunFacts {
+            agenda,
+            calls,
+            groups,
+            ..
+        } = &mut self.facts;
         let until = state.until.take();
         if let Some(until) = until {
-            self.deadlines.remove(&(until, step));
+            agenda.deadlines.remove(&(until, step));
         }
-        match state.status {
-            StepStatus::Running if self.groups.contains_key(&step) => {}
-            StepStatus::Running => {
-                self.running -= 1;
-                self.outside -= usize::from(until.is_some());
-                self.queued -= usize::from(state.queued.take().is_some());
-                state.is_in_tool_queue = false;
+        if state.status == StepStatus::Running && !groups.contains_key(&step) {
+            calls.running -= 1;
+            calls.outside -= usize::from(until.is_some());
+        }
+        match state.waiting.take() {
+            Some(StepWait::Planned(_)) => _ = agenda.asking.remove(&step),
+            Some(StepWait::Held(_)) => {
+                agenda.asking.remove(&step);
+                agenda.held.remove(&step);
+                state.question = None;
             }
-            StepStatus::Waiting => {
-                self.asking.remove(&step);
-                if self.held.remove(&step).is_some() {
-                    state.question = None;
-                }
-                if let Some(at) = state.retry_at.take() {
-                    self.timers.remove(&(at, step));
-                }
-            }
+            Some(StepWait::Worker(_) | StepWait::ToolQueue(_)) => calls.queued -= 1,
+            Some(StepWait::NextAttempt { at, .. }) => _ = agenda.timers.remove(&(at, step)),
             // The queue of calls that may start is cleared from its front, when the event is counted.
-            StepStatus::Pending
-            | StepStatus::Completed
-            | StepStatus::Failed
-            | StepStatus::Skipped
-            | StepStatus::Cancelled => {}
+            Some(StepWait::NextTurn | StepWait::Child | StepWait::Observed { .. }) | None => {}
         }
     }
 
     /// Makes those ready that waited for the step last.
     fn release_dependents(&mut self, step: StepIndex, at: Timestamp) {
-        let part = self.graph.part(self.graph.part_of(step));
+        let part = self.facts.graph.part(self.facts.graph.part_of(step));
         let first = part.map_or(StepIndex(0), |part| part.first);
         // By position: a clone of the plan would write to a counter that all threads share.
         for position in 0.. {
@@ -284,11 +302,12 @@ impl Run {
     /// anything.
     fn note_failure(&mut self, step: StepIndex) {
         let is_fatal = |step: &Step| step.on_error == OnError::Fail;
-        if !self.definition(step).is_some_and(is_fatal) && !self.ledger.fatal.contains(&step) {
+        if !self.definition(step).is_some_and(is_fatal) && !self.facts.ledger.fatal.contains(&step)
+        {
             return;
         }
-        let index = self.graph.part_of(step);
-        let Some(part) = self.parts.get_mut(index.0 as usize) else {
+        let index = self.facts.graph.part_of(step);
+        let Some(part) = self.facts.parts.get_mut(index.0 as usize) else {
             return;
         };
         if part.failed.is_none() {

@@ -188,7 +188,7 @@ fn overshoots(seed: u64, is_enforced: bool) -> bool {
                 .bench
                 .turn([retry(json!({"repeat": repeat, "budget": plan["budget"]}))])
         } else {
-            assert_eq!(run.ledger.account(None).reserved, Amounts::default());
+            assert_eq!(run.facts.ledger.account(None).reserved, Amounts::default());
             assert_eq!(trial.bench.read_back(), *run);
             return false;
         };

@@ -38,7 +38,7 @@ impl Bench {
             run.output(step)
                 .map(|output| self.store.read(output).to_value())
         };
-        for step in run.groups.keys().copied() {
+        for step in run.facts.groups.keys().copied() {
             let repeat = run.definition(step).unwrap().repeat.as_deref();
             let (Some(Repeat::Each { .. }), Some(Value::Array(outputs))) = (repeat, output(step))
             else {

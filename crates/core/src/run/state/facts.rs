@@ -1,0 +1,88 @@
+//! What is folded from the events of a run, beside its public fields. A replay gives the same facts as the live run, and
+//! the tests compare the two after every turn.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::children::Children;
+use super::ledger::Ledger;
+use super::part::{Group, Progress};
+use super::storage::Sparse;
+use super::undos::Undos;
+use crate::event::{ParentOrder, WaitKind};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::run::agent::state::ModelCalls;
+use crate::run::fork::Memory;
+use crate::run::graph::Graph;
+use crate::run::values::payloads::NamedPayloads;
+use crate::run::waits::signals::Signals;
+use crate::time::Timestamp;
+
+/// The facts that only the machine and its features read.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct RunFacts {
+    /// Where each step belongs.
+    pub(in crate::run) graph: Graph,
+    /// How far each part is.
+    pub(in crate::run) parts: Vec<Progress>,
+    /// The steps that have steps of their own and have begun.
+    pub(in crate::run) groups: BTreeMap<StepIndex, Group>,
+    /// Steps that loops will add for items that have not begun, at least. They were counted when the loops began, and
+    /// nobody else may take their place.
+    pub(in crate::run) promised: usize,
+    pub(in crate::run) agenda: Agenda,
+    pub(in crate::run) calls: Calls,
+    /// Bytes of all events so far, as the run's limit counts them.
+    pub(in crate::run) bytes: usize,
+    pub(in crate::run) payloads: NamedPayloads,
+    pub(in crate::run) ledger: Ledger,
+    /// How many of the run's claims have no place yet in this round.
+    pub(in crate::run) open_claims: usize,
+    /// When the last retry began.
+    pub(in crate::run) reopened_at: Option<Timestamp>,
+    /// Since when the run is paused.
+    pub(in crate::run) paused_at: Option<Timestamp>,
+    /// The added calls that a person has approved, with their input if the person has changed it.
+    pub(in crate::run) approved: BTreeMap<StepIndex, Option<Json>>,
+    /// What a fork remembers of its source.
+    pub(in crate::run) memory: Option<Box<Memory>>,
+    pub(in crate::run) children: Sparse<Children>,
+    /// The last order that a child run has from its parent.
+    pub(in crate::run) parent: Option<Box<ParentOrder>>,
+    pub(in crate::run) undos: Sparse<Undos>,
+    pub(in crate::run) models: Sparse<ModelCalls>,
+    pub(in crate::run) signals: Sparse<Signals>,
+}
+
+/// The steps by what happens to them next, so that no turn has to search for them.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Agenda {
+    /// Calls whose dependencies have ended and that have not started, in the order of release.
+    pub(in crate::run) ready: VecDeque<StepIndex>,
+    /// Calls that wait for their next attempt, by the time when it is due.
+    pub(in crate::run) timers: BTreeSet<(Timestamp, StepIndex)>,
+    /// Steps for which something happens at a time without a call: an attempt outside the node or a group has taken too
+    /// long, a wait is over, the next turn begins.
+    pub(in crate::run) deadlines: BTreeSet<(Timestamp, StepIndex)>,
+    /// Steps that can advance without an input.
+    pub(in crate::run) unsettled: BTreeSet<StepIndex>,
+    /// Steps with a wait that somebody can end.
+    pub(in crate::run) asking: BTreeMap<StepIndex, WaitKind>,
+    /// Steps that wait for a person or a budget before they start.
+    pub(in crate::run) held: BTreeSet<StepIndex>,
+}
+
+/// How the calls of a run stand.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Calls {
+    /// Calls that are running.
+    pub(in crate::run) running: usize,
+    /// Those of them that continue outside the node.
+    pub(in crate::run) outside: usize,
+    /// Those of them that are recorded as waiting for a worker, or in the queue of their tool.
+    pub(in crate::run) queued: usize,
+    /// Whether a crash was counted against a step, or one was lost twice in a row. All starts are eager from then on.
+    pub(in crate::run) is_suspect: bool,
+    /// The steps that have ever ended without an answer. No other step can have an unknown outcome.
+    pub(in crate::run) unanswered: BTreeSet<StepIndex>,
+}

@@ -1,0 +1,71 @@
+//! The state of the actor that has a run. It is not in the events, so a run that is loaded again begins without it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use crate::ids::{Seq, StepIndex};
+use crate::json::Json;
+use crate::model::Message;
+use crate::plan::Plan;
+use crate::run::Run;
+use crate::run::child::slice::SliceInput;
+use crate::run::values::payloads::PayloadCache;
+use crate::time::Timestamp;
+use crate::tool::{ToolCatalog, ToolError};
+
+/// What the live actor of a run knows beside the facts.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Live {
+    /// Whether the run was given a slot before it had a plan. A run that is loaded again gets a slot again.
+    pub(in crate::run) slot: bool,
+    /// The last event that may not be durable yet and that steps with effects must wait for; 0 without one.
+    pub(in crate::run) unsaved: Seq,
+    /// The compiled form of the plan that the next event brings, if the caller has it at hand.
+    pub(in crate::run) attached: Option<Arc<Plan>>,
+    pub(in crate::run) catalog: TurnCatalog,
+    /// Whether turns return spans.
+    pub(in crate::run) makes_spans: bool,
+    pub(in crate::run) payloads: PayloadCache,
+    /// The run's input over the defaults of a plan that a planner has made, once an expression has read it.
+    pub(in crate::run) planned_input: OnceLock<Json>,
+    /// The input of a slice, likewise.
+    pub(in crate::run) slice_input: OnceLock<Option<Arc<SliceInput>>>,
+    /// The conversations that agents continue.
+    pub(in crate::run) recalled: BTreeMap<StepIndex, Result<Arc<[Message]>, ToolError>>,
+    /// The children that get their order at the end of the turn, and whether it may create them.
+    pub(in crate::run) due_children: BTreeMap<StepIndex, bool>,
+    /// When all children get it again.
+    pub(in crate::run) check_children_at: Option<Timestamp>,
+}
+
+/// The tools and models that a turn sees. The fold never does: what a decision takes from them is in its events.
+#[derive(Clone, Default)]
+pub(in crate::run) struct TurnCatalog(Option<Arc<dyn ToolCatalog + Send + Sync>>);
+
+impl TurnCatalog {
+    pub(in crate::run) fn get(&self) -> Option<&dyn ToolCatalog> {
+        Some(self.0.as_deref()?)
+    }
+}
+
+impl fmt::Debug for TurnCatalog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TurnCatalog")
+    }
+}
+
+impl Run {
+    /// Gives the next turns the tools and models of the node. Without them, steps with models fail.
+    pub fn use_catalog(&mut self, catalog: Arc<dyn ToolCatalog + Send + Sync>) {
+        self.live.catalog = TurnCatalog(Some(catalog));
+    }
+
+    /// The events up to this one are durable: steps with effects need not wait for them.
+    pub fn saved(&mut self, upto: Seq) {
+        self.live.payloads.trim(upto);
+        if self.live.unsaved <= upto {
+            self.live.unsaved = Seq(0);
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! What readers add to their copy of a run: what only the owner's queues and gates know. No decision depends on it.
+
+use std::collections::BTreeMap;
+
+use super::step::StepStatus;
+use super::wait::StepWait;
+use crate::event::WaitKind;
+use crate::ids::StepIndex;
+use crate::run::Run;
+use crate::time::Timestamp;
+
+/// What readers have added to a run.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Readers {
+    /// For calls that wait for a rate, when it allows the next call.
+    next_calls: BTreeMap<StepIndex, Timestamp>,
+}
+
+impl Run {
+    /// Shows a running attempt as waiting, since its tool has not taken the call yet. Only for readers.
+    pub fn show_waiting(&mut self, step: StepIndex, cause: WaitKind) {
+        if let Some(state) = self.steps.get_mut(step.position())
+            && state.status == StepStatus::Running
+        {
+            state.status = StepStatus::Waiting;
+            self.facts.calls.queued -= usize::from(state.queued().is_some());
+            state.waiting = Some(StepWait::Observed {
+                kind: cause,
+                is_in_tool_queue: state.is_in_tool_queue(),
+            });
+            self.facts.calls.running -= 1;
+        }
+    }
+
+    /// Shows an attempt that had to wait as running, since a worker has just taken it. Only for readers.
+    pub fn show_taken(&mut self, step: StepIndex) {
+        if let Some(state) = self.steps.get_mut(step.position())
+            && state.queued().is_some()
+        {
+            state.waiting = None;
+            self.facts.calls.queued -= 1;
+        }
+    }
+
+    /// Shows the attempts that wait for workers or tools as waiting, with the recorded reason. Only for readers.
+    pub fn show_queued(&mut self) {
+        if self.facts.calls.queued == 0 {
+            return;
+        }
+        let calls = self.running_calls();
+        let queued = calls.filter_map(|(step, state)| Some((step, state.queued()?)));
+        for (step, kind) in queued.collect::<Vec<_>>() {
+            self.show_waiting(step, kind);
+        }
+    }
+
+    /// Shows a call that waits for its next attempt as waiting for a breaker. Only for readers.
+    pub fn show_behind_breaker(&mut self, step: StepIndex) {
+        self.change(step, |state| match &mut state.waiting {
+            Some(StepWait::NextAttempt {
+                is_behind_breaker, ..
+            }) => *is_behind_breaker = true,
+            Some(StepWait::Observed { kind, .. }) => *kind = WaitKind::Breaker,
+            _ => {}
+        });
+    }
+
+    /// Shows when the rate that a call waits for allows the next call. Only for readers.
+    pub fn show_next_call(&mut self, step: StepIndex, at: Timestamp) {
+        self.readers.next_calls.insert(step, at);
+    }
+
+    /// The time that [`Run::show_next_call`] has set.
+    pub fn next_call_at(&self, step: StepIndex) -> Option<Timestamp> {
+        self.readers.next_calls.get(&step).copied()
+    }
+}
