@@ -217,11 +217,11 @@ impl Live {
 
     /// The sentence about an event, unless something else on the terminal shows it.
     fn sentence(&self, run: &Run, record: &Record) -> Option<String> {
-        let is_agents_call = record
+        let is_added_call = record
             .step
             .is_some_and(|(step, _)| run.graph().call(step).is_some());
         let has_bar = self.bars.is_some()
-            && !is_agents_call
+            && !is_added_call
             && matches!(record.event, Event::StepStarted { .. });
         let is_question = matches!(record.event, Event::StepWaiting { .. })
             && record

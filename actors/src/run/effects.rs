@@ -198,7 +198,7 @@ impl RunState {
     /// Counts the end of a step for its tool.
     fn count_end(&self, step: StepIndex, end: fn(&StepCounts) -> &Count) {
         let is_call =
-            self.run.definition(step).is_some_and(Step::is_call) || self.run.is_agent(step);
+            self.run.definition(step).is_some_and(Step::is_call) || self.run.is_dynamic(step);
         let Some(tool) = self.run.tool(step).filter(|_| is_call) else {
             return;
         };

@@ -37,7 +37,7 @@ fn check_edit(run: &Run, signal: &Signal, tools: &ToolSet) -> Vec<Finding> {
         SignalTo::Step(address) | SignalTo::Question(address, _) => run.find(address.as_str()),
         SignalTo::Name(_) | SignalTo::Link(_) => None,
     };
-    let step = step.filter(|step| run.tool(*step).is_some() || run.agent_of(*step).is_some());
+    let step = step.filter(|step| run.tool(*step).is_some() || run.added_by(*step).is_some());
     let problems = match step.map(|step| (run.hold(step), run.tool(step))) {
         None => {
             let problem = "only the call of an agent has an input that can be changed, and this step is not one; leave it out";

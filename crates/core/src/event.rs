@@ -43,7 +43,7 @@ pub use child::{ChildEnd, Command, FailedItem, ParentOrder, Restart, Restarts};
 pub use failure::FailureReason;
 pub use fork::{Remembered, RememberedItems, TakenItems};
 pub use lease::TaskLease;
-pub use model::{AgentCall, Purpose, Reservation, Settlement};
+pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
 pub use wait::WaitKind;
 
 /// One event with its place in the run's sequence.
@@ -215,9 +215,9 @@ pub enum Event {
     StepsAdded {
         /// The items (from 0) or turns (from 1) that begin; 0 for a group.
         numbers: Numbers,
-        /// The calls that an agent's model has asked for in this turn; without any, its next turn begins.
+        /// The calls that the driver of a dynamic step has asked for in this turn; without any, its next turn begins.
         #[serde(default)]
-        calls: Vec<AgentCall>,
+        calls: Vec<AddedCall>,
     },
     /// The step waits.
     StepWaiting {

@@ -13,6 +13,7 @@ mod call;
 mod check;
 pub(crate) mod child;
 mod definition;
+mod driver;
 mod duration;
 mod fields;
 pub(crate) mod findings;
@@ -59,6 +60,7 @@ pub use definition::{
     Action, AgentBodies, Body, BodyKind, Delivery, NamedPlan, OnError, Repeat, Step, StepKind,
     Tolerance, Wait, WaitFor,
 };
+pub use driver::Driver;
 pub use duration::parse_duration;
 pub use findings::nearest;
 pub use ids::check_id;
@@ -198,14 +200,14 @@ impl Plan {
     pub(crate) fn is_output_inside(&self, step: &Step) -> bool {
         let has_own = |body| self.body(body).output.is_some() && step.repeat.is_none();
         step.body().is_some_and(|body| !has_own(body))
-            && self.agent(step).is_none()
+            && step.driver().is_none()
             && self.slice_size(step) == 1
     }
 
     /// What kind of step it is, as its author wrote it.
     pub fn kind(&self, step: &Step) -> StepKind {
         match &step.action {
-            Action::Call(_) => StepKind::Tool,
+            Action::Call(_) | Action::Dynamic(_) => StepKind::Tool,
             Action::Wait(_) => StepKind::Wait,
             Action::Steps(body) | Action::Child(body, _) => match self.body(*body) {
                 Body {
@@ -219,7 +221,6 @@ impl Plan {
                     kind: BodyKind::Plan(..),
                     ..
                 } => StepKind::Plan,
-                _ if self.agent(step).is_some() => StepKind::Tool,
                 _ => StepKind::Group,
             },
         }
@@ -230,13 +231,14 @@ impl Plan {
         match &step.action {
             Action::Call(tool) => Some(tool),
             Action::Wait(_) => None,
+            Action::Dynamic(driver) => self.tool_of_driver(*driver),
             Action::Steps(body) | Action::Child(body, _) => match self.body(*body) {
                 Body {
                     kind: BodyKind::Single,
                     steps,
                     ..
                 } => steps.first().and_then(|step| self.tool(step)),
-                _ => self.agent(step).map(|agent| &agent.tool),
+                _ => None,
             },
         }
     }
@@ -282,7 +284,7 @@ impl Plan {
             }
             for name in step.input.secrets() {
                 let problem = match (name, &step.action) {
-                    (Some(_), _) if step.is_model_call() || self.agent(step).is_some() => Some(
+                    (Some(_), _) if step.prompts_model() => Some(
                         "a model never gets a secret; use it in a plan that the agent can call".to_owned(),
                     ),
                     (Some(name), Action::Call(tool)) => allows(name, tool).err(),

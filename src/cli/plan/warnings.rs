@@ -109,8 +109,8 @@ impl<'p> Review<'p> {
             }
             self.step(undo, &path, CallRules::default());
         }
-        self.plans_of_agent(step, path);
         match &step.action {
+            Action::Dynamic(_) => self.addable_plans(step, path),
             Action::Call(tool) => self.call(step, tool, path, rules),
             Action::Wait(_) => {}
             Action::Steps(body) | Action::Child(body, _) => {

@@ -229,8 +229,8 @@ fn listed_steps(run: &Run, own: usize) -> Vec<StepIndex> {
         let is_own_call = run
             .graph()
             .call(step)
-            .and(run.agent_of(step))
-            .is_some_and(|agent| agent.position() < own);
+            .and(run.added_by(step))
+            .is_some_and(|around| around.position() < own);
         (is_notable || is_own_call).then_some(step)
     };
     let inner: Vec<StepIndex> = run
@@ -246,7 +246,7 @@ fn listed_steps(run: &Run, own: usize) -> Vec<StepIndex> {
         let inside = inner
             .iter()
             .filter(|inner| run.graph().is_inside(**inner, step));
-        let older = if run.is_agent(step) {
+        let older = if run.is_dynamic(step) {
             inside.clone().count().saturating_sub(INNER_STEPS)
         } else {
             0

@@ -118,8 +118,8 @@ fn without_undo(run: &Run) -> Vec<StepIndex> {
         .collect();
     let has_effect = |index: StepIndex, step: &Step| {
         let is_pure = || run.tool(index).is_some_and(|tool| pure.contains(tool));
-        let is_call = step.is_call() && !step.is_model_call() && run.agent_of(index).is_none();
-        run.is_agent(index) || (is_call && !step.pure.unwrap_or_else(is_pure))
+        let is_call = step.is_call() && !step.is_model_call() && run.added_by(index).is_none();
+        run.is_dynamic(index) || (is_call && !step.pure.unwrap_or_else(is_pure))
     };
     with_status(run, StepStatus::Completed)
         .filter(|index| {

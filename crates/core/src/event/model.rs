@@ -23,6 +23,9 @@ pub struct AgentCall {
     pub timeout_ms: Option<u64>,
 }
 
+/// A call that the driver of a dynamic step has asked for.
+pub type AddedCall = AgentCall;
+
 /// What a model is called for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -1,7 +1,7 @@
 //! Steps with models, from JSON. Each step that an agent can add to a run is a list of its own.
 //!
 //! ```text
-//!   agent ── Steps ──> a call of its model          solve.1
+//!   agent ─ Dynamic ─> a call of its model          solve.1
 //!                        ├─ tool_call ──> a call    solve.1.1    which tool, only the run knows
 //!                        └─ plans ──────> a plan    solve.1.2
 //! ```
@@ -14,9 +14,9 @@ use super::ids::Ids;
 use super::inputs::holds_template;
 use super::step::Reader;
 use super::work::{Reading, find_plan};
-use super::{Action, AgentBodies, Body, BodyKind, Finding, NamedPlan, OnError, Plan, Step};
+use super::{Action, AgentBodies, Body, BodyKind, Driver, Finding, NamedPlan, OnError, Plan, Step};
 use crate::budget::{Budget, BudgetKind};
-use crate::ids::ToolName;
+use crate::ids::{BodyIndex, ToolName};
 use crate::limits::{self, Limits};
 use crate::model::grant::Grantable;
 use crate::model::task::NO_PROMPT;
@@ -58,7 +58,7 @@ impl Reader<'_> {
                 .lists
                 .add(list(kind, Action::Call(ToolName::new(LLM)), OnError::Fail));
         Step {
-            action: Action::Steps(model_call),
+            action: Action::Dynamic(Driver::Agent(model_call)),
             ..step
         }
     }
@@ -67,6 +67,14 @@ impl Reader<'_> {
 /// The entries of `tools` in the input of an agent.
 pub(crate) fn entries(input: &Value) -> &[Value] {
     input["tools"].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Where a step has its tools, if it is an agent.
+pub(super) fn written_tools(step: &Value) -> Option<&'static str> {
+    let is_agent = step["tool"] == AGENT || step["tool_name"] == AGENT;
+    ["/input/tools", "/tool_input/tools"]
+        .into_iter()
+        .find(|tools| is_agent && step.pointer(tools).is_some())
 }
 
 /// Refuses an example in place of a schema, such as `{team: string}`: it would allow every answer.
@@ -86,6 +94,13 @@ fn check_keywords(schema: &Value) -> Result<(), String> {
     let is_schema = *schema == json!({}) || keywords.iter().any(|word| schema.get(word).is_some());
     let problem = "has no \"type\"; write a JSON Schema such as {type: object, properties: {team: {type: string}}}";
     is_schema.then_some(()).ok_or_else(|| problem.to_owned())
+}
+
+impl Step {
+    /// Whether a model reads its input.
+    pub(super) fn prompts_model(&self) -> bool {
+        self.is_model_call() || matches!(self.action, Action::Dynamic(Driver::Agent(_)))
+    }
 }
 
 impl AgentBodies {
@@ -131,7 +146,14 @@ impl NamedPlan {
 impl Plan {
     /// The steps that this one can add, if it is an agent.
     pub fn agent(&self, step: &Step) -> Option<&AgentBodies> {
-        match &self.body(step.body()?).kind {
+        let Action::Dynamic(Driver::Agent(body)) = step.action else {
+            return None;
+        };
+        self.agent_bodies(body)
+    }
+
+    pub(super) fn agent_bodies(&self, body: BodyIndex) -> Option<&AgentBodies> {
+        match &self.body(body).kind {
             BodyKind::Agent(agent) => Some(agent),
             _ => None,
         }
@@ -190,10 +212,7 @@ impl Plan {
             .collect();
         while let Some(step) = open.pop() {
             if paid.insert(std::ptr::from_ref(step)) {
-                let plans = self
-                    .agent(step)
-                    .into_iter()
-                    .flat_map(|agent| agent.plans.values().copied());
+                let plans = self.addable_plans(step).map(|(_, body)| body);
                 open.extend(
                     plans
                         .chain(step.carried_out())
@@ -202,7 +221,7 @@ impl Plan {
             }
         }
         self.visit(&mut |path, _, step| {
-            if step.is_model_call() || self.agent(step).is_some() {
+            if step.prompts_model() {
                 let needs_price = limits_money(self.run_budget(limits))
                     || paid.contains(&std::ptr::from_ref(step));
                 let finding = |(field, message)| Finding {
@@ -226,7 +245,7 @@ impl Plan {
         let mut first = None;
         if models.specs.is_empty() && self.steps().any(Step::is_model_call) {
             self.visit(&mut |path, _, step| {
-                if first.is_none() && (step.is_model_call() || self.agent(step).is_some()) {
+                if first.is_none() && step.prompts_model() {
                     let path = format!("{path}.input.model");
                     first = models
                         .named(&step.written_input["model"])
@@ -250,7 +269,7 @@ impl Plan {
             let (input, agent) = (&step.written_input, self.agent(step));
             let mut warn = |field: &str, message| warnings.push(Finding { path: format!("{path}.input.{field}"), message });
             for field in ["messages", "prompt"] {
-                let is_sent = (step.is_model_call() || agent.is_some()) && !input[field].is_string();
+                let is_sent = step.prompts_model() && !input[field].is_string();
                 if is_sent && media::leave_out(&mut input[field].clone()) {
                     warn(field, "a model gets only text, so a note stands in place of the image or file in here".to_owned());
                 }

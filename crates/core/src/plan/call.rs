@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
+use super::Driver;
 use super::fields::{duration, given, must_be};
 use super::findings::{Findings, Place, nearest};
 use super::step::{Reader, short};
@@ -11,7 +12,6 @@ use super::work::Reading;
 use super::{Action, Delivery, Step, inputs, retry};
 use crate::expr::Template;
 use crate::ids::{StepId, ToolName};
-use crate::model::AGENT;
 
 impl Reader<'_> {
     /// Reads a step that calls a tool.
@@ -25,7 +25,7 @@ impl Reader<'_> {
         let (written_input, input) = self.input(fields, tool.as_ref(), reading);
         let findings = &mut *reading.findings;
         let tool = tool.unwrap_or_else(|| ToolName::new(""));
-        let is_agent = tool.as_str() == AGENT;
+        let is_dynamic = Driver::is_named(tool.as_str());
         let step = Step {
             written_input,
             input,
@@ -34,8 +34,8 @@ impl Reader<'_> {
         };
         let mut step = self.with_attempts(step, fields, findings);
         step.pure = self.pure(fields, step.delivery == Delivery::AtMostOnce, findings);
-        if is_agent {
-            self.agent(step, reading)
+        if is_dynamic {
+            self.dynamic(step, reading)
         } else {
             step
         }

@@ -210,7 +210,7 @@ impl Step {
     pub(crate) fn slices(&self) -> Option<&Slices> {
         match &self.action {
             Action::Child(_, slices) => slices.as_deref(),
-            Action::Call(_) | Action::Wait(_) | Action::Steps(_) => None,
+            Action::Call(_) | Action::Wait(_) | Action::Steps(_) | Action::Dynamic(_) => None,
         }
     }
 }
@@ -252,8 +252,7 @@ impl Plan {
             {
                 return true;
             }
-            let agent = self.agent(step).into_iter();
-            let tools = agent.flat_map(|agent| agent.plans.values().copied());
+            let tools = self.addable_plans(step).map(|(_, body)| body);
             let bodies = tools.chain(step.carried_out());
             let new = bodies.filter(|body| seen.insert(body.0));
             open.extend(new.flat_map(|body| &self.body(body).steps));
@@ -299,10 +298,7 @@ impl Plan {
         while let Some(body) = open.pop() {
             for step in &self.body(body).steps {
                 own.extend(step.answers_to());
-                let tools = self
-                    .agent(step)
-                    .into_iter()
-                    .flat_map(|agent| agent.plans.values().copied());
+                let tools = self.addable_plans(step).map(|(_, body)| body);
                 open.extend(tools.chain(step.body()).filter(|body| seen.insert(body.0)));
             }
         }

@@ -3,7 +3,8 @@
 //! ```text
 //!   Plan ── root ──> Body ──> Step ── action ──> Call(tool)
 //!        └─ nested ─> Body      │                Wait(time, signal, person)
-//!                       ^       │                Steps ──┐
+//!                       ^       │                Dynamic(driver)
+//!                       │       │                Steps ──┐
 //!                       │       └─ repeat: each item, turns until a condition holds
 //!                       └────────────────────────────────┘
 //! ```
@@ -15,6 +16,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 use super::child::Slices;
+use super::driver::Driver;
 use super::links;
 use crate::budget::Budget;
 use crate::expr::{Condition, InputNames, Template};
@@ -134,6 +136,8 @@ pub enum Action {
     Steps(BodyIndex),
     /// Lets a child run carry them out: another plan, or some items of a loop.
     Child(BodyIndex, Option<Box<Slices>>),
+    /// Carries out the steps that its driver adds at run time.
+    Dynamic(Driver),
 }
 
 /// What a step waits for.
@@ -259,10 +263,11 @@ impl Step {
         self.pure == Some(true)
     }
 
-    /// The steps that it brings into a run.
+    /// The steps that it brings into a run; of a dynamic step, the one with which each turn begins.
     pub fn body(&self) -> Option<BodyIndex> {
         match self.action {
             Action::Steps(body) => Some(body),
+            Action::Dynamic(driver) => Some(driver.body()),
             Action::Call(_) | Action::Wait(_) | Action::Child(..) => None,
         }
     }
@@ -271,6 +276,7 @@ impl Step {
     pub(crate) fn carried_out(&self) -> Option<BodyIndex> {
         match self.action {
             Action::Steps(body) | Action::Child(body, _) => Some(body),
+            Action::Dynamic(driver) => Some(driver.body()),
             Action::Call(_) | Action::Wait(_) => None,
         }
     }

@@ -215,7 +215,7 @@ fn work(plan: &Plan, step: &Step) -> String {
     }
     work.unwrap_or_else(|| match step.action {
         Action::Steps(_) | Action::Child(..) => "group".to_owned(),
-        Action::Call(_) | Action::Wait(_) => String::new(),
+        Action::Call(_) | Action::Wait(_) | Action::Dynamic(_) => String::new(),
     })
 }
 

@@ -60,7 +60,7 @@ impl Plan {
     /// What a step waits for, be it in a loop.
     fn wait<'p>(&'p self, step: &'p Step) -> Option<&'p Wait> {
         match &step.action {
-            Action::Call(_) | Action::Child(..) => None,
+            Action::Call(_) | Action::Child(..) | Action::Dynamic(_) => None,
             Action::Wait(wait) => Some(wait),
             Action::Steps(body) => {
                 let body = self.body(*body);

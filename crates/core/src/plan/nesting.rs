@@ -1,7 +1,7 @@
 //! Lists of steps inside of each other: how deep they are, and what they bring into a run at least.
 
 use super::findings::{Findings, Place};
-use super::{Action, Body, BodyKind, Plan, Repeat, Step, links};
+use super::{Body, BodyKind, Plan, Repeat, Step, links};
 use crate::ids::StepIndex;
 use crate::limits;
 
@@ -55,8 +55,8 @@ pub(super) fn check(bodies: &mut [Body], findings: &mut Findings) -> bool {
             return false;
         }
         let least = bodies[position].steps.iter().map(|step| {
-            let inner = match (&step.action, step.repeat.as_deref()) {
-                (Action::Steps(inner), None | Some(Repeat::Until { .. })) => {
+            let inner = match (step.body(), step.repeat.as_deref()) {
+                (Some(inner), None | Some(Repeat::Until { .. })) => {
                     bodies[inner.0 as usize].least_steps
                 }
                 _ => 0,
@@ -75,9 +75,7 @@ fn inside(body: &Body) -> Vec<StepIndex> {
         .iter()
         .filter_map(|step| Some(StepIndex(step.carried_out()?.0)));
     let mut inner: Vec<StepIndex> = inner.collect();
-    if let BodyKind::Agent(agent) = &body.kind {
-        inner.extend(agent.plans.values().map(|call| StepIndex(call.0)));
-    }
+    inner.extend(body.addable_plans().map(|(_, call)| StepIndex(call.0)));
     inner.sort_unstable();
     inner.dedup();
     inner

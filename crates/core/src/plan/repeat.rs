@@ -9,6 +9,7 @@
 
 use serde_json::{Map, Value};
 
+use super::Driver;
 use super::child::has_slices;
 use super::fields::{duration, given, must_be};
 use super::findings::Findings;
@@ -20,7 +21,6 @@ use super::{Action, Body, BodyKind, Repeat, Step, StepKind, Tolerance};
 use crate::expr::{Condition, Uses};
 use crate::ids::BodyIndex;
 use crate::limits;
-use crate::model::AGENT;
 
 /// The fields of each kind of loop, beside its first.
 const OF_LOOPS: [(&str, &str); 4] = [
@@ -114,9 +114,10 @@ impl Reader<'_> {
         fields: &Map<String, Value>,
         reading: &mut Reading<'_, '_, '_>,
     ) -> Option<Step> {
-        let is_agent = given(fields, "tool")
+        let is_dynamic = given(fields, "tool")
             .or(given(fields, "tool_name"))
-            .is_some_and(|tool| tool == AGENT);
+            .and_then(Value::as_str)
+            .is_some_and(Driver::is_named);
         let (step, condition) = match kind {
             StepKind::Wait => {
                 reading.findings.add(
@@ -125,7 +126,7 @@ impl Reader<'_> {
                 );
                 return None;
             }
-            StepKind::Tool if !is_agent && given(fields, "budget").is_none() => {
+            StepKind::Tool if !is_dynamic && given(fields, "budget").is_none() => {
                 let step = self.work(kind, fields, reading)?;
                 let condition = self.condition(reading.here, until, reading)?;
                 (step, condition)

@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::{Map, Value};
 
+use super::Driver;
 use crate::json::Json;
 use crate::limits;
-use crate::model::AGENT;
 
 /// Finds the stored plans that a plan uses. It reads no store: its owner does, and adds what is there.
 #[derive(Debug, Default)]
@@ -160,19 +160,11 @@ pub fn with_plans(mut plan: Value, added: Map<String, Value>) -> Value {
 pub(super) fn references<'p>(plan: &'p Value, found: &mut BTreeSet<&'p str>) {
     let steps = plan.get("steps").and_then(Value::as_array);
     for step in steps.into_iter().flatten() {
-        let tools = tools_of_agent(step).and_then(|tools| step.pointer(tools)?.as_array());
+        let tools = Driver::written_plans(step).and_then(|tools| step.pointer(tools)?.as_array());
         let callers = tools.into_iter().flatten().chain([step]);
         found.extend(callers.filter_map(|caller| caller["plan"].as_str()));
         references(step, found);
     }
-}
-
-/// Where a step has its tools, if it is an agent.
-fn tools_of_agent(step: &Value) -> Option<&'static str> {
-    let is_agent = step["tool"] == AGENT || step["tool_name"] == AGENT;
-    ["/input/tools", "/tool_input/tools"]
-        .into_iter()
-        .find(|tools| is_agent && step.pointer(tools).is_some())
 }
 
 /// Gives the plans that the steps of a plan carry out their new names.
@@ -186,7 +178,8 @@ fn rename(plan: &mut Value, names: &BTreeMap<String, String>) {
     };
     let steps = plan.get_mut("steps").and_then(Value::as_array_mut);
     for step in steps.into_iter().flatten() {
-        let tools = tools_of_agent(step).and_then(|tools| step.pointer_mut(tools)?.as_array_mut());
+        let tools =
+            Driver::written_plans(step).and_then(|tools| step.pointer_mut(tools)?.as_array_mut());
         tools.into_iter().flatten().for_each(rename_call);
         rename_call(step);
         rename(step, names);

@@ -81,7 +81,7 @@ impl Step {
             Some(Repeat::Until { .. }) | None => {}
         }
         match &mut self.action {
-            Action::Call(_) | Action::Child(..) => {}
+            Action::Call(_) | Action::Child(..) | Action::Dynamic(_) => {}
             Action::Wait(wait) => wait.see(visible),
             Action::Steps(body) => {
                 let further = |step: &StepName| StepName {

@@ -1,4 +1,4 @@
-//! An agent is a step that grows by the answers of its model.
+//! An agent is a dynamic step that grows by the answers of its model; [`driver`] is how the machine sees it.
 //!
 //! ```text
 //!   solve ──> solve.1 ── calls ──> solve.1.1, solve.1.2 ── all ended ──> solve.2 ── no calls ──> solve is done
@@ -9,6 +9,7 @@
 
 mod answer;
 mod context;
+pub(super) mod driver;
 mod request;
 pub(super) mod state;
 mod transcript;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::Address;
-use crate::event::{AgentCall, Event, Numbers, WaitKind};
+use crate::event::{AddedCall, Event, WaitKind};
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{self, Limits};
@@ -26,25 +27,25 @@ use crate::model::conversation::arguments;
 use crate::model::grant::{Grant, Grantable, wire_name};
 use crate::model::task::ModelTask;
 use crate::model::{AGENT, Reply, ToolCall};
-use crate::plan::{Delivery, agent_entries, parse_duration};
+use crate::plan::{Driver, Step, agent_entries, parse_duration};
 use crate::run::graph::Part;
+use crate::run::graph::dynamic::Next;
 use crate::run::machine::advance::not_done;
 use crate::run::{Decision, Run, StepState, StepStatus};
-use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolCatalog, ToolError};
 
 impl Run {
     /// Whether the step is an agent.
     pub fn is_agent(&self, step: StepIndex) -> bool {
-        let found = self.plan.as_deref().zip(self.definition(step));
-        found.is_some_and(|(plan, step)| plan.agent(step).is_some())
+        matches!(
+            self.definition(step).and_then(Step::driver),
+            Some(Driver::Agent(_))
+        )
     }
 
     /// The agent that has added this step.
     pub fn agent_of(&self, step: StepIndex) -> Option<StepIndex> {
-        self.outward_steps(step)
-            .nth(1)
-            .filter(|around| self.is_agent(*around))
+        self.added_by(step).filter(|around| self.is_agent(*around))
     }
 
     /// The tools and models of the node, during a turn.
@@ -56,7 +57,7 @@ impl Run {
     }
 
     /// The task of an agent, or of an `llm` step that has started. An error may also mean that a payload is missing.
-    pub(super) fn task(&self, step: StepIndex) -> Result<Arc<ModelTask>, ToolError> {
+    fn task(&self, step: StepIndex) -> Result<Arc<ModelTask>, ToolError> {
         let kept = self.facts.groups.get(&step).map(|group| &group.task);
         if let Some(task) = kept.and_then(|task| task.get()) {
             return Ok(task.clone());
@@ -80,7 +81,7 @@ impl Run {
     }
 
     /// The input of an agent with its tools in place of names and patterns.
-    pub(super) fn input_of_agent(&self, step: StepIndex, input: Json) -> Result<Json, ToolError> {
+    fn input_of_agent(&self, step: StepIndex, input: Json) -> Result<Json, ToolError> {
         let plan = self.plan.as_deref();
         let Some((plan, agent)) =
             plan.and_then(|plan| Some((plan, plan.agent(self.definition(step)?)?)))
@@ -136,28 +137,17 @@ impl Run {
     }
 
     /// What follows of an agent whose steps have all ended: the calls of its model, its next turn, or its end.
-    pub(super) fn continue_agent(
-        &self,
-        agent: StepIndex,
-        now: Timestamp,
-        limits: &Limits,
-    ) -> Result<Event, ToolError> {
+    fn continue_agent(&self, agent: StepIndex, is_replay: bool) -> Result<Next, ToolError> {
         let task = self.task(agent)?;
         let last = self.facts.graph.parts_inside(agent).next_back();
         let turn = last.map_or(0, |part| part.number);
         let is_answer = |part: &Part| part.call == 0 && !self.is_summary(part.first);
-        let add = |first, calls: Vec<AgentCall>| {
-            self.check_steps(calls.len().max(1), limits)?;
-            Ok(Event::StepsAdded {
-                numbers: Numbers { first, count: 1 },
-                calls,
-            })
-        };
+        let add = |turn, calls| Ok(Next::Add { turn, calls });
         let Some(answer) = last.filter(is_answer) else {
             let is_finishing = self
                 .budget_owners(agent)
                 .any(|owner| self.facts.ledger.account(owner).exhausted.is_some());
-            if !is_finishing && !self.remembers_turn(agent, turn + 1) {
+            if !is_finishing && !is_replay {
                 self.check_progress(&self.parts_of_round(agent))?;
             }
             return add(turn + 1, Vec::new());
@@ -167,11 +157,9 @@ impl Run {
             let output = task
                 .output(&reply.text)
                 .map_err(|problem| ToolError::new(ErrorKind::InvalidAnswer, problem))?;
-            let output = Json::from_value(&output);
-            self.check_value("output", &output, limits)?;
-            return Ok(self.group_done(agent, output, now));
+            return Ok(Next::Complete(Json::from_value(&output)));
         }
-        if self.is_in_last_turn(agent, &task) && !self.remembers_turn(agent, turn + 1) {
+        if self.is_in_last_turn(agent, &task) && !is_replay {
             return Err(ToolError::permanent(format!(
                 "{} (max_turns)",
                 not_done(task.max_turns)
@@ -220,7 +208,7 @@ impl Run {
     }
 
     /// The arguments of an agent's call, as the model or a person wrote them; `None` if it waits for approval instead.
-    pub(super) fn input_of_call(
+    fn input_of_call(
         &self,
         step: StepIndex,
         limits: &Limits,
@@ -274,7 +262,7 @@ impl Run {
     /// The call of a tool as the agent's model wrote it.
     fn asked_call(&self, agent: StepIndex, step: StepIndex) -> Option<ToolCall> {
         let part = self.facts.graph.part(self.facts.graph.part_of(step))?;
-        let reply = self.reply(self.facts.graph.agent_step(agent, part.number, 0)?)?;
+        let reply = self.reply(self.facts.graph.added_at(agent, part.number, 0)?)?;
         let position = (part.call as usize).checked_sub(1)?;
         reply.calls.into_iter().nth(position)
     }
@@ -323,15 +311,6 @@ impl Run {
             .rfind(|call| tool(*call) == tool(step) && self.step(*call).is_some_and(is_unknown))?;
         self.address(earlier)
     }
-
-    /// The delivery that an agent sets for the tool of this call.
-    pub(super) fn granted_delivery(&self, step: StepIndex) -> Option<Delivery> {
-        let name = &self.facts.graph.call(step)?.name;
-        self.task(self.agent_of(step)?)
-            .ok()?
-            .grant(name.as_str())?
-            .delivery
-    }
 }
 
 fn read_task(input: &Json) -> Result<Arc<ModelTask>, ToolError> {
@@ -340,9 +319,9 @@ fn read_task(input: &Json) -> Result<Arc<ModelTask>, ToolError> {
         .map_err(ToolError::invalid_input)
 }
 
-fn agent_call(name: &str, grant: Option<&Grant>) -> AgentCall {
+fn agent_call(name: &str, grant: Option<&Grant>) -> AddedCall {
     let timeout = grant.and_then(|grant| parse_duration(grant.timeout.as_deref()?).ok());
-    AgentCall {
+    AddedCall {
         name: ToolName::new(name),
         is_plan: grant.is_some_and(|grant| grant.plan.is_some()),
         timeout_ms: timeout.and_then(|timeout| u64::try_from(timeout.as_millis()).ok()),

@@ -9,6 +9,7 @@
 //!   part 2   item 1 of page        page.1.fetch, page.1.summary    index 5, 6
 //! ```
 
+pub(super) mod dynamic;
 mod grow;
 pub(super) mod places;
 pub(super) mod slices;
@@ -16,9 +17,10 @@ pub(super) mod slices;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::event::{AgentCall, Event, Numbers, Record};
+use crate::event::{AddedCall, Event, Numbers, Record};
 use crate::ids::{Address, BodyIndex, PartIndex, StepIndex};
 use crate::plan::{Body, BodyKind, Plan, Repeat, Step};
+use dynamic::{NAME_WORDS, NewStep, drive};
 
 /// The end of the address of an undo.
 const UNDO: &str = ":undo";
@@ -30,7 +32,7 @@ pub struct Part {
     pub parent: Option<StepIndex>,
     /// Which item (from 0) or turn (from 1) it is; 0 for a group.
     pub number: u32,
-    /// Which call of an agent's turn it is, from 1; 0 for its model, and for all other parts.
+    /// Which call in a turn of a dynamic step it is, from 1; 0 for the driver's own step, and for all other parts.
     pub call: u32,
     /// The steps in the plan.
     pub body: BodyIndex,
@@ -40,6 +42,16 @@ pub struct Part {
     pub undoes: Option<StepIndex>,
 }
 
+/// A step that a driver has added.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Added {
+    /// The dynamic step.
+    by: StepIndex,
+    /// As [`NewStep::name`].
+    name: Arc<str>,
+    call: Option<AddedCall>,
+}
+
 /// The parts of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Graph {
@@ -47,8 +59,10 @@ pub struct Graph {
     parts: Vec<Part>,
     /// The parts of each step that has some, by number.
     inside: HashMap<StepIndex, Vec<PartIndex>>,
-    /// What the steps call that models have asked for.
-    calls: BTreeMap<StepIndex, AgentCall>,
+    /// The steps that drivers have added.
+    added: BTreeMap<StepIndex, Added>,
+    /// The same by their dynamic step and their name, as far as an address leads to them.
+    named: BTreeMap<(StepIndex, Arc<str>), StepIndex>,
     /// The undo of each step, once it is in the run.
     undos: BTreeMap<StepIndex, StepIndex>,
     /// Of steps that have begun again after undos: how many of their parts have done so.
@@ -88,39 +102,36 @@ impl Graph {
         self.steps = self.steps.saturating_add(steps.0);
     }
 
+    fn push_added(&mut self, plan: &Plan, by: StepIndex, turn: u32, new: NewStep) {
+        let (step, NewStep { name, body, call }) = (StepIndex(self.steps), new);
+        let (position, call) = call.unzip();
+        self.named.insert((by, name.clone()), step);
+        self.added.insert(step, Added { by, name, call });
+        self.push(plan, Some(by), (turn, position.unwrap_or(0)), body);
+    }
+
     fn part_count(&self) -> u32 {
         u32::try_from(self.parts.len()).unwrap_or(u32::MAX)
     }
 
-    /// Adds the steps of `parent` once for each of these items or turns, or the calls of an agent's turn. Returns the
+    /// Adds the steps of `parent` once for each of these items or turns, or those that its driver has asked for. Returns the
     /// parts, of which some may be those of an earlier round.
     pub fn add(
         &mut self,
         plan: &Plan,
         parent: StepIndex,
         numbers: Numbers,
-        calls: &[AgentCall],
+        calls: &[AddedCall],
     ) -> Vec<PartIndex> {
         let (first, mut again) = (self.part_count(), Vec::new());
         let definition = self.definition(plan, parent);
-        if let Some(agent) = definition
-            .and_then(|step| plan.agent(step))
-            .filter(|_| !calls.is_empty())
-        {
-            for (call, position) in calls.iter().zip(1..) {
-                let of_plan = agent.plans.get(call.name.as_str()).filter(|_| call.is_plan);
-                self.calls.insert(StepIndex(self.steps), call.clone());
-                self.push(
-                    plan,
-                    Some(parent),
-                    (numbers.first, position),
-                    *of_plan.unwrap_or(&agent.tool_call),
-                );
+        if let Some((step, driver)) = definition.zip(definition.and_then(Step::driver)) {
+            for new in drive(driver).new_steps(plan, step, numbers.first, calls) {
+                self.push_added(plan, parent, numbers.first, new);
             }
         } else if let Some(body) = definition.and_then(Step::body) {
             for number in numbers.iter() {
-                let is_turn_of_agent = matches!(plan.body(body).kind, BodyKind::Agent(_));
-                match self.numbered(parent, number).filter(|_| !is_turn_of_agent) {
+                match self.numbered(parent, number) {
                     Some(part) => again.push(part),
                     None => self.push(plan, Some(parent), (number, 0), body),
                 }
@@ -205,9 +216,12 @@ impl Graph {
         self.part(self.part_of(undo))?.undoes
     }
 
-    /// Lets an agent begin without its turns. Their steps keep their indexes, and no address leads to them any more.
-    pub(super) fn detach(&mut self, agent: StepIndex) {
-        self.inside.remove(&agent);
+    /// Lets a dynamic step begin without the steps that it has added. These keep their indexes, and no address leads to
+    /// them any more.
+    fn detach(&mut self, step: StepIndex) {
+        if self.inside.remove(&step).is_some() {
+            self.named.retain(|(by, _), _| *by != step);
+        }
     }
 
     /// Lets a group or loop begin again. Its parts are hidden until it adds them once more.
@@ -233,9 +247,14 @@ impl Graph {
             .copied()
     }
 
-    /// What a step calls, if a model has asked for it.
-    pub fn call(&self, step: StepIndex) -> Option<&AgentCall> {
-        self.calls.get(&step)
+    /// What a step calls, if a driver has asked for it.
+    pub fn call(&self, step: StepIndex) -> Option<&AddedCall> {
+        self.added.get(&step)?.call.as_ref()
+    }
+
+    /// The dynamic step that has added this one.
+    pub fn added_by(&self, step: StepIndex) -> Option<StepIndex> {
+        Some(self.added.get(&step)?.by)
     }
 
     /// The parts of a step, in their order.
@@ -245,9 +264,9 @@ impl Graph {
             .filter_map(|part| self.part(*part).copied())
     }
 
-    /// A call of an agent's turn; call 0 is that of its model.
-    pub(super) fn agent_step(&self, agent: StepIndex, turn: u32, call: u32) -> Option<StepIndex> {
-        let parts = self.inside(agent);
+    /// A call in a turn of a dynamic step; call 0 is the driver's own step.
+    pub(super) fn added_at(&self, step: StepIndex, turn: u32, call: u32) -> Option<StepIndex> {
+        let parts = self.inside(step);
         let place = |part: &PartIndex| self.part(*part).map(|part| (part.number, part.call));
         let found = parts
             .binary_search_by_key(&Some((turn, call)), place)
@@ -333,15 +352,11 @@ impl Graph {
         }
         if let Some(parent) = part.parent {
             self.write_address(plan, parent, any_turn, text)?;
-            let around = self.definition(plan, parent)?;
-            if plan.agent(around).is_some() {
-                let numbers = [part.number, part.call]
-                    .into_iter()
-                    .filter(|number| *number > 0);
-                text.extend(numbers.map(|number| format!(".{number}")));
+            if let Some(added) = self.added.get(&step) {
+                text.extend([".", &added.name]);
                 return Some(());
             }
-            match around.repeat.as_deref() {
+            match self.definition(plan, parent)?.repeat.as_deref() {
                 Some(Repeat::Until { .. }) if any_turn => text.push_str(".*"),
                 Some(_) => {
                     text.push('.');
@@ -392,21 +407,16 @@ impl Graph {
         let mut part = PartIndex(0);
         loop {
             let (first, body) = self.steps_of(plan, part)?;
-            let step = match body.kind {
-                BodyKind::Single | BodyKind::Agent(_) => first,
-                BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) => {
-                    first.plus(*body.index.get(words.next()?)?)
-                }
-            };
+            let step =
+                match matches!(body.kind, BodyKind::Single) || self.added.contains_key(&first) {
+                    true => first,
+                    false => first.plus(*body.index.get(words.next()?)?),
+                };
             if words.peek().is_none() {
                 return Some(step);
             }
-            if plan.agent(self.definition(plan, step)?).is_some() {
-                let turn = words.next()?.parse().ok()?;
-                let call = words
-                    .next()
-                    .map_or(Some(0), |call| call.parse().ok().filter(|call| *call > 0))?;
-                part = self.part_of(self.agent_step(step, turn, call)?);
+            if self.definition(plan, step)?.driver().is_some() {
+                part = self.part_of(self.find_added(step, &mut words)?);
                 continue;
             }
             let number = match self.definition(plan, step)?.repeat.as_deref() {
@@ -420,6 +430,20 @@ impl Graph {
                 return matches!(body.kind, BodyKind::Single).then_some(first);
             }
         }
+    }
+
+    /// The added step whose name the next words of an address are, which it takes. The longest name wins.
+    fn find_added<'a>(
+        &self,
+        by: StepIndex,
+        words: &mut (impl Iterator<Item = &'a str> + Clone),
+    ) -> Option<StepIndex> {
+        let next: Vec<&str> = words.clone().take(NAME_WORDS).collect();
+        (1..=next.len()).rev().find_map(|count| {
+            let step = self.named.get(&(by, next[..count].join(".").into()))?;
+            words.nth(count - 1);
+            Some(*step)
+        })
     }
 
     /// The item or turn with this address, such as `page.3`.

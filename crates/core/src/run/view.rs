@@ -23,7 +23,7 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::event::{AgentCall, Event, Labels, Numbers, Record};
+use crate::event::{AddedCall, Event, Labels, Numbers, Record};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::plan::{Body, Plan, Step, StepKind};
@@ -258,7 +258,7 @@ struct AddedSteps<'a> {
     numbers: Numbers,
     steps: Vec<AddedStep<'a>>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    calls: &'a [AgentCall],
+    calls: &'a [AddedCall],
 }
 
 #[derive(Debug, Serialize)]
@@ -275,7 +275,7 @@ impl<'a> AddedSteps<'a> {
         graph: &Graph,
         under: StepIndex,
         numbers: Numbers,
-        calls: &'a [AgentCall],
+        calls: &'a [AddedCall],
     ) -> Self {
         let body = graph.definition(plan, under).and_then(Step::body);
         let body = body.map(|body| plan.body(body));
@@ -287,7 +287,7 @@ impl<'a> AddedSteps<'a> {
             tool_name: plan.tool(step),
             depends_on: step.depends_on.iter().filter_map(name).collect(),
         };
-        let called = |(call, position): (&'a AgentCall, u32)| AddedStep {
+        let called = |(call, position): (&'a AddedCall, u32)| AddedStep {
             id: position.to_string().into(),
             kind: if call.is_plan {
                 StepKind::Plan

@@ -23,17 +23,17 @@ impl<'p> Review<'p> {
         }
     }
 
-    /// Reviews the plans that a step has as tools, if it is an agent.
-    pub(super) fn plans_of_agent(&mut self, step: &'p Step, path: &str) {
+    /// Reviews the plans that a dynamic step has as tools.
+    pub(super) fn addable_plans(&mut self, step: &'p Step, path: &str) {
         let plan = self.plan;
-        let (Some(agent), Some(tools)) = (plan.agent(step), step.written_input["tools"].as_array())
-        else {
+        let Some(tools) = step.written_input["tools"].as_array() else {
             return;
         };
         for (position, entry) in tools.iter().enumerate() {
             if let Some(name) = entry["plan"].as_str()
-                && let Some(call) = agent.call_of(plan, name)
+                && let Some((_, call)) = plan.addable_plans(step).find(|(other, _)| *other == name)
             {
+                let call = plan.body(call);
                 let path = format!("{path}.input.tools[{position}]");
                 // A plan never counts as destructive, so that value asks nobody.
                 if (entry["approve"].is_null() || entry["approve"] == "destructive")
@@ -73,7 +73,11 @@ impl<'p> Review<'p> {
                     {
                         open.push((plan.body(*body), is_once));
                     }
-                    Action::Call(_) | Action::Wait(_) | Action::Steps(_) | Action::Child(..) => {}
+                    Action::Call(_)
+                    | Action::Wait(_)
+                    | Action::Steps(_)
+                    | Action::Child(..)
+                    | Action::Dynamic(_) => {}
                 }
             }
         }

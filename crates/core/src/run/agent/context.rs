@@ -56,7 +56,7 @@ impl Run {
     fn turn_before(&self, step: StepIndex) -> Option<StepIndex> {
         self.facts
             .graph
-            .agent_step(self.agent_of(step)?, self.turn_of(step) - 1, 0)
+            .added_at(self.agent_of(step)?, self.turn_of(step) - 1, 0)
     }
 
     /// Whether the request of a model step has messages that a summary can replace.

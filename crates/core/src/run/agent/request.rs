@@ -96,7 +96,7 @@ impl Run {
     }
 
     /// The input of an agent's model step. It is not the conversation, or the journal would grow with its square.
-    pub(in crate::run) fn input_of_turn(&self, step: StepIndex) -> Json {
+    pub(super) fn input_of_turn(&self, step: StepIndex) -> Json {
         Json::from_trusted(format!(r#"{{"turn":{}}}"#, self.turn_of(step)))
     }
 

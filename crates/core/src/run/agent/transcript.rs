@@ -124,7 +124,7 @@ impl Run {
                 continue;
             }
             let results = reply.calls.iter().zip(1..).filter_map(|(call, position)| {
-                let called = self.facts.graph.agent_step(step, turn.number, position);
+                let called = self.facts.graph.added_at(step, turn.number, position);
                 let result =
                     called.and_then(|called| self.result_text(called, turn.number, extent));
                 let not_run = || {

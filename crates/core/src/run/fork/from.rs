@@ -24,7 +24,7 @@ fn behind_prefix<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
 fn planned_inside<'a>(plan: &'a Plan, step: &'a Step, words: &str) -> Option<&'a Step> {
     words.split('.').try_fold(step, |step, word| {
         if word.parse::<u32>().is_ok() {
-            return (step.repeat.is_some() || plan.agent(step).is_some()).then_some(step);
+            return (step.repeat.is_some() || step.driver().is_some()).then_some(step);
         }
         let mut body = plan.body(step.carried_out()?);
         while matches!(body.kind, BodyKind::Single) {

@@ -7,7 +7,6 @@ use crate::event::{Event, WaitKind};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
-use crate::model::conversation::arguments;
 use crate::plan::{Action, Repeat};
 use crate::run::{Decision, LinkPlace, Run, StepStatus};
 
@@ -37,8 +36,8 @@ impl Run {
         if !is_new || !self.is_keepable(step) {
             return None;
         }
-        if let Some(agent) = self.agent_of(step) {
-            return self.find_in_agent(agent, step);
+        if let Some(around) = self.added_by(step) {
+            return self.find_added(around, step);
         }
         let definition = self
             .definition(step)
@@ -152,58 +151,52 @@ impl Run {
         unused.any(|address| link.overlaps(address) && places.contains(&place(address)))
     }
 
-    /// An agent with the same input follows that of the source for as long as its conversation is the same. From then
-    /// on its tool calls are recognized by their arguments.
-    fn find_in_agent(&self, agent: StepIndex, step: StepIndex) -> Option<(Json, Seq)> {
-        let part = self.facts.graph.part(self.facts.graph.part_of(step))?;
-        if part.call == 0 {
-            let input = self.input_of_turn(step);
+    /// A dynamic step with the same input follows that of the source for as long as its turns are the same. From then on
+    /// its calls are recognized by their inputs.
+    fn find_added(&self, around: StepIndex, step: StepIndex) -> Option<(Json, Seq)> {
+        let (graph, driver) = (&self.facts.graph, self.driver(around)?);
+        let (part, input) = (
+            graph.part(graph.part_of(step))?,
+            driver.asked_input(self, step)?,
+        );
+        if self.begins_turn(step) {
             let event = self
                 .find_by_key(step, &input)
-                .or_else(|| self.find_turn(agent, part.number))?;
+                .or_else(|| self.find_turn(around, part.number))?;
             return Some((input, event));
         }
-        let (memory, turn) = (
-            self.facts.memory.as_ref()?,
-            self.facts.graph.agent_step(agent, part.number, 0)?,
-        );
-        let call = self
-            .reply(turn)?
-            .calls
-            .into_iter()
-            .nth(part.call as usize - 1)?;
-        let input = Json::from_value(&arguments(&call.arguments).unwrap_or_default());
-        let event = match self.kept(turn) {
-            Some(turn) => *memory
-                .by_address
-                .get(&*format!("{}.{}", turn.source_step, part.call))?,
-            None => {
-                // The agent may have lost this tool.
-                self.task(agent).ok()?.grant(&call.name)?;
-                return self.find_by_key(step, &input).map(|event| (input, event));
-            }
+        let Some(turn) = self.kept(graph.added_at(around, part.number, 0)?) else {
+            // The step may have lost this tool.
+            let event = driver
+                .allows(self, step)
+                .then(|| self.find_by_key(step, &input))??;
+            return Some((input, event));
         };
+        let memory = self.facts.memory.as_ref()?;
+        let event = *memory
+            .by_address
+            .get(&*format!("{}.{}", turn.source_step, part.call))?;
         Some((
             memory.steps.get(&event)?.edited.clone().unwrap_or(input),
             event,
         ))
     }
 
-    fn find_turn(&self, agent: StepIndex, turn: u32) -> Option<Seq> {
+    fn find_turn(&self, step: StepIndex, turn: u32) -> Option<Seq> {
         let memory = self
             .facts
             .memory
             .as_ref()
-            .filter(|_| !self.is_fresh(agent))?;
+            .filter(|_| !self.is_fresh(step))?;
         let (source, _) = self
-            .kept(self.facts.graph.agent_step(agent, 1, 0)?)?
+            .kept(self.facts.graph.added_at(step, 1, 0)?)?
             .source_step
             .rsplit_once('.')?;
         memory.by_address.get(&*format!("{source}.{turn}")).copied()
     }
 
-    /// Whether an agent will keep this turn. Its source may have had more turns than one round allows.
-    pub(in crate::run) fn remembers_turn(&self, agent: StepIndex, turn: u32) -> bool {
-        self.find_turn(agent, turn).is_some()
+    /// Whether a dynamic step will keep this turn. Its source may have had more turns than one round allows.
+    pub(in crate::run) fn remembers_turn(&self, step: StepIndex, turn: u32) -> bool {
+        self.find_turn(step, turn).is_some()
     }
 }

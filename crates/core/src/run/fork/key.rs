@@ -22,16 +22,12 @@ pub(super) fn place(address: &str) -> String {
 impl Run {
     /// The key of a step with this resolved input; `None` if that does not identify it.
     pub(super) fn memory_key(&self, step: StepIndex, input: &Json) -> Option<u128> {
-        let work = match (&self.definition(step)?.action, self.agent_of(step)) {
-            (Action::Child(..), _) => {
-                json!(["child", self.terms_of_child(step)?, self.digest(input)?])
-            }
-            (Action::Wait(wait), _) => self.terms_of_wait(step, wait)?,
-            (Action::Call(_), Some(agent)) if self.facts.graph.call(step).is_none() => self
-                .terms_of_agent(agent)
-                .filter(|_| self.facts.graph.agent_step(agent, 1, 0) == Some(step))?,
-            (Action::Call(_), _) => json!(["call", self.tool(step)?, self.digest(input)?]),
-            (Action::Steps(_), _) => return None,
+        let work = match &self.definition(step)?.action {
+            _ if self.begins_turn(step) => self.terms_of_first_turn(step)?,
+            Action::Child(..) => json!(["child", self.terms_of_child(step)?, self.digest(input)?]),
+            Action::Wait(wait) => self.terms_of_wait(step, wait)?,
+            Action::Call(_) => json!(["call", self.tool(step)?, self.digest(input)?]),
+            Action::Steps(_) | Action::Dynamic(_) => return None,
         };
         self.key_at(step, work)
     }
@@ -84,16 +80,12 @@ impl Run {
         ))
     }
 
-    /// What the first turn of an agent depends on, with the plans that it may call.
-    fn terms_of_agent(&self, agent: StepIndex) -> Option<Value> {
-        let plan = self.plan.as_deref()?;
-        let calls_plans = !plan.agent(self.definition(agent)?)?.plans.is_empty();
-        let input = self.digest(self.step(agent)?.input.as_ref()?)?;
-        Some(json!([
-            "agent",
-            input,
-            plan.written_plans.as_ref().filter(|_| calls_plans)
-        ]))
+    /// What the first turn of a dynamic step depends on. Later turns have no key: they follow from the first.
+    fn terms_of_first_turn(&self, turn: StepIndex) -> Option<Value> {
+        let is_first = |step: &StepIndex| self.facts.graph.added_at(*step, 1, 0) == Some(turn);
+        let step = self.added_by(turn).filter(is_first)?;
+        let digest = self.digest(self.step(step)?.input.as_ref()?)?;
+        self.driver(step)?.fork_terms(self, step, &digest)
     }
 
     /// The plan of a child run. A single item may have moved in its list, unless the plan may read its `index`.

@@ -95,7 +95,7 @@ impl Run {
             {
                 None
             }
-            StepStatus::Failed if from.is_empty() && self.is_read_by_model(step) => {
+            StepStatus::Failed if from.is_empty() && self.is_handled_by_driver(step) => {
                 state.error.clone()
             }
             _ => return self.remembered_for_child(step, address.as_str(), from),
@@ -133,13 +133,13 @@ impl Run {
         })
     }
 
-    /// Whether the step is a call of an agent that has completed with its result in the conversation.
-    fn is_read_by_model(&self, step: StepIndex) -> bool {
+    /// Whether the step is a call whose driver has got its result, and has completed its dynamic step.
+    fn is_handled_by_driver(&self, step: StepIndex) -> bool {
         self.facts
             .graph
             .call(step)
-            .and(self.agent_of(step))
-            .is_some_and(|agent| self.output(agent).is_some())
+            .and(self.added_by(step))
+            .is_some_and(|around| self.output(around).is_some())
     }
 
     /// The steps at these positions in the list of a step.
@@ -161,6 +161,6 @@ impl Run {
         let repeat = self
             .definition(step)
             .and_then(|step| step.repeat.as_deref());
-        self.is_agent(step) || matches!(repeat, Some(Repeat::Until { .. }))
+        self.is_dynamic(step) || matches!(repeat, Some(Repeat::Until { .. }))
     }
 }

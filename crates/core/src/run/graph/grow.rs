@@ -6,7 +6,8 @@
 //!        └─ failed ──> the part is stopped: nothing new begins in it, what waits is given up, calls end
 //! ```
 
-use crate::event::{AgentCall, Numbers};
+use super::dynamic::drive;
+use crate::event::{AddedCall, Numbers};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, Repeat, Step};
@@ -82,7 +83,7 @@ impl Run {
         };
         self.facts.groups.insert(step, group);
         // It has parts already if it begins again after undos.
-        match self.is_agent(step) {
+        match self.is_dynamic(step) {
             true => self.facts.graph.detach(step),
             false => self.facts.graph.rewind(step),
         }
@@ -123,7 +124,7 @@ impl Run {
         &mut self,
         step: StepIndex,
         numbers: Numbers,
-        calls: &[AgentCall],
+        calls: &[AddedCall],
         at: Timestamp,
     ) {
         let Some(plan) = self.plan.clone() else {
@@ -222,13 +223,14 @@ impl Run {
             (Action::Call(_), StepStatus::Pending) => is_stopped && state.is_lost(),
             (Action::Call(_), StepStatus::Running)
             | (Action::Child(..), StepStatus::Running | StepStatus::Waiting) => false,
-            (Action::Wait(_) | Action::Steps(_) | Action::Child(..), StepStatus::Pending) => {
-                !is_stopped
-            }
+            (
+                Action::Wait(_) | Action::Steps(_) | Action::Dynamic(_) | Action::Child(..),
+                StepStatus::Pending,
+            ) => !is_stopped,
             (Action::Wait(_), StepStatus::Running | StepStatus::Waiting) => {
                 is_stopped || self.signal_for(step).is_some()
             }
-            (Action::Steps(_), StepStatus::Running | StepStatus::Waiting) => {
+            (Action::Steps(_) | Action::Dynamic(_), StepStatus::Running | StepStatus::Waiting) => {
                 self.group_follows(step, definition, state, is_stopped)
             }
         }
@@ -245,6 +247,12 @@ impl Run {
         let Some(group) = self.facts.groups.get(&step) else {
             return false;
         };
+        if let Some(driver) = definition
+            .driver()
+            .filter(|_| !is_stopped && !group.is_stopped)
+        {
+            return drive(driver).is_due(group.open);
+        }
         if is_stopped || group.is_stopped || group.open == 0 {
             // A loop that pauses between two turns has its own time.
             let pauses = state.status == StepStatus::Waiting && !is_stopped;

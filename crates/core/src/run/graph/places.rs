@@ -21,15 +21,17 @@ impl Run {
             let step = match body.kind {
                 // It has the name of its loop.
                 BodyKind::Single => body.steps.first()?,
-                // What an agent adds is not planned.
-                BodyKind::Agent(_) => return None,
-                BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) => {
+                _ => {
                     let index = body.index.get(words.next()?)?;
                     body.steps.get(index.position())?
                 }
             };
             if words.peek().is_none() {
                 return Some(step);
+            }
+            // What a driver adds is not planned.
+            if step.driver().is_some() {
+                return None;
             }
             if step.repeat.is_some() {
                 words.next()?.parse::<u32>().ok()?;

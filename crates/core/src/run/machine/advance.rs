@@ -19,6 +19,7 @@ use crate::ids::{Attempt, BodyIndex, StepIndex};
 use crate::json::{Json, kind};
 use crate::limits::Limits;
 use crate::plan::{Action, BodyKind, Repeat, Step};
+use crate::run::graph::dynamic::drive;
 use crate::run::state::part::Items;
 use crate::run::{Phase, Run, StepState, StepStatus};
 use crate::time::Timestamp;
@@ -26,7 +27,7 @@ use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
     /// Decides what follows of this step.
-    pub(in crate::run) fn follow(
+    pub(super) fn advance(
         &self,
         step: StepIndex,
         now: Timestamp,
@@ -55,8 +56,8 @@ impl Run {
             }
             (Action::Child(..), _) => {}
             (Action::Wait(wait), _) => self.answered(step, wait, state, decision),
-            (Action::Steps(_), _) if self.is_agent(step) => {
-                decision.note(match self.continue_agent(step, now, limits) {
+            (Action::Dynamic(driver), _) => {
+                decision.note(match self.advance_dynamic(step, *driver, now, limits) {
                     Ok(event) => event.of(step, state.attempt),
                     Err(error) => failed(step, state.attempt, error),
                 })
@@ -103,6 +104,13 @@ impl Run {
                 self.check_value("input", &input, limits)?;
                 Event::StepStarted { input }
             }
+            Action::Dynamic(driver) => {
+                self.check_growth(1, driver.body(), limits)?;
+                let resolved = self.resolve(step, "input", &definition.input)?;
+                let input = drive(*driver).input(self, step, resolved)?;
+                self.check_value("input", &input, limits)?;
+                Event::StepStarted { input }
+            }
             Action::Child(..) => return self.begin_child(step, now, limits, decision),
             Action::Call(_) => return Ok(()),
         };
@@ -113,7 +121,7 @@ impl Run {
         Ok(())
     }
 
-    /// The items of a loop, the input of another plan, or of an agent; `None` if the step waits for approval instead.
+    /// The items of a loop, or the input of another plan; `None` if the step waits for approval instead.
     fn input_of_group(
         &self,
         step: StepIndex,
@@ -138,11 +146,9 @@ impl Run {
             return Ok(Some(list));
         }
         self.check_growth(1, body, limits)?;
-        let input = match self.facts.graph.call(step) {
-            Some(_) => self.input_of_call(step, limits, decision)?,
-            None => {
-                Some(self.input_of_agent(step, self.resolve(step, "input", &definition.input)?)?)
-            }
+        let input = match self.driver_around(step) {
+            Some(driver) => driver.added_input(self, step, limits, decision)?,
+            None => Some(self.resolve(step, "input", &definition.input)?),
         };
         Ok(match self.plan.as_ref().map(|plan| &plan.body(body).kind) {
             Some(BodyKind::Plan(called)) if definition.repeat.is_none() => {

@@ -25,8 +25,8 @@ impl Run {
     /// The delivery that the plan sets for a call, if any. In a loop that is `at_most_once`, only pure calls may be
     /// repeated.
     pub fn planned_delivery(&self, step: StepIndex) -> Option<Delivery> {
-        if self.definition(step)?.is_model_call() && self.agent_of(step).is_some() {
-            // What an agent sets is meant for its tools.
+        if self.begins_turn(step) {
+            // What a dynamic step sets is meant for its calls.
             return Some(Delivery::AtLeastOnce);
         }
         if let Some(delivery) = self.step(step)?.delivery {
@@ -55,7 +55,10 @@ impl Run {
         if self.step(step)?.delivery.is_some() || self.definition(step)?.is_pure() {
             return None;
         }
-        self.granted_delivery(step).or_else(|| {
+        let granted = self
+            .driver_around(step)
+            .and_then(|driver| driver.delivery(self, step));
+        granted.or_else(|| {
             let is_once = self
                 .live
                 .catalog

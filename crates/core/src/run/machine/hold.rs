@@ -40,7 +40,7 @@ impl Run {
     pub fn wait(&self, step: StepIndex) -> Option<&Wait> {
         match &self.definition(step)?.action {
             Action::Wait(wait) => Some(wait),
-            Action::Call(_) | Action::Steps(_) | Action::Child(..) => {
+            Action::Call(_) | Action::Steps(_) | Action::Dynamic(_) | Action::Child(..) => {
                 (self.facts.agenda.asking.contains_key(&step)
                     || self.facts.signals.answer(step).is_some())
                 .then(|| &*APPROVAL)

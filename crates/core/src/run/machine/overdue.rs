@@ -38,7 +38,7 @@ impl Run {
                     Err(error) => failed(step, state.attempt, error),
                 });
             }
-            (Action::Steps(_) | Action::Child(..), _) => {
+            (Action::Steps(_) | Action::Dynamic(_) | Action::Child(..), _) => {
                 let inside = self.active_inside(step);
                 self.give_up(&inside, decision);
                 if self.phase == Phase::Cancelling {

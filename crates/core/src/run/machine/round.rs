@@ -50,7 +50,7 @@ impl Run {
                             .graph
                             .inside(step)
                             .iter()
-                            .filter(|_| !self.is_agent(step)),
+                            .filter(|_| !self.is_dynamic(step)),
                     );
                 } else if has_failed {
                     parts.extend(self.open_parts(step));
@@ -90,7 +90,7 @@ impl Run {
         })
     }
 
-    /// The stale steps, each with whether its effect was taken back. An agent counts as one step.
+    /// The stale steps, each with whether its effect was taken back. A dynamic step counts as one step.
     pub(in crate::run) fn stale_steps(
         &self,
         restart: Option<&Restart>,
@@ -107,7 +107,7 @@ impl Run {
         for step in &undone.clone() {
             undone.extend(
                 self.outward_steps(*step)
-                    .filter(|step| self.is_agent(*step)),
+                    .filter(|step| self.is_dynamic(*step)),
             );
             open.extend(self.outward_steps(*step).last().map(|step| (step, false)));
         }
@@ -133,7 +133,7 @@ impl Run {
                 .graph
                 .ever_inside(step)
                 .iter()
-                .filter(|_| !self.is_agent(step));
+                .filter(|_| !self.is_dynamic(step));
             for part in parts.filter_map(|part| self.facts.graph.part(*part)) {
                 let steps = (part.first.0..).take(plan.body(part.body).steps.len());
                 open.extend(steps.map(|step| (StepIndex(step), is_undone)));

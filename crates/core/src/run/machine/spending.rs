@@ -32,8 +32,8 @@ impl Run {
             let mut total = account.spent_at(now).plus(account.reserved).plus(need);
             if budget.on_exhausted() == OnExhausted::Finish {
                 let own = self
-                    .agent_of(step)
-                    .and_then(|agent| self.facts.ledger.kept.get(&agent));
+                    .added_by(step)
+                    .and_then(|around| self.facts.ledger.kept.get(&around));
                 total = total.plus(account.kept.minus(own.copied().unwrap_or_default()));
             }
             let is_short = |kind: &BudgetKind| {

@@ -198,11 +198,8 @@ impl Run {
                 self.payload(input).cloned().unwrap_or_else(Json::null),
             ));
         }
-        if self.facts.graph.call(step).is_some() {
-            return self.input_of_call(step, limits, decision);
-        }
-        if self.agent_of(step).is_some() {
-            return Ok(Some(self.input_of_turn(step)));
+        if let Some(driver) = self.driver_around(step) {
+            return driver.added_input(self, step, limits, decision);
         }
         if !self.is_wanted(step)? {
             decision.note(Event::StepSkipped.of(step, Attempt(0)));
@@ -233,7 +230,7 @@ impl Run {
                 && !self.must_pause(turn)
                 && let Some(step) = self.facts.agenda.unsettled.first().copied()
             {
-                self.follow(step, now, limits, decision);
+                self.advance(step, now, limits, decision);
                 debug_assert!(
                     !decision.events.is_empty(),
                     "nothing follows of step {step}"

@@ -23,7 +23,7 @@ impl Run {
             .map(|(step, is_undone)| (*step, *is_undone))
         {
             let is_group =
-                self.definition(step).and_then(Step::body).is_some() && !self.is_agent(step);
+                self.definition(step).and_then(Step::body).is_some() && !self.is_dynamic(step);
             let completed = self.step(step).filter(|state| {
                 state.status == StepStatus::Completed
                     && !is_group
@@ -82,7 +82,7 @@ impl Run {
                 (state.input, state.question) = before;
                 state.delivery = delivery;
             });
-            if self.is_agent(step) {
+            if self.is_dynamic(step) {
                 self.facts.groups.entry(step).or_default();
             }
         }

@@ -155,7 +155,7 @@ impl Run {
     fn has_account(&self, step: StepIndex) -> bool {
         match self.definition(step) {
             Some(call) if call.is_call() => call.budget.is_some(),
-            _ => self.is_agent(step) || self.planned_budget(Some(step)).is_some(),
+            _ => self.is_dynamic(step) || self.planned_budget(Some(step)).is_some(),
         }
     }
 

@@ -21,7 +21,7 @@ use super::summary::StepCounts;
 use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::layout::{self, Block, ROW};
 use crate::limits;
-use crate::plan::{Body, BodyKind, Plan, Repeat, Step};
+use crate::plan::{Body, BodyKind, Driver, Plan, Repeat, Step};
 use crate::run::{Run, StepStatus};
 pub use shape::Drawing;
 use shape::{Shape, Siblings};
@@ -100,7 +100,7 @@ impl<'a> Painter<'a> {
         let definition = run.definition(step)?;
         Some(match definition.body() {
             None => Siblings::chain([vec![self.single(step)]]),
-            Some(_) if plan.agent(definition).is_some() => self.turns(address, &[step], true),
+            Some(_) if definition.driver().is_some() => self.turns(address, &[step], true),
             Some(_) if definition.repeat.is_some() => {
                 let parts = run
                     .facts
@@ -192,8 +192,8 @@ impl<'a> Painter<'a> {
         let Some(mut body) = step.body().map(|body| plan.body(body)) else {
             return shape;
         };
-        if plan.agent(step).is_some() {
-            // The agents of several items have no turns in common.
+        if step.driver().is_some() {
+            // The dynamic steps of several items have no turns in common.
             if shape.id.contains('*') {
                 return shape;
             }
@@ -202,7 +202,7 @@ impl<'a> Painter<'a> {
         }
         let mut firsts = self.firsts(steps);
         if let (BodyKind::Single, [item]) = (&body.kind, &body.steps[..]) {
-            let Some(inner) = item.body().filter(|_| plan.agent(item).is_none()) else {
+            let Some(inner) = item.body().filter(|_| item.driver().is_none()) else {
                 let items = if firsts.is_empty() { steps } else { &firsts };
                 let Shape { counts, steps, .. } = self.shape(String::new(), "", items);
                 return Shape {
@@ -225,12 +225,12 @@ impl<'a> Painter<'a> {
         shape.around(self.list(&prefix, body, &firsts, depth + 1))
     }
 
-    /// The turns of an agent: whole, or in one row.
-    fn turns(&self, id: &str, agent: &[StepIndex], is_whole: bool) -> Siblings {
+    /// The turns of a dynamic step: whole, or in one row.
+    fn turns(&self, id: &str, dynamic: &[StepIndex], is_whole: bool) -> Siblings {
         let mut turns = BTreeMap::from([(1, Vec::new())]);
-        for part in agent
+        for part in dynamic
             .iter()
-            .flat_map(|agent| self.run.facts.graph.parts_inside(*agent))
+            .flat_map(|step| self.run.facts.graph.parts_inside(*step))
         {
             turns.entry(part.number).or_default().push(part.first);
         }
@@ -312,8 +312,9 @@ impl<'a> Painter<'a> {
         let kind = match step.repeat.as_deref() {
             Some(Repeat::Each { .. }) => "for_each",
             Some(Repeat::Until { .. }) => "until",
-            None if self.plan.agent(step).is_some() => "agent",
-            None => self.plan.kind(step).as_str(),
+            None => step
+                .driver()
+                .map_or(self.plan.kind(step).as_str(), Driver::as_str),
         };
         let shape = self.shape(id, kind, steps);
         let worst = steps

@@ -83,7 +83,7 @@ pub fn link_view(run: &Run, place: &LinkPlace) -> Option<LinkView> {
 fn wait_of(run: &Run, step: StepIndex) -> Option<&Wait> {
     match &run.definition(step)?.action {
         Action::Wait(wait) => Some(wait),
-        Action::Call(_) | Action::Child(..) | Action::Steps(_) => None,
+        Action::Call(_) | Action::Child(..) | Action::Steps(_) | Action::Dynamic(_) => None,
     }
 }
 

@@ -67,9 +67,9 @@ impl Run {
         let (leaf, mut cost) = (SpanKey::EndedBy(record.seq), None);
         let (key, start, operation, outcome) = if self.facts.groups.contains_key(&step) {
             let outcome = end_of_step(&record.event)?;
-            let operation = match self.is_agent(step) {
-                true => Operation::Agent(id.clone()),
-                false => Operation::Step(id.clone()),
+            let operation = match self.driver(step) {
+                Some(driver) => driver.operation(id),
+                None => Operation::Step(id.clone()),
             };
             cost = self.cost_so_far(Some(step));
             (
@@ -132,11 +132,12 @@ impl Run {
 
     /// The id of the conversation that a step holds or is a part of.
     fn conversation_id(&self, step: StepIndex) -> Option<String> {
-        let holder = match self.agent_of(step) {
-            Some(agent) => agent,
-            None if self.is_agent(step) || self.model_use(step).is_some() => step,
-            None => return None,
+        let converses = |step: &StepIndex| {
+            self.driver(*step)
+                .is_some_and(|driver| driver.has_conversation())
         };
+        let own = || (converses(&step) || self.model_use(step).is_some()).then_some(step);
+        let holder = self.added_by(step).filter(converses).or_else(own)?;
         match self.accepted.as_ref()?.labels.get(CONVERSATION_LABEL) {
             Some(named) => Some(named.clone()),
             None => Some(format!("{}/{}", self.id, self.address(holder)?)),

@@ -319,13 +319,14 @@ impl PartCounts {
             total: group.items.as_ref().map_or(begun, |items| items.length()),
             ..Self::default()
         };
-        // A failed call does not fail its part, since the agent continues.
-        let is_agent = run.is_agent(step);
+        // A failed call does not fail its part, since its driver continues.
+        let is_dynamic = run.is_dynamic(step);
         for part in parts {
             let progress = run.part(*part);
             let (items, failed_items) = run.items_in(*part).unwrap_or((1, 0));
             counts.failed += failed_items;
-            let has_failed = progress.failed.is_some() || (is_agent && has_failed_step(run, *part));
+            let has_failed =
+                progress.failed.is_some() || (is_dynamic && has_failed_step(run, *part));
             let count = if has_failed && failed_items == 0 {
                 &mut counts.failed
             } else if progress.is_completed() || failed_items > 0 {

@@ -67,7 +67,7 @@ impl Run {
     ) -> Result<(), Rejected> {
         let may_end = |step: &Step| match &step.action {
             Action::Wait(wait) => kind.may_end(wait),
-            Action::Call(_) | Action::Steps(_) | Action::Child(..) => true,
+            Action::Call(_) | Action::Steps(_) | Action::Dynamic(_) | Action::Child(..) => true,
         };
         let is_allowed = match (step, &self.plan) {
             (Some(step), _) => self.wait(step).is_none_or(|wait| kind.may_end(wait)),

@@ -97,7 +97,7 @@ impl Run {
         };
         let waits = steps.into_iter().filter_map(|step| match &step.action {
             Action::Wait(wait) => Some(&**wait),
-            Action::Call(_) | Action::Steps(_) | Action::Child(..) => None,
+            Action::Call(_) | Action::Steps(_) | Action::Dynamic(_) | Action::Child(..) => None,
         });
         waits.collect()
     }

@@ -192,7 +192,9 @@ impl Run {
                 });
                 self.limit_group(step);
             }
-            Some(Action::Steps(_) | Action::Wait(_)) | None => self.begin_group(step, input),
+            Some(Action::Steps(_) | Action::Dynamic(_) | Action::Wait(_)) | None => {
+                self.begin_group(step, input)
+            }
         }
     }
 

@@ -1,0 +1,90 @@
+//! Dynamic steps in a plan: steps whose inside is not written down, because a *driver* decides on it at run time.
+//!
+//! This is the only file of the plan that tells drivers apart. What a driver does in a run is in `run/graph/dynamic.rs`.
+
+use serde_json::Value;
+
+use super::step::Reader;
+use super::work::Reading;
+use super::{Action, Body, BodyKind, Plan, Step, agent};
+use crate::ids::{BodyIndex, ToolName};
+use crate::model::AGENT;
+
+/// What decides which steps a dynamic step adds, and when it ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Driver {
+    /// A model. The list has its call.
+    Agent(BodyIndex),
+}
+
+impl Driver {
+    /// Whether a step that names this tool is dynamic.
+    pub(super) fn is_named(tool: &str) -> bool {
+        tool == AGENT
+    }
+
+    /// Where a dynamic step, as it is written, lists the plans that it may add; as a JSON pointer.
+    pub(super) fn written_plans(step: &Value) -> Option<&'static str> {
+        agent::written_tools(step)
+    }
+
+    /// The driver as users read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Agent(_) => AGENT,
+        }
+    }
+
+    /// The list with the driver's own step, with which each turn begins.
+    pub fn body(self) -> BodyIndex {
+        match self {
+            Self::Agent(body) => body,
+        }
+    }
+}
+
+impl Reader<'_> {
+    /// Makes a dynamic step of a call that [names a driver](Driver::is_named).
+    pub(super) fn dynamic(&self, call: Step, reading: &mut Reading<'_, '_, '_>) -> Step {
+        self.agent(call, reading)
+    }
+}
+
+impl Step {
+    /// Its driver, if it is a dynamic step.
+    pub fn driver(&self) -> Option<Driver> {
+        match self.action {
+            Action::Dynamic(driver) => Some(driver),
+            Action::Call(_) | Action::Wait(_) | Action::Steps(_) | Action::Child(..) => None,
+        }
+    }
+}
+
+impl Body {
+    /// For the list of a driver: the plans that it may add, each by its name and the list whose one step carries it out.
+    pub(super) fn addable_plans(&self) -> impl Iterator<Item = (&str, BodyIndex)> {
+        let plans = match &self.kind {
+            BodyKind::Agent(agent) => Some(&agent.plans),
+            BodyKind::Root | BodyKind::Group | BodyKind::Plan(_) | BodyKind::Single => None,
+        };
+        plans
+            .into_iter()
+            .flatten()
+            .map(|(name, body)| (&**name, *body))
+    }
+}
+
+impl Plan {
+    /// The plans that a dynamic step may add, each by its name and the list whose one step carries it out.
+    pub fn addable_plans(&self, step: &Step) -> impl Iterator<Item = (&str, BodyIndex)> + use<'_> {
+        let body = step.driver().map(|driver| self.body(driver.body()));
+        body.into_iter().flat_map(Body::addable_plans)
+    }
+
+    /// The tool that users see as that of a dynamic step.
+    pub(super) fn tool_of_driver(&self, driver: Driver) -> Option<&ToolName> {
+        match driver {
+            Driver::Agent(body) => Some(&self.agent_bodies(body)?.tool),
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! The agent as the driver of a dynamic step. Its own step is the call of its model, named by the turn; the calls that
+//! the model asks for are named by the turn and their position.
+
+use serde_json::{Value, json};
+
+use crate::event::AddedCall;
+use crate::ids::{StepId, StepIndex};
+use crate::json::Json;
+use crate::limits::Limits;
+use crate::model::conversation::arguments;
+use crate::model::grant::Grant;
+use crate::plan::{Delivery, Plan, Step};
+use crate::run::graph::dynamic::{Drive, NewStep, Next};
+use crate::run::{Decision, Run};
+use crate::tool::ToolError;
+use crate::trace::Operation;
+
+/// The driver of `agent` steps.
+pub(in crate::run) struct AgentDriver;
+
+impl Drive for AgentDriver {
+    fn input(&self, run: &Run, step: StepIndex, resolved: Json) -> Result<Json, ToolError> {
+        run.input_of_agent(step, resolved)
+    }
+
+    /// The model needs the result of each call.
+    fn is_due(&self, open: u32) -> bool {
+        open == 0
+    }
+
+    fn next(&self, run: &Run, step: StepIndex, is_replay: bool) -> Result<Next, ToolError> {
+        run.continue_agent(step, is_replay)
+    }
+
+    fn new_steps(&self, plan: &Plan, step: &Step, turn: u32, calls: &[AddedCall]) -> Vec<NewStep> {
+        let Some((agent, body)) = plan.agent(step).zip(step.body()) else {
+            return Vec::new();
+        };
+        if calls.is_empty() {
+            return vec![NewStep {
+                name: turn.to_string().into(),
+                body,
+                call: None,
+            }];
+        }
+        let new = |(call, position): (&AddedCall, u32)| {
+            let of_plan = agent.plans.get(call.name.as_str()).filter(|_| call.is_plan);
+            NewStep {
+                name: format!("{turn}.{position}").into(),
+                body: *of_plan.unwrap_or(&agent.tool_call),
+                call: Some((position, call.clone())),
+            }
+        };
+        calls.iter().zip(1..).map(new).collect()
+    }
+
+    fn added_input(
+        &self,
+        run: &Run,
+        added: StepIndex,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<Option<Json>, ToolError> {
+        match run.begins_turn(added) {
+            true => Ok(Some(run.input_of_turn(added))),
+            false => run.input_of_call(added, limits, decision),
+        }
+    }
+
+    fn asked_input(&self, run: &Run, added: StepIndex) -> Option<Json> {
+        if run.begins_turn(added) {
+            return Some(run.input_of_turn(added));
+        }
+        let call = run.asked_call(run.added_by(added)?, added)?;
+        Some(Json::from_value(
+            &arguments(&call.arguments).unwrap_or_default(),
+        ))
+    }
+
+    fn allows(&self, run: &Run, added: StepIndex) -> bool {
+        granted(run, added, |_| Some(())).is_some()
+    }
+
+    fn delivery(&self, run: &Run, added: StepIndex) -> Option<Delivery> {
+        granted(run, added, |grant| grant.delivery)
+    }
+
+    /// The input, and the plans that the agent may call.
+    fn fork_terms(&self, run: &Run, step: StepIndex, digest: &str) -> Option<Value> {
+        let plan = run.plan.as_deref()?;
+        let calls_plans = !plan.agent(run.definition(step)?)?.plans.is_empty();
+        Some(json!([
+            "agent",
+            digest,
+            plan.written_plans.as_ref().filter(|_| calls_plans)
+        ]))
+    }
+
+    fn operation(&self, id: &StepId) -> Operation {
+        Operation::Agent(id.clone())
+    }
+
+    fn has_conversation(&self) -> bool {
+        true
+    }
+}
+
+/// Reads the terms on which the agent may use the tool of a call; `None` if it may not.
+fn granted<T>(run: &Run, call: StepIndex, read: impl FnOnce(&Grant) -> Option<T>) -> Option<T> {
+    let name = &run.facts.graph.call(call)?.name;
+    let task = run.task(run.added_by(call)?).ok()?;
+    read(task.grant(name.as_str())?)
+}
