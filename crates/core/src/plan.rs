@@ -13,6 +13,7 @@ mod call;
 mod check;
 pub(crate) mod child;
 mod definition;
+mod derived;
 mod driver;
 mod duration;
 mod fields;
@@ -125,6 +126,7 @@ pub struct Plan {
     pub concurrency: Option<Box<Concurrency>>,
     /// What cannot be evaluated in a plan of an earlier version.
     refusals: outdated::Refusals,
+    pub(crate) derived: derived::Derived,
 }
 
 impl PartialEq for Plan {
@@ -269,7 +271,7 @@ impl Plan {
         &self,
         allows: impl Fn(&str, &ToolName) -> Result<(), String>,
     ) -> Vec<Finding> {
-        if !self.source.as_str().contains("secret://") {
+        if !self.uses().secrets {
             return Vec::new();
         }
         let mut findings: Vec<Finding> = self.secrets_of_input().collect();

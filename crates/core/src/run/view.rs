@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Value};
 
 use crate::event::{AddedCall, Event, Labels, Numbers, Record};
@@ -62,7 +63,7 @@ pub struct RunView<'a> {
     parent: Option<RunId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     undo: Option<UndoCounts>,
-    plan: Option<PlanView<'a>>,
+    plan: Option<ShownPlan<'a>>,
     input: Option<&'a Json>,
     execution_log: ExecutionLog<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -80,6 +81,29 @@ pub struct RunView<'a> {
     footer: Footer<'a>,
 }
 
+impl RunView<'_> {
+    /// The same JSON for less work: the plan is written once for all of its runs. That part is never indented.
+    #[must_use]
+    pub fn compact(mut self) -> Self {
+        if let Some(ShownPlan::Built(PlanView(plan))) = self.plan
+            && let Some(text) = plan
+                .derived
+                .view
+                .get_or_init(|| to_raw_value(&PlanView(plan)).ok())
+        {
+            self.plan = Some(ShownPlan::Written(text));
+        }
+        self
+    }
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum ShownPlan<'a> {
+    Built(PlanView<'a>),
+    Written(&'a RawValue),
+}
+
 /// The run as users see it; `node` is the name of the node that owns it.
 pub fn run_view<'a>(run: &'a Run, node: &'a str) -> RunView<'a> {
     run_view_as(run, run.status(), node)
@@ -94,7 +118,10 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         prompt: accepted.and_then(|accepted| accepted.prompt.as_deref()),
         status: status.as_str(),
         labels: accepted.map_or(&NO_LABELS, |accepted| &accepted.labels),
-        plan: run.plan.as_deref().map(PlanView),
+        plan: run
+            .plan
+            .as_deref()
+            .map(|plan| ShownPlan::Built(PlanView(plan))),
         input: accepted.map(|accepted| &accepted.input),
         execution_log: ExecutionLog(run),
         waiting_for: run_waits_for(run, status),

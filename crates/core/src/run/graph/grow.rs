@@ -18,10 +18,10 @@ use crate::time::Timestamp;
 impl Run {
     /// The steps of a part that has just begun come into the run.
     pub(in crate::run) fn enter(&mut self, index: PartIndex) {
-        let Some(plan) = self.plan.clone() else {
-            return;
-        };
-        let Some((first, body)) = self.facts.graph.steps_of(&plan, index) else {
+        // The plan is only borrowed: a clone would write to a counter that all threads share.
+        let plan = self.plan.as_deref();
+        let Some((first, body)) = plan.and_then(|plan| self.facts.graph.steps_of(plan, index))
+        else {
             return;
         };
         self.facts.parts.push(Progress {
@@ -32,9 +32,9 @@ impl Run {
             blocked_by: u32::try_from(step.depends_on.len()).unwrap_or(u32::MAX),
             ..StepState::default()
         }));
-        for (step, offset) in body.steps.iter().zip(0..) {
-            if step.depends_on.is_empty() {
-                self.release(first.plus(StepIndex(offset)));
+        for position in first.position()..self.steps.len() {
+            if self.steps[position].blocked_by == 0 {
+                self.release(StepIndex::from_position(position));
             }
         }
     }

@@ -32,15 +32,16 @@ impl Run {
         if let Some(delivery) = self.step(step)?.delivery {
             return Some(delivery);
         }
-        let is_once = |step: &Step| step.delivery == Delivery::AtMostOnce;
-        let is_inherited =
+        let mut is_once =
             self.parent().is_some_and(|order| order.is_at_most_once) && !self.is_undoing();
-        if (is_inherited || self.outwards(step).any(is_once))
-            && !self.definition(step).is_some_and(Step::is_pure)
-        {
+        let mut is_set = false;
+        for around in self.outwards(step) {
+            is_once |= around.delivery == Delivery::AtMostOnce;
+            is_set |= around.sets_delivery;
+        }
+        if is_once && !self.definition(step).is_some_and(Step::is_pure) {
             return Some(Delivery::AtMostOnce);
         }
-        let is_set = self.outwards(step).any(|step| step.sets_delivery);
         is_set.then_some(Delivery::AtLeastOnce)
     }
 

@@ -87,7 +87,8 @@ impl Run {
         if self.facts.memory.is_some() && self.try_keep(step, limits, decision) {
             return Ok(());
         }
-        if self.definition(step).is_some_and(Step::is_child) {
+        let definition = self.definition(step);
+        if definition.is_some_and(Step::is_child) {
             return self.begin_child(step, now, limits, decision);
         }
         let Some(input) = self.input_of_attempt(step, limits, decision)? else {
@@ -96,15 +97,19 @@ impl Run {
         if let Some(error) = over_payload("input", &input, limits) {
             return Err(error);
         }
-        if let Some(kept) = self.kept_for_input(step, &input) {
-            decision.note(kept);
-        } else if let Some(error) = self.refused_repeat(step) {
-            return Err(error);
-        } else if let Some(error) = self.over_run(&input, limits) {
+        // Only undos and restarts make steps stale.
+        if self.facts.undos.is_used() {
+            if let Some(kept) = self.kept_for_input(step, &input) {
+                decision.note(kept);
+                return Ok(());
+            }
+            self.refused_repeat(step).map_or(Ok(()), Err)?;
+        }
+        if let Some(error) = self.over_run(&input, limits) {
             let text = self.blame(step, &error.message);
             decision.note(failed(step, Attempt(0), error));
             self.end_at_once(FailureReason::Limit, text, Some(step), decision);
-        } else if self.definition(step).is_some_and(Step::is_model_call) {
+        } else if definition.is_some_and(Step::is_model_call) {
             if let Some(short) = self.start_model(step, input, now, decision)? {
                 self.lack_budget(step, short, now, limits, decision);
             }

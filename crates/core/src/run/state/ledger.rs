@@ -153,10 +153,30 @@ impl Run {
     }
 
     fn has_account(&self, step: StepIndex) -> bool {
-        match self.definition(step) {
-            Some(call) if call.is_call() => call.budget.is_some(),
-            _ => self.is_dynamic(step) || self.planned_budget(Some(step)).is_some(),
-        }
+        let plan = self
+            .plan
+            .as_deref()
+            .filter(|plan| plan.uses().step_accounts);
+        plan.is_some_and(|plan| {
+            self.definition(step)
+                .is_some_and(|step| plan.has_account(step))
+        })
+    }
+
+    /// Whether any step has an account beside that of the run.
+    fn has_step_accounts(&self) -> bool {
+        self.plan
+            .as_ref()
+            .is_some_and(|plan| plan.uses().step_accounts)
+    }
+
+    /// Whether any budget may apply in this run.
+    pub(in crate::run) fn may_have_budget(&self) -> bool {
+        !self.facts.ledger.changed.is_empty()
+            || self
+                .plan
+                .as_ref()
+                .is_some_and(|plan| plan.budget.is_some() || plan.uses().step_accounts)
     }
 
     /// The accounts that a step is charged to, from the inside out.
@@ -177,7 +197,7 @@ impl Run {
         at: Timestamp,
         change: impl Fn(&mut Account),
     ) {
-        let mut next = Some(step);
+        let mut next = self.has_step_accounts().then_some(step);
         while let Some(step) = next {
             if self.has_account(step) {
                 self.charge_account(Some(step), at, &change);
@@ -203,7 +223,7 @@ impl Run {
         account.spent[BudgetKind::Time] = account.time_at(at);
         account.since = at;
         change(account);
-        if owner.is_some() || self.budget(None).is_some() {
+        if owner.is_some() || self.may_have_budget() && self.budget(None).is_some() {
             self.set_deadline(owner);
         }
     }

@@ -141,5 +141,7 @@ fn the_members_of_views_and_their_order() {
         serde_json::to_string(&outline_view(run, "n")),
         serde_json::to_string(&any_step_view(run, bench.index("a.1"))),
     ];
+    let compact = serde_json::to_string(&run_view(run, "n").compact());
+    assert_eq!(compact.as_ref().unwrap(), lines[0].as_ref().unwrap());
     assert_lines(&lines.map(Result::unwrap), include_str!("pinned/views.txt"));
 }

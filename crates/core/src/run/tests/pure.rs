@@ -76,3 +76,23 @@ fn a_crash_is_counted_against_the_pure_step_that_caused_it() {
     }
     assert_eq!(bench.error(), "c: lost 3 attempts to crashes");
 }
+
+#[test]
+fn a_plain_run_allocates_no_state_of_a_feature() {
+    let used = |plan: &Value| {
+        let mut bench = Bench::started(plan);
+        for id in ["a", "b", "c"] {
+            bench.complete(id);
+        }
+        let facts = &bench.run.facts;
+        [
+            facts.undos.is_used(),
+            facts.children.is_used(),
+            facts.models.is_used(),
+            facts.signals.is_used(),
+        ]
+    };
+    assert_eq!(used(&chain(&["b"])), [false; 4]);
+    let undone = with(chain(&[]), &[("b", json!({"undo": {"tool": "echo"}}))]);
+    assert_eq!(used(&undone), [true, false, false, false]);
+}

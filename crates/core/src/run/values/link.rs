@@ -202,7 +202,8 @@ impl Run {
     pub(in crate::run) fn links(&self, step: StepIndex, input: &Json) -> Vec<LinkRef> {
         // Few inputs have any, and a search is much faster than an evaluation.
         // A planner's plan gets none: it could approve its own steps with them.
-        if !input.as_str().contains(LINK) || !self.is_written() {
+        let may_have = self.plan.as_ref().is_some_and(|plan| plan.uses().links);
+        if !may_have || !input.as_str().contains(LINK) || !self.is_written() {
             return Vec::new();
         }
         let Some(definition) = self.definition(step) else {
