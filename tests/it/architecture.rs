@@ -1,8 +1,9 @@
-//! The direction of the crates, read from `cargo metadata`; the bounds of queues (`bounds.rs`) and the
-//! circles of files (`circles.rs`).
+//! The direction of the crates, read from `cargo metadata`; the bounds of queues (`bounds.rs`), the
+//! circles of files (`circles.rs`) and the layout of the run machine (`run_machine.rs`).
 
 mod bounds;
 mod circles;
+mod run_machine;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -14,10 +14,10 @@ use super::bounds::{in_name, product};
 const LARGEST: [(&str, usize); 2] = [("actors/src", 12), ("src", 12)];
 
 /// The text of each module, by its path from the root of the crate.
-type Modules = BTreeMap<Vec<String>, String>;
+pub(super) type Modules = BTreeMap<Vec<String>, String>;
 
 /// Reads all modules of a crate below `folder` but its tests.
-fn read(folder: &Path, path: &[String], modules: &mut Modules) {
+pub(super) fn read(folder: &Path, path: &[String], modules: &mut Modules) {
     for entry in fs::read_dir(folder).expect("the source is there") {
         let file = entry.expect("the source can be read").path();
         let name = file.file_stem().expect("a file has a name");
@@ -62,7 +62,7 @@ fn tree<'c>(mut rest: &'c str, path: &[String], paths: &mut Vec<Vec<String>>) ->
 }
 
 /// The modules that a module takes something from.
-fn imports(module: &[String], text: &str, modules: &Modules) -> Vec<Vec<String>> {
+pub(super) fn imports(module: &[String], text: &str, modules: &Modules) -> Vec<Vec<String>> {
     let children = modules.keys().filter(|path| {
         path.split_last()
             .is_some_and(|(_, parent)| parent == module)
