@@ -186,7 +186,9 @@ export class Client {
   }
 
   /** Returns runs, newest first. */
-  async list({ status, labels, limit = 10, before, parent, paused, idPrefix, forkedFrom }: RunFilter = {}): Promise<Run[]> {
+  async list({ status, labels, limit = 10, before, parent, paused, idPrefix, forkedFrom }: RunFilter = {}): Promise<
+    Run[]
+  > {
     const filter = {
       status,
       parent: parent && runId(parent),

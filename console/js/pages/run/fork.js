@@ -56,7 +56,9 @@ async function open(url, from) {
   );
   dialog(from ? `Fork from ${from}` : "Fork this run", content, "Start fork", async () => {
     try {
-      location.hash = runLink((await post(`${url}/fork`, { ...edits(), refuse_unknown_outcomes: true, repeat })).run_id);
+      location.hash = runLink(
+        (await post(`${url}/fork`, { ...edits(), refuse_unknown_outcomes: true, repeat })).run_id,
+      );
     } catch (error) {
       // The source or the edits may have changed since the last preview.
       await preview();
