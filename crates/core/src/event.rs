@@ -42,6 +42,7 @@ pub use accepted::{Accepted, Labels};
 pub use child::{ChildEnd, Command, FailedItem, ParentOrder, Restart, Restarts};
 pub use failure::FailureReason;
 pub use fork::{Remembered, RememberedItems, TakenItems};
+pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
 pub use wait::WaitKind;

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::program::process::eventually;
 use crate::program::serving::Serving;
-use crate::program::targets::on_both;
+use crate::program::targets::{on_both, on_server_then_its_data};
 use crate::program::{Ended, Home};
 
 #[track_caller]
@@ -33,6 +33,27 @@ fn suggests_assume_or_repeat_when_a_worker_is_lost() {
     let shown = home.crane(&format!("runs show last --server http://{}", node.address));
     assert_notes(&shown, 0, "--assume a=OUTPUT");
     assert_notes(&shown, 0, "The input of a: ");
+}
+
+#[test]
+fn warns_that_a_retry_repeats_a_tool_that_is_not_idempotent() {
+    for is_idempotent in [false, true] {
+        let home = Home::new();
+        let node = Serving::start(&home);
+        super::stalls::declare(&node, "pay", &json!({"idempotent": is_idempotent}));
+        let id = node.submit(&json!({"plan": {"steps": [{"id": "a", "tool": "pay"}]}}));
+        let poll = json!({"tools": ["pay"], "slots": 1, "wait": "30s"});
+        let given = node.post("/work", &poll).json();
+        let error = json!({"kind": "permanent", "message": "declined"});
+        let result = json!({"task": given["tasks"][0]["task"], "error": error});
+        node.post("/work", &json!({"results": [result]}));
+        node.follow(&id, "").frames();
+        on_server_then_its_data(node, |target| {
+            let shown = home.crane(&format!("runs result {id} {target}"));
+            let warns = shown.stderr.contains("repeats these at_most_once steps: a");
+            assert_eq!(warns, !is_idempotent, "{shown:?}");
+        });
+    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ use serde::de::{
 use serde::ser::{Error as _, Impossible, SerializeStruct, SerializeStructVariant};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Event, Numbers};
+use super::{Event, Numbers, Taken};
 
 impl Event {
     /// What the event carries, as users see it: an object, empty when there is nothing to tell.
@@ -37,7 +37,20 @@ struct Data<'a>(&'a Event);
 
 impl Serialize for Data<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.0.serialize(Content(serializer))
+        let Event::StepTaken {
+            until,
+            worker,
+            lease,
+        } = self.0
+        else {
+            return self.0.serialize(Content(serializer));
+        };
+        let taken = Taken {
+            until: *until,
+            worker: worker.clone(),
+            at_most_once: lease.as_ref().is_some_and(|lease| lease.is_once),
+        };
+        taken.serialize(serializer)
     }
 }
 

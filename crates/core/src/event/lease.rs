@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::Event;
 use crate::time::Timestamp;
 
 /// The terms on which a worker holds an attempt. Stored as it stands here: further fields belong to its event.
@@ -18,4 +19,31 @@ pub struct TaskLease {
     pub length: Duration,
     /// Whether the attempt must not be repeated.
     pub is_once: bool,
+}
+
+/// What users see of `step_taken`. Of the lease they get only what a reader needs to find unknown outcomes.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Taken {
+    pub(super) until: Timestamp,
+    #[serde(default)]
+    pub(super) worker: Option<Arc<str>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) at_most_once: bool,
+}
+
+impl Taken {
+    /// The event for a reader's copy of the run, taken `at` this time. Its lease has no session.
+    pub(crate) fn into_event(self, at: Timestamp) -> Event {
+        let lease = TaskLease {
+            session: None,
+            taken_at: at,
+            length: Duration::ZERO,
+            is_once: true,
+        };
+        Event::StepTaken {
+            until: self.until,
+            worker: self.worker,
+            lease: self.at_most_once.then(|| Arc::new(lease)),
+        }
+    }
 }

@@ -5,7 +5,7 @@
 //!   Record ──event_view──> JSON ──(stream)──> JSON ──record_of──> Record ──apply──> Run
 //! ```
 //!
-//! Two things do not come back, because users do not see them: the hash of the request, and a tool's
+//! What users do not see does not come back, such as the hash of the request, a worker's session, and a tool's
 //! hint when to try again.
 
 use std::borrow::Cow;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::event::{Event, Record};
+use crate::event::{Event, Record, Taken};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::run::Run;
 use crate::time::Timestamp;
@@ -81,12 +81,16 @@ pub fn record_of(run: &Run, text: &str) -> Result<Record, Unreadable> {
         None => None,
     };
     let mut data = serde_json::Deserializer::from_str(read.data.get());
+    let event = match &*read.r#type {
+        "step_taken" => Taken::deserialize(&mut data)?.into_event(read.at),
+        other => Event::from_parts(other, &mut data)?,
+    };
     Ok(Record {
         seq: read.seq,
         at: read.at,
         step,
         by: read.by,
-        event: Event::from_parts(&*read.r#type, &mut data)?,
+        event,
     })
 }
 
