@@ -63,15 +63,16 @@ impl Launch {
         let work = target.open(access, async |connection| {
             let Started { run, from } = Box::pin(start(connection)).await?;
             accepted.set(Some(run.run_id));
-            let ended = match self.detach {
-                true => None,
-                false => Some(Box::pin(self.follow(connection, run.run_id, from)).await?),
-            };
-            Ok((run, ended))
+            if self.detach {
+                return Ok((run, None));
+            }
+            let ended = Box::pin(self.follow(connection, run.run_id, from)).await?;
+            let json = watch::shown(&connection.client, &ended, &run.node, self.shape).await?;
+            Ok((run, Some((ended, json))))
         });
         match (work.await, self.shape) {
-            (Ok((run, Some(ended))), shape) => {
-                return watch::report(&ended, &run.node, shape, target);
+            (Ok((_, Some((ended, json)))), _) => {
+                return watch::report(&ended, json.as_ref(), target);
             }
             (Ok((run, None)), Shape::Text) => output::print(&run.run_id.to_string())?,
             (Ok((run, None)), Shape::Json) => output::print_json(&run)?,

@@ -5,8 +5,10 @@ mod repeats;
 
 use crane_client::{Client, Error};
 use crane_core::event::FailureReason;
+use crane_core::payload::is_left_out;
 use crane_core::run::view::run_view;
-use crane_core::{Run, RunId, RunStatus};
+use crane_core::{Json, Run, RunId, RunStatus};
+use serde::Deserialize;
 
 use super::failure::{FAILED, Failure};
 use super::format::Shape;
@@ -72,12 +74,49 @@ pub(super) fn how_to_end_pause(id: RunId, option: &str) -> String {
     format!("run {id} is paused; to end the pause: crane runs resume {id}{option}")
 }
 
-/// Prints the outcome of a run and returns its exit code. `node` is the node that has the run.
-pub(super) fn report(run: &Run, node: &str, shape: Shape, target: &Target) -> Result<u8, Failure> {
-    match (shape, &run.result) {
-        (Shape::Json, _) => output::print_json(&run_view(run, node))?,
-        (Shape::Text, Some(result)) => output::print_json(&result.to_value())?,
-        (Shape::Text, None) => {}
+/// A run as its node shows it, with its whole result.
+pub(super) async fn as_json(client: &Client, id: RunId) -> Result<Json, Error> {
+    #[derive(Deserialize)]
+    struct Shown {
+        result: Option<Json>,
+    }
+    let run = client.run_json(id).await?;
+    let result = serde_json::from_str(run.as_str())
+        .ok()
+        .and_then(|shown: Shown| shown.result);
+    if !result.as_ref().is_some_and(is_left_out) {
+        return Ok(run);
+    }
+    let mut run = run.to_value();
+    run["result"] = client.result(id).await?.to_value();
+    Ok(Json::from_value(&run))
+}
+
+/// The JSON of a run that was followed to its end, if `shape` asks for it. `node` is the node that has the run.
+///
+/// Events leave out other large values than a run does, so the node is asked. A server may be gone by now.
+pub(super) async fn shown(
+    client: &Client,
+    run: &Run,
+    node: &str,
+    shape: Shape,
+) -> Result<Option<Json>, Failure> {
+    Ok(match shape {
+        Shape::Text => None,
+        Shape::Json if client.is_in_process() => Some(Box::pin(as_json(client, run.id)).await?),
+        Shape::Json => {
+            let text = serde_json::to_string(&run_view(run, node));
+            Some(Json::from_string(text.map_err(std::io::Error::from)?))
+        }
+    })
+}
+
+/// Prints `json` or else the result of a run, and returns its exit code.
+pub(super) fn report(run: &Run, json: Option<&Json>, target: &Target) -> Result<u8, Failure> {
+    match (json, &run.result) {
+        (Some(json), _) => output::print_json(json)?,
+        (None, Some(result)) => output::print_json(&result.to_value())?,
+        (None, None) => {}
     }
     advise(run, target, None);
     Ok(code_of(run))

@@ -3,7 +3,6 @@
 use std::cell::Cell;
 
 use crane_client::{Client, RunQuery};
-use crane_core::run::view::run_view;
 use crane_core::{Run, RunId, RunStatus, Seq, limits};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -53,12 +52,13 @@ pub(super) async fn resume(
         };
         let screen = Screen::new(live.verbose(is_verbose));
         let following = Box::pin(follow_all(client, local, unfinished, &screen));
-        Ok((
-            screen.attend(connection, following).await?,
-            local.name().to_owned(),
-        ))
+        let (runs, mut shown) = (screen.attend(connection, following).await?, Vec::new());
+        for run in &runs {
+            shown.extend(watch::shown(client, run, local.name(), shape).await?);
+        }
+        Ok((runs, shown))
     });
-    let (runs, node) = work.await.inspect_err(|failure| {
+    let (runs, shown) = work.await.inspect_err(|failure| {
         if matches!(failure, Failure::Interrupted) {
             let id = named.get().map(|id| format!(" {id}")).unwrap_or_default();
             let option = target.option_with_workers();
@@ -68,11 +68,9 @@ pub(super) async fn resume(
         }
     })?;
     match (shape, runs.as_slice()) {
-        (Shape::Json, runs) => {
-            output::print_json(&Vec::from_iter(runs.iter().map(|run| run_view(run, &node))))?
-        }
+        (Shape::Json, _) => output::print_json(&shown)?,
         (Shape::Text, []) => {}
-        (Shape::Text, [run]) => return watch::report(run, &node, shape, target),
+        (Shape::Text, [run]) => return watch::report(run, None, target),
         (Shape::Text, several) => output::print(&results(several))?,
     }
     Ok(runs.iter().map(watch::code_of).max().unwrap_or(0))

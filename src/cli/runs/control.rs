@@ -5,7 +5,6 @@ use crane_api_types::{ErrorType, NewOutcomeCheck};
 use crane_client::Client;
 use crane_core::{Address, Json, Run, RunCommand, RunId, RunStatus};
 
-use super::read;
 use super::reference::One;
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
@@ -92,7 +91,7 @@ pub(super) async fn change(
     let changed = target.open(access, async |connection| {
         let mut change = Box::pin(work(connection)).await?;
         if format == Format::Json && change.run.is_none() {
-            change.run = Some(read::as_json(&connection.client, change.id).await?);
+            change.run = Some(watch::as_json(&connection.client, change.id).await?);
         }
         Ok(change)
     });

@@ -3,8 +3,7 @@
 use clap::Args;
 use crane_client::{Client, Error};
 use crane_core::payload::is_left_out;
-use crane_core::{Json, Run, RunId, RunStatus, StepStatus};
-use serde::Deserialize;
+use crane_core::{Run, RunId, RunStatus, StepStatus};
 use serde_json::Value;
 
 use super::reference::{One, Reference};
@@ -75,7 +74,7 @@ pub(super) async fn show(Show { one, step }: Show) -> Result<u8, Failure> {
             });
             return show::print_step(&run.await?, &step, format);
         }
-        (None, Format::Json) => output::print_json(&one.id.read(&target, as_json).await?)?,
+        (None, Format::Json) => output::print_json(&one.id.read(&target, watch::as_json).await?)?,
         (None, Format::Ids) => {
             let run = one.id.read(&target, Client::summary).await?;
             output::print(&run.run_id.to_string())?;
@@ -95,24 +94,6 @@ pub(super) async fn show(Show { one, step }: Show) -> Result<u8, Failure> {
         }
     }
     Ok(0)
-}
-
-/// A run as its node shows it, with its whole result.
-pub(super) async fn as_json(client: &Client, id: RunId) -> Result<Json, Error> {
-    #[derive(Deserialize)]
-    struct Shown {
-        result: Option<Json>,
-    }
-    let run = client.run_json(id).await?;
-    let result = serde_json::from_str(run.as_str())
-        .ok()
-        .and_then(|shown: Shown| shown.result);
-    if !result.as_ref().is_some_and(is_left_out) {
-        return Ok(run);
-    }
-    let mut run = run.to_value();
-    run["result"] = client.result(id).await?.to_value();
-    Ok(Json::from_value(&run))
 }
 
 /// The fork that repeats the unknown calls of a run, if it exists and the request succeeds.
@@ -201,10 +182,11 @@ pub(super) async fn watch(Watch { id, output, place }: Watch) -> Result<u8, Fail
             )));
         }
         let following = Box::pin(watch::join(client, run, &screen));
-        Ok((screen.watch(connection, following).await?, node))
+        let run = screen.watch(connection, following).await?;
+        Ok((watch::shown(client, &run, &node, output).await?, run))
     });
-    let (run, node) = watched.await?;
-    watch::report(&run, &node, output, &target)
+    let (json, run) = watched.await?;
+    watch::report(&run, json.as_ref(), &target)
 }
 
 pub(super) async fn result(Outcome { id, place, .. }: Outcome) -> Result<u8, Failure> {

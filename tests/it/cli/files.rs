@@ -175,3 +175,23 @@ fn says_to_leave_out_an_optional_null() {
         "{said}"
     );
 }
+
+#[test]
+fn a_run_with_large_values_is_printed_as_runs_show_prints_it() {
+    let home = Home::new();
+    let step =
+        json!({"id": "a", "for_each": [1, 2], "tool": "echo", "input": {"text": "${input.text}"}});
+    home.file("p.json", json!({"steps": [step], "output": 1}).to_string());
+    home.file(
+        "input.json",
+        json!({"text": "x".repeat(1_200_000)}).to_string(),
+    );
+    let ran = home.json("run p.json --input-file input.json -o json");
+    assert!(
+        ran["execution_log"][0]["output"]["$payload"].is_object(),
+        "{}",
+        ran["execution_log"][0]["output"]
+    );
+    assert!(ran == home.json("runs show last -o json"));
+    assert!(ran == home.json("runs watch last -o json"));
+}
