@@ -5,7 +5,7 @@
     python3 benches/instructions.py [--against OLDER_CRANE] [--program CRANE] [--profiles DIR]
 
 It prints one line of JSON for each shape. The count leaves out the start, the warm-up and the kernel. Runs come one at
-a time, so that the count hardly depends on the machine or its load. Each run then pays for a whole batch of the journal.
+a time, so that the count hardly depends on the machine or its load. Each run then pays for a whole journal batch.
 The program of release d09b2191 crashes under valgrind where Linux has PR_GET_AUXV (since 6.4). To compare with it,
 build it with the feature `use-libc-auxv` of rustix.
 """

@@ -24,7 +24,7 @@ impl Tool for Moody {
         let meeting = self.0.clone();
         Box::pin(async move {
             match input["mood"].as_str() {
-                Some("meets") => drop(meeting.wait().await),
+                Some("meets") => _ = meeting.wait().await,
                 Some("hangs") => {
                     meeting.wait().await;
                     std::future::pending().await

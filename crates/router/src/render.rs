@@ -26,7 +26,7 @@ const DAMAGED: &str =
 pub fn run(run: &Run, node: &str) -> Result<Vec<u8>, serde_json::Error> {
     // Most of a run is payload, which is counted.
     let mut bytes = Vec::with_capacity(512 + run.bytes() + 256 * run.steps.len());
-    serde_json::to_writer(&mut bytes, &run_view(run, node))?;
+    serde_json::to_writer(&mut bytes, &run_view(run, node).compact())?;
     Ok(bytes)
 }
 

@@ -46,6 +46,10 @@ pub(super) struct CommandBody<'a> {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "one exists at a time, while it is encoded"
+)]
 pub(super) enum OrderBody<'a> {
     Control(Control, By),
     TryNow(Address, By),

@@ -39,6 +39,7 @@ fn a_submission_arrives_as_it_was_sent() {
     let submission = submit::Request {
         order: None,
         derived: None,
+        parsed_plan: None,
         fork_guard: Some(Box::new(submit::ForkGuard {
             repeat: vec!["pay".to_owned()],
         })),

@@ -176,7 +176,6 @@ impl Run {
     }
 
     /// The same for an event of a step.
-    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn may_follow_step(&self, event: &Event, step: Standing) -> bool {
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
         match event {
