@@ -20,7 +20,6 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import cast
 
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
@@ -91,7 +90,7 @@ def start(program: str, generator: str, directory: Path) -> Generator[Node]:
 
 def measure(program: str, generator: str, profiles: Path | None) -> dict[str, int]:
     with tempfile.TemporaryDirectory() as directory, start(program, generator, Path(directory)) as node:
-        counts = {shape: node.instructions_of_a_run(shape, cast(int, scaled(runs))) for shape, runs in SHAPES.items()}
+        counts = {shape: node.instructions_of_a_run(shape, scaled(runs)) for shape, runs in SHAPES.items()}
         if profiles:
             profiles.mkdir(parents=True, exist_ok=True)
             for profile in node.directory.glob("*.callgrind"):
