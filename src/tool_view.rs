@@ -40,6 +40,7 @@ pub fn tool(view: &ToolView) -> Tool {
         lease_ms: record.map(|record| milliseconds(record.declaration.lease)),
         workers: staffing.map(|staffing| staffing.workers),
         slots: staffing.map(|staffing| staffing.slots),
+        workflow: None,
     }
 }
 

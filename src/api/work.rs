@@ -155,6 +155,8 @@ async fn get_workers(State(api): State<Api>) -> Result<Response, ApiError> {
         holding: view.holding,
         since: view.since,
         last_seen: view.seen_at,
+        workflow_slots: None,
+        group: None,
     });
     answer::json(StatusCode::OK, &sessions.collect::<Vec<_>>())
 }
@@ -198,6 +200,7 @@ fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
             .cluster()
             .map(|cluster| cluster.urls())
             .unwrap_or_default(),
+        news: Vec::new(),
     };
     answer::json(StatusCode::OK, &response)
 }
@@ -215,6 +218,8 @@ fn task(given: GivenTask) -> Task {
         timeout_ms: milliseconds(given.timeout),
         traceparent: given.traceparent,
         trace_id: given.trace_id.as_deref().map(str::to_owned),
+        workflow: None,
+        called_by: None,
     }
 }
 

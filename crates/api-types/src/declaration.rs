@@ -40,6 +40,9 @@ pub struct ToolDeclaration {
     /// When its circuit breaker opens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub breaker: Option<BreakerSettings>,
+    /// Makes it a workflow: a function whose calls become steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<crate::WorkflowSettings>,
 }
 
 /// When the circuit breaker of a declared tool opens, and for how long.

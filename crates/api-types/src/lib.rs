@@ -20,6 +20,7 @@ mod bulk;
 mod check;
 mod cluster;
 mod declaration;
+mod entry;
 mod error;
 mod event;
 mod fork;
@@ -42,6 +43,7 @@ mod undo;
 mod wait;
 mod waiting;
 mod work;
+mod workflow;
 
 pub use access::{Identity, Role};
 pub use activity::{AuditEntry, Stats, StatsPoint, ToolStats};
@@ -52,6 +54,11 @@ pub use bulk::{BulkPreview, BulkRequest};
 pub use check::{NewOutcomeCheck, OutcomeCheck};
 pub use cluster::{Cluster, Member, MemberLoad, MemberReport, ShardOwner, WaitingCalls};
 pub use declaration::{BreakerSettings, ToolDeclaration};
+pub use entry::{
+    CallError, CallErrorKind, CallResult, CallStart, EntriesRequest, EntriesResponse, EntryAnswer,
+    EntryStatus, KeepFor, RecordItem, RecordedError, RecordedValue, WorkflowCall, WorkflowEnd,
+    WorkflowEntry,
+};
 pub use error::{ApiError, ErrorType};
 pub use event::{Event, EventMessage};
 pub use fork::{ForkPreview, ForkRequest, OneOrMany};
@@ -80,6 +87,7 @@ pub use work::{
     ProgressReport, Task, TaskError, TaskErrorKind, TaskNotice, TaskResult, VersionedTool,
     WorkRequest, WorkResponse, WorkTool, WorkerSession,
 };
+pub use workflow::{Divergence, DivergentCall, WorkflowSettings, WorkflowTask};
 
 /// The path of the API on a server.
 pub const BASE: &str = "/api/v1";

@@ -55,7 +55,7 @@ names!(
 names!(
     StepKindName,
     "StepKind",
-    "What a step does: it calls a tool, waits, has steps of its own, or carries out another plan.",
+    "What a step does: it calls a tool, waits, has steps of its own, or carries out another plan or a workflow.",
     StepKind::ALL.map(StepKind::as_str)
 );
 names!(

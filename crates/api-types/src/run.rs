@@ -15,7 +15,7 @@ use crate::names::{RunStatusName, StepKindName, StepStatusName};
 use crate::waiting::Waiting;
 pub use plan::{PlannedStep, RunPlan};
 
-/// A request to run something: exactly one of `prompt`, `plan` and `plan_name`.
+/// A request to run something: exactly one of `prompt`, `plan`, `plan_name` and `workflow`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NewRun {
     /// The goal in words; the planner makes the plan.
@@ -33,6 +33,18 @@ pub struct NewRun {
     /// Labels to find the run by.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
+    /// The name of a declared workflow; `input` has its parameters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<String>,
+    /// What a run of `workflow` may use, in place of the declared budget.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Value>,
+    /// The longest time of a run of `workflow`, in place of the declared one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<String>,
+    /// Only workers of this group get the tasks of the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker_group: Option<String>,
 }
 
 impl NewRun {
@@ -48,6 +60,14 @@ impl NewRun {
     pub fn plan(plan: Value) -> Self {
         Self {
             plan: Some(plan),
+            ..Self::default()
+        }
+    }
+
+    /// A run of the declared workflow with this name.
+    pub fn workflow(name: impl Into<String>) -> Self {
+        Self {
+            workflow: Some(name.into()),
             ..Self::default()
         }
     }
@@ -94,6 +114,9 @@ pub struct Run {
     /// The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown_outcomes: Vec<String>,
+    /// The addresses of guarded calls that a workflow has recorded and its last attempt has not made, if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmatched_calls: Vec<String>,
     /// The record that a person has checked these calls, if there is one and it was not withdrawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcomes_checked: Option<crate::OutcomeCheck>,
@@ -299,6 +322,9 @@ pub struct ExecutedStep {
     /// Why the answer ends: `end`, `length` or `refusal`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop: Option<String>,
+    /// Why the function of a workflow is held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divergence: Option<crate::Divergence>,
 }
 
 /// The items or turns of a step by how far they are.

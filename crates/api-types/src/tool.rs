@@ -64,6 +64,9 @@ pub struct Tool {
     /// Their free slots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<usize>,
+    /// Its settings, if it is a workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<crate::WorkflowSettings>,
 }
 
 /// A host (scheme, name and port) that calls of a tool have reached.

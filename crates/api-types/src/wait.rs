@@ -35,4 +35,7 @@ pub struct OpenWait {
     pub expires_at: Option<Timestamp>,
     /// The labels of the run.
     pub labels: BTreeMap<String, String>,
+    /// Why the function of a workflow is held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divergence: Option<crate::Divergence>,
 }

@@ -38,6 +38,12 @@ pub struct WorkRequest {
     /// Whether the session takes no task any more.
     #[serde(default)]
     pub closing: bool,
+    /// How many more functions of workflows it can take. They use none of its `slots`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow_slots: Option<usize>,
+    /// It also gets the tasks of runs with this `worker_group`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 /// A tool that a worker serves.
@@ -92,6 +98,13 @@ pub struct TaskError {
     /// How long to wait at least before another attempt, such as `5s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<String>,
+    /// The class of the exception, for the workflow that has called the tool.
+    #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    pub class: Option<String>,
+    /// What that workflow needs to build the exception again; more than 4 KiB are dropped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub data: Option<Json>,
 }
 
 /// `transient`: the step's retry policy applies. `permanent`: the step fails.
@@ -128,6 +141,9 @@ pub struct WorkResponse {
     pub heartbeat_ms: u64,
     /// The URLs of the nodes of the cluster, any of which takes any request; empty for a node alone.
     pub nodes: Vec<String>,
+    /// Tasks of functions whose record has changed; send an entry for each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub news: Vec<String>,
 }
 
 /// An attempt of a step for a worker to carry out.
@@ -160,6 +176,12 @@ pub struct Task {
     /// The span of the attempt, as W3C Trace Context, if the run has a trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traceparent: Option<String>,
+    /// Set if it is the function of a workflow, which has no timeout and reports with `POST /work/calls`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<crate::WorkflowTask>,
+    /// The address of the workflow that has called the tool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub called_by: Option<String>,
 }
 
 /// A task that does not count any more.
@@ -194,4 +216,10 @@ pub struct WorkerSession {
     /// When it got the last one.
     #[schema(value_type = String, format = DateTime)]
     pub last_seen: Timestamp,
+    /// How many more functions of workflows it can take, if it serves any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow_slots: Option<usize>,
+    /// Its group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }

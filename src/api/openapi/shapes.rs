@@ -80,30 +80,9 @@ pub(super) fn open_objects(schema: &mut Value) {
     }
 }
 
-/// A run message: a goal, a plan or the name of a stored plan, only one of them; `null` counts as absent.
-/// Each of the three has a name, which is what generated clients call it.
+/// A run message: a goal, a plan, a stored plan or a workflow, only one of them; `null` counts as absent.
+/// Each of the four has a name, which is what generated clients call it.
 fn add_new_run(schemas: &mut Value, prompt_chars: usize) {
-    let message = |description: &str, given: &str, schema: Value| {
-        let mut shape = json!({
-            "description": description,
-            "type": "object",
-            "additionalProperties": false,
-            "required": [given],
-            "properties": {
-                "input": {
-                    "description": "Values for the run's input; they replace the plan's own.",
-                    "type": ["object", "null"],
-                },
-                "labels": labels(),
-            },
-        });
-        for field in ["prompt", "plan", "plan_name"] {
-            // Not `"type": "null"`, which generators refuse.
-            shape["properties"][field] = json!({ "enum": [null] });
-        }
-        shape["properties"][given] = schema;
-        shape
-    };
     let prompt = json!({
         "description": "The goal in words; the planner makes the plan.",
         "type": "string",
@@ -130,14 +109,64 @@ fn add_new_run(schemas: &mut Value, prompt_chars: usize) {
     schemas["PromptRun"] = message("A run of a goal in words.", "prompt", prompt);
     schemas["PlanRun"] = message("A run of a plan.", "plan", plan);
     schemas["StoredPlanRun"] = message("A run of a stored plan.", "plan_name", plan_name);
+    schemas["WorkflowRun"] = workflow_run();
     schemas["NewRun"] = json!({
-        "description": "A request to run something: exactly one of prompt, plan and plan_name.",
+        "description": "A request to run something: exactly one of prompt, plan, plan_name and workflow.",
         "oneOf": [
             { "$ref": "#/components/schemas/PromptRun" },
             { "$ref": "#/components/schemas/PlanRun" },
             { "$ref": "#/components/schemas/StoredPlanRun" },
+            { "$ref": "#/components/schemas/WorkflowRun" },
         ],
     });
+}
+
+/// The run message in which the field `given` has this schema.
+fn message(description: &str, given: &str, schema: Value) -> Value {
+    let mut shape = json!({
+        "description": description,
+        "type": "object",
+        "additionalProperties": false,
+        "required": [given],
+        "properties": {
+            "input": {
+                "description": "Values for the run's input; they replace the plan's own.",
+                "type": ["object", "null"],
+            },
+            "labels": labels(),
+            "worker_group": {
+                "description": "Only workers of this group get the tasks of the run.",
+                "type": ["string", "null"],
+                "minLength": 1,
+                "maxLength": limits::WORKER_NAME_BYTES,
+            },
+        },
+    });
+    for field in ["prompt", "plan", "plan_name"] {
+        // Not `"type": "null"`, which generators refuse.
+        shape["properties"][field] = json!({ "enum": [null] });
+    }
+    shape["properties"][given] = schema;
+    shape
+}
+
+fn workflow_run() -> Value {
+    let name = json!({
+        "description": "The name of a declared workflow.",
+        "type": "string",
+        "pattern": "^[A-Za-z_][A-Za-z0-9_.-]{0,63}$",
+        "examples": ["order"],
+    });
+    let mut shape = message("A run of a workflow.", "workflow", name);
+    let properties = &mut shape["properties"];
+    properties["input"]["description"] = json!("The parameters of the function, by name.");
+    properties["budget"] = json!({ "$ref": "#/components/schemas/BudgetLimits" });
+    properties["timeout"] = json!({
+        "description": "The longest time of the workflow, in place of the declared one.",
+        "type": ["string", "null"],
+        "examples": ["3d"],
+    });
+    shape
 }
 
 fn labels() -> Value {

@@ -190,7 +190,7 @@ impl Script {
         TaskError {
             kind: Some(kind),
             message: Some(format!("{prefix}{} {problem}", self.program.display())),
-            retry_after: None,
+            ..TaskError::default()
         }
     }
 }

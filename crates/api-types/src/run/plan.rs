@@ -74,6 +74,10 @@ pub struct PlannedStep {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String)]
     pub plan: Option<Value>,
+    /// The name of the workflow that it carries out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String)]
+    pub workflow: Option<Value>,
     /// An expression, or true or false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Value>,

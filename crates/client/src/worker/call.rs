@@ -99,7 +99,7 @@ fn failure(kind: TaskErrorKind, message: String) -> TaskError {
     shortened(TaskError {
         kind: Some(kind),
         message: Some(message),
-        retry_after: None,
+        ..TaskError::default()
     })
 }
 

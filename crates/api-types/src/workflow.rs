@@ -1,0 +1,71 @@
+//! Workflows as workers declare them, and as people see one that is held.
+
+use std::collections::BTreeMap;
+
+use crane_core::Json;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+/// What makes a declared tool a workflow. The members mean what they mean in a stored plan.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WorkflowSettings {
+    /// Whether every new call is held while a recorded one is unreached; false by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strict: Option<bool>,
+    /// When its runs start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Value>>)]
+    pub schedule: Option<Value>,
+    /// How many of its runs may be active for one key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Value>>)]
+    pub concurrency: Option<Value>,
+    /// What a run of it may use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Value>>)]
+    pub budget: Option<Value>,
+    /// The longest time of the whole workflow, such as `3d`; no limit by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<String>,
+}
+
+/// What the task of a workflow's function has in addition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WorkflowTask {
+    /// Whether the function has a record, which must be read before it runs.
+    pub recorded: bool,
+    /// The labels of the run.
+    pub labels: BTreeMap<String, String>,
+}
+
+/// Why a workflow is held: its code does not make the calls that it has recorded.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Divergence {
+    /// What differs, for people.
+    pub reason: String,
+    /// The new call, which was not made; null if the function has ended instead.
+    pub call: Option<DivergentCall>,
+    /// What the function has raised, if it has.
+    pub error: Option<String>,
+    /// The recorded calls that the function has not made.
+    pub recorded: Vec<DivergentCall>,
+}
+
+/// One side of a divergence.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct DivergentCall {
+    /// The address of a recorded call.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    /// What it calls.
+    pub target: String,
+    /// Its label.
+    #[serde(default)]
+    pub name: Option<String>,
+    /// Its input; a long one is shortened.
+    #[serde(default)]
+    #[schema(value_type = Value)]
+    pub input: Option<Json>,
+}
