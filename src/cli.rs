@@ -14,6 +14,7 @@
 //! | 70 | the store failed; everything acknowledged is durable, start again to continue |
 //! | 130 | interrupted; accepted runs can be resumed |
 
+mod attach;
 mod bench;
 mod check;
 mod cluster;
@@ -21,6 +22,7 @@ mod completions;
 mod config;
 mod endpoint;
 mod failure;
+mod folder;
 mod format;
 mod health;
 mod interrupt;
@@ -109,6 +111,9 @@ enum Command {
     /// Internal: kill the child processes of a Crane that has ended
     #[command(hide = true)]
     Guard,
+    /// Internal: give a script of an SDK the node of its data directory
+    #[command(hide = true)]
+    Attach(attach::Arguments),
     /// Serve runs and stored plans to an MCP client on standard input and output
     Mcp(mcp::Arguments),
     /// Show a cluster, add and remove its nodes
@@ -198,6 +203,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Work(arguments) => block_on(work::run(arguments)),
         Command::Workers(arguments) => block_on(workers::run(arguments)),
         Command::Guard => block_on_one_thread(async { Ok(process::guard().await.map(|()| 0)?) }),
+        Command::Attach(arguments) => attach::run(&arguments),
         Command::Mcp(arguments) => block_on(mcp::run(arguments)),
         Command::Cluster(command) => block_on(cluster::run(command)),
         Command::Node(command) => block_on(cluster::run_node(command)),

@@ -2,7 +2,7 @@
 //
 // A page is a function `(root, signal, id)`. It draws into `root` and stops all its work when `signal` aborts.
 
-import { address } from "./address.js";
+import { address, here } from "./address.js";
 import { get, list, may, session } from "./api.js";
 import { h, patch } from "./dom.js";
 import { onKey, showKeys } from "./keys.js";
@@ -64,6 +64,16 @@ function drawTop() {
     ),
     h(".trouble", { role: "status" }, session.trouble ? `${session.trouble}. Trying again…` : null),
   );
+}
+
+/** Takes the token out of an address that a script has printed. Returns whether it is a new one. */
+function takeToken() {
+  const token = address().params.get("token");
+  if (!token) return false;
+  history.replaceState(null, "", here({ token: "" }));
+  const isNew = token !== sessionStorage.getItem("token");
+  sessionStorage.setItem("token", token);
+  return isNew;
 }
 
 function route() {
@@ -135,8 +145,9 @@ async function start() {
 
 session.addEventListener("change", drawTop);
 session.addEventListener("unauthorized", signIn, { once: true });
-addEventListener("hashchange", route);
+addEventListener("hashchange", () => (takeToken() ? location.reload() : route()));
 addEventListener("error", ({ error }) => error && error.status !== 401 && notify(error.message));
 document.addEventListener("keydown", onKey);
+takeToken();
 drawTop();
 paced(signedIn.signal, 0, start)();

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   crane serve ── at the address where it listens; with TLS on a port of its own ──┐
+//!   scripts     ── on a port of its own (`attach.rs`) ──────────────────────────────┤
 //!   crane run   ── on a port of its own, when a run waits, or tools are declared ───┴─> node.json
 //!                                                                                          │
 //!   crane runs, tools, plans ... --data DIR <── address and one-off token ────────────────┘
@@ -48,10 +49,33 @@ pub(super) struct Contact {
     /// A token that it accepts.
     pub(super) token: String,
     /// The process that has the directory open.
-    process: u32,
+    pub(super) process: u32,
+    /// What that process is.
+    #[serde(default)]
+    pub(super) holder: Holder,
+}
+
+/// The kinds of processes that have a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Holder {
+    /// `crane serve`.
+    Server,
+    /// The node that scripts have started.
+    Scripts,
+    /// Another command, which ends when its work is done.
+    #[default]
+    #[serde(other)]
+    Command,
 }
 
 impl Contact {
+    /// Removes the file that a killed process has left.
+    pub(super) fn remove(data: &Path) {
+        // What stays is ignored.
+        let _ = fs::remove_file(data.join(FILE));
+    }
+
     /// That of the node that has the data directory open; `None` if none has, or if it accepts no
     /// connections.
     pub(super) fn find(data: &Path) -> Option<Self> {
@@ -69,11 +93,12 @@ struct NodeFile {
 }
 
 impl NodeFile {
-    fn write(data: &Path, address: String, token: String) -> io::Result<Self> {
+    fn write(data: &Path, address: String, token: String, holder: Holder) -> io::Result<Self> {
         let contact = Contact {
             address: address.clone(),
             token,
             process: std::process::id(),
+            holder,
         };
         let content = serde_json::to_string(&contact)?;
         // Its mode is 0600. It gets its name when it is complete.
@@ -116,10 +141,23 @@ impl LocalEndpoint {
 
     /// Listens on a port of its own, for a node with a data directory. A failure is logged.
     pub(super) fn open(node: &Node, config: &Config, life: Life) -> Option<Self> {
-        let data = node.data()?;
-        Self::listen(node, data, config, life)
-            .inspect_err(warn)
-            .ok()
+        Self::open_as(Holder::Command, node, config, life)
+    }
+
+    fn open_as(holder: Holder, node: &Node, config: &Config, life: Life) -> Option<Self> {
+        node.data()?;
+        let opened = new_token().and_then(|token| Self::listen(holder, node, config, life, token));
+        opened.inspect_err(warn).ok()
+    }
+
+    /// Listens on a port of its own for scripts, which may know `token` from an earlier node.
+    pub(super) fn with_token(
+        node: &Node,
+        config: &Config,
+        life: Life,
+        token: String,
+    ) -> io::Result<Self> {
+        Self::listen(Holder::Scripts, node, config, life, token)
     }
 
     /// The endpoint of a server that listens at `address` and accepts `tokens`, and from now on one more. With
@@ -133,7 +171,7 @@ impl LocalEndpoint {
     ) -> Option<Self> {
         let data = node.data()?;
         if config.api.tls.is_some() {
-            return Self::open(node, config, life);
+            return Self::open_as(Holder::Server, node, config, life);
         }
         let url = config.api.url(reachable(address));
         let written = new_token().and_then(|token| {
@@ -141,7 +179,7 @@ impl LocalEndpoint {
             if !tokens.is_empty() {
                 tokens.add(TokenHash::of(token.as_bytes()), owner());
             }
-            NodeFile::write(data, url, token)
+            NodeFile::write(data, url, token, Holder::Server)
         });
         Some(Self {
             file: written.inspect_err(warn).ok()?,
@@ -150,8 +188,14 @@ impl LocalEndpoint {
         })
     }
 
-    fn listen(node: &Node, data: &Path, config: &Config, life: Life) -> io::Result<Self> {
-        let token = new_token()?;
+    fn listen(
+        holder: Holder,
+        node: &Node,
+        config: &Config,
+        life: Life,
+        token: String,
+    ) -> io::Result<Self> {
+        let data = node.data().ok_or(io::ErrorKind::NotFound)?;
         let mut access = config.api.clone();
         access.tls = None;
         access.tokens = Tokens::default();
@@ -166,7 +210,7 @@ impl LocalEndpoint {
         let listener = bound.listen()?;
         let routes = routes(node, config, &access, &life);
         let server = Server::new(routes, &access, None, life.clone());
-        let file = NodeFile::write(data, access.url(address), token)?;
+        let file = NodeFile::write(data, access.url(address), token, holder)?;
         let mut serving = JoinSet::new();
         serving.spawn(server.run(listener));
         Ok(Self {
@@ -259,7 +303,8 @@ mod tests {
     }
 
     fn write(data: &Path) -> NodeFile {
-        NodeFile::write(data, "http://127.0.0.1:1".to_owned(), "secret".to_owned()).unwrap()
+        let (address, token) = ("http://127.0.0.1:1".to_owned(), "secret".to_owned());
+        NodeFile::write(data, address, token, Holder::Command).unwrap()
     }
 
     #[test]

@@ -26,6 +26,11 @@ pub(super) struct ConfigFile {
 const CONFIG_VARIABLE: &str = "CRANE_CONFIG";
 
 impl ConfigFile {
+    /// The file, if one was named.
+    pub(super) fn file(&self) -> Option<&Path> {
+        self.file.as_deref()
+    }
+
     /// Whether it was named on the command line.
     pub(super) fn is_typed(&self) -> bool {
         let variable = std::env::var_os(CONFIG_VARIABLE);

@@ -9,6 +9,7 @@ use crane_core::plan::Finding;
 
 use super::endpoint::Contact;
 use super::failure::Failure;
+use super::folder::Folder;
 use super::interrupt::Interrupt;
 use super::place::{Data, quoted, quoted_word};
 use super::request::errors;
@@ -47,9 +48,14 @@ pub(super) struct Remote {
 impl Remote {
     /// The node of another process that has this data directory open, if it can be reached.
     pub(super) fn at_work_on(data: &Data) -> Result<Option<Self>, Failure> {
-        let Some(contact) = Contact::find(&data.find()?.node.data) else {
+        let path = data.find()?.node.data;
+        // It fails where no script has ever started a node.
+        let hold = Folder::of(&path).hold_node();
+        let Some(contact) = Contact::find(&path) else {
             return Ok(None);
         };
+        // A node that scripts have started stays until this process has ended, too.
+        std::mem::forget(hold);
         let client = Client::new(Options {
             token: Some(contact.token),
             notify: output::note,

@@ -93,6 +93,16 @@ impl Client {
         self.repeat(request).await.map(drop)
     }
 
+    /// Tells the server that the worker of a session is dead, so that its tasks are lost without waiting for its lease.
+    /// Nothing is repeated.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn end_session(&self, session: &str) -> Result<(), Error> {
+        let url = self.route(&["workers", session]);
+        self.once(self.0.http.delete(url)).await.map(drop)
+    }
+
     /// The value of a metric without labels; `None` when the server has no such metric.
     ///
     /// # Errors

@@ -48,6 +48,8 @@ impl WorkerCommand {
         command
             .env(SERVER_VARIABLE, url)
             .env(TOKEN_VARIABLE, &self.token);
+        // A script that would start a workflow at its top level only serves.
+        command.env("CRANE_WORK", "1");
         // No proxy could reach that port.
         command.env_remove("CRANE_PROXY");
         // Otherwise Python keeps what it prints to a pipe until it ends.

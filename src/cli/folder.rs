@@ -1,0 +1,131 @@
+//! The files by which processes share the node that scripts have started in a data directory.
+//!
+//! ```text
+//!   attach/users      each process that needs the node shares this lock; the node ends when it gets it alone
+//!   attach/start      locked while a process looks for the node, or starts it
+//!   attach/token      the node's token, which stays the same when the node restarts
+//!   attach/node.log   what the node writes to standard error
+//!   attach/notes/     a file for each process of a script, see `attach/note.rs`
+//! ```
+//!
+//! The node keeps `users` until its process has ended, so nobody finds a node that is about to close.
+
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::failure::Failure;
+
+/// How long a node may take to close.
+pub(super) const CLOSING: Duration = Duration::from_secs(20);
+/// The pause between two looks at a lock or a file that is expected to change soon.
+pub(super) const RETRY: Duration = Duration::from_millis(5);
+
+/// The folder `attach` of a data directory.
+#[derive(Clone, Debug)]
+pub(super) struct Folder {
+    data: PathBuf,
+}
+
+impl Folder {
+    pub(super) fn of(data: &Path) -> Self {
+        let data = data.to_owned();
+        Self { data }
+    }
+
+    /// The data directory.
+    pub(super) fn data(&self) -> &Path {
+        &self.data
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.data.join("attach").join(name)
+    }
+
+    pub(super) fn notes(&self) -> PathBuf {
+        self.path("notes")
+    }
+
+    pub(super) fn log(&self) -> PathBuf {
+        self.path("node.log")
+    }
+
+    /// Creates what is missing, for this user alone.
+    pub(super) fn create(&self) -> io::Result<()> {
+        let is_new = !self.data.exists();
+        let mut private = DirBuilder::new();
+        private.recursive(true).mode(0o700).create(self.notes())?;
+        if is_new {
+            // It appears beside the user's source without being asked for, and holds a token.
+            fs::write(self.data.join(".gitignore"), "*\n")?;
+        }
+        Ok(())
+    }
+
+    /// The failure of a script that cannot write here.
+    pub(super) fn unusable(&self, error: &io::Error) -> Failure {
+        Failure::failed(format!(
+            "cannot keep runs in {}: {error}; set CRANE__NODE__DATA to a directory that you can write to, or \
+             CRANE_SERVER to the address of a node",
+            self.data.display()
+        ))
+    }
+
+    /// The lock `users`, not yet taken.
+    pub(super) fn users(&self) -> io::Result<File> {
+        open_lock(&self.path("users"))
+    }
+
+    /// The lock `start`, not yet taken.
+    pub(super) fn start(&self) -> io::Result<File> {
+        open_lock(&self.path("start"))
+    }
+
+    /// Keeps the scripts' node from ending while the returned file is open. If it is ending, this waits for that.
+    pub(super) fn hold_node(&self) -> io::Result<File> {
+        let (users, until) = (self.users()?, Instant::now() + CLOSING);
+        loop {
+            match users.try_lock_shared() {
+                Ok(()) => return Ok(users),
+                Err(TryLockError::Error(error)) => return Err(error),
+                Err(TryLockError::WouldBlock) if Instant::now() > until => {
+                    let problem = "the node of an earlier script does not end";
+                    return Err(io::Error::new(io::ErrorKind::TimedOut, problem));
+                }
+                Err(TryLockError::WouldBlock) => std::thread::sleep(RETRY),
+            }
+        }
+    }
+
+    pub(super) fn token(&self) -> io::Result<String> {
+        fs::read_to_string(self.path("token"))
+    }
+
+    pub(super) fn set_token(&self, token: &str) -> io::Result<()> {
+        let mut file = tempfile::NamedTempFile::new_in(self.path(""))?;
+        file.write_all(token.as_bytes())?;
+        file.persist(self.path("token"))?;
+        Ok(())
+    }
+}
+
+fn open_lock(path: &Path) -> io::Result<File> {
+    OpenOptions::new()
+        .read(true)
+        .append(true)
+        .create(true)
+        .open(path)
+}
+
+/// Takes a lock for this process alone, unless another one has it.
+pub(super) fn try_lock(file: &File) -> io::Result<bool> {
+    match file.try_lock() {
+        Ok(()) => Ok(true),
+        Err(TryLockError::WouldBlock) => Ok(false),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
