@@ -9,6 +9,10 @@ use crate::program::{Home, Request, Server};
 fn next_call(server: &Server, session: &str) -> Request {
     loop {
         let request = server.request();
+        // An earlier run may have ended between opening a connection and using it.
+        if request.head.is_empty() {
+            continue;
+        }
         assert_eq!(request.header("x-key"), Some("s3cret"));
         if request.body.is_empty() {
             request.answer("405 Method Not Allowed", "");
