@@ -66,6 +66,8 @@ pub(super) enum Command {
     Resume(One),
     /// Start the next attempt of a step now, in place of waiting for its time
     TryNow(control::TryNow),
+    /// End the run's next sleep, timeout of a wait, or backoff now
+    SkipTimer(One),
     /// Repeat the undos that have failed in a failed or cancelled run
     Undo(control::Ending),
     /// Continue a failed or cancelled run; completed steps do not run again
@@ -115,6 +117,9 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
         Command::Pause(one) => control::send(one, RunCommand::Pause, "paused").await,
         Command::Resume(one) => control::send(one, RunCommand::Resume, "resumed").await,
         Command::TryNow(arguments) => arguments.send().await,
+        Command::SkipTimer(one) => {
+            control::send(one, RunCommand::SkipTimer, "past its timer").await
+        }
         Command::MarkChecked(arguments) => arguments.send().await,
         Command::Approve(Approve { input, decide }) => decide.send(true, input).await,
         Command::Reject(arguments) => arguments.send(false, None).await,

@@ -31,6 +31,8 @@ pub enum RunCommand {
     Undo,
     /// Make the next attempt of this step due.
     TryNow(Address),
+    /// End the run's next sleep, wait or backoff as if its time had come.
+    SkipTimer,
 }
 
 impl RunCommand {
@@ -43,6 +45,7 @@ impl RunCommand {
             Self::Resume => "resume",
             Self::Undo => "undo",
             Self::TryNow(_) => "try_now",
+            Self::SkipTimer => "skip_timer",
         }
     }
 
@@ -50,7 +53,12 @@ impl RunCommand {
     pub fn step(&self) -> Option<&Address> {
         match self {
             Self::TryNow(step) => Some(step),
-            Self::Cancel | Self::Retry(_) | Self::Pause | Self::Resume | Self::Undo => None,
+            Self::Cancel
+            | Self::Retry(_)
+            | Self::Pause
+            | Self::Resume
+            | Self::Undo
+            | Self::SkipTimer => None,
         }
     }
 
@@ -58,7 +66,12 @@ impl RunCommand {
     pub fn options(&self) -> Option<Json> {
         match self {
             Self::Retry(options) => serde_json::to_string(options).ok().map(Json::from_string),
-            Self::Cancel | Self::Pause | Self::Resume | Self::Undo | Self::TryNow(_) => None,
+            Self::Cancel
+            | Self::Pause
+            | Self::Resume
+            | Self::Undo
+            | Self::TryNow(_)
+            | Self::SkipTimer => None,
         }
     }
 
@@ -68,6 +81,8 @@ impl RunCommand {
             Self::Cancel | Self::Pause | Self::Resume => true,
             // The run may have failed again in between.
             Self::Retry(_) | Self::Undo | Self::TryNow(_) => false,
+            // It would end the timer after that one.
+            Self::SkipTimer => false,
         }
     }
 
@@ -76,7 +91,12 @@ impl RunCommand {
     pub fn needs_admission(&self) -> bool {
         match self {
             Self::Retry(_) => true,
-            Self::Cancel | Self::Pause | Self::Resume | Self::Undo | Self::TryNow(_) => false,
+            Self::Cancel
+            | Self::Pause
+            | Self::Resume
+            | Self::Undo
+            | Self::TryNow(_)
+            | Self::SkipTimer => false,
         }
     }
 
@@ -133,6 +153,7 @@ impl From<RunCommand> for Input {
             RunCommand::Resume => Self::Control(Control::Resume),
             RunCommand::Undo => Self::Control(Control::Undo),
             RunCommand::TryNow(step) => Self::TryNow(step),
+            RunCommand::SkipTimer => Self::SkipTimer,
         }
     }
 }

@@ -32,6 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(under_base(routes!(post_resume)))
         .routes(under_base(routes!(post_undo)))
         .routes(under_base(routes!(post_try_now)))
+        .routes(under_base(routes!(post_skip_timer)))
 }
 
 /// The patterns of the commands that have this method, with the base of the API.
@@ -171,6 +172,25 @@ async fn post_try_now(
     NamedInRun(id, step): NamedInRun,
 ) -> Result<Response, ApiError> {
     apply(&api, id, RunCommand::TryNow(Address::new(step)), caller).await
+}
+
+/// Ends the run's next timer now: a sleep, the timeout of a wait, or a backoff.
+///
+/// The run continues as if that time had come. Its other timers and the clock stay as they are.
+#[utoipa::path(
+    post, path = "/runs/{id}/skip-timer", tag = "runs", operation_id = "skip_timer",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The timer has ended"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has no timer, or is paused"),
+    ),
+)]
+async fn post_skip_timer(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(id): Named,
+) -> Result<Response, ApiError> {
+    apply(&api, id, RunCommand::SkipTimer, caller).await
 }
 
 /// The error, with the run that it is about if it is in no state for what was asked.

@@ -20,6 +20,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/runs/{id}/steps/{address}/approve", Role::Operate),
     ("post", "/runs/{id}/steps/{address}/reject", Role::Operate),
     ("post", "/runs/{id}/steps/{address}/try-now", Role::Operate),
+    ("post", "/runs/{id}/skip-timer", Role::Operate),
     ("post", "/runs/{id}/steps/{address}/answer", Role::Submit),
     ("post", "/plans/{name}/run", Role::Submit),
     ("post", "/plans/{name}/pause", Role::Operate),

@@ -65,6 +65,13 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         "",
         409,
     ),
+    (
+        "POST",
+        "/runs/{id}/skip-timer",
+        "/runs/ID/skip-timer",
+        "",
+        409,
+    ),
     ("POST", "/runs/{id}/retry", "/runs/ID/retry", "", 202),
     ("DELETE", "/runs/{id}", "/runs/LIVE", "", 202),
     (

@@ -24,6 +24,7 @@ pub(super) mod report;
 pub(super) mod rest;
 pub(super) mod round;
 pub mod sequence_check;
+mod skip_timer;
 pub(super) mod spending;
 mod start;
 mod turn;

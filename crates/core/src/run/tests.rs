@@ -29,6 +29,7 @@ mod retries;
 mod scale;
 mod secrets;
 mod sizes;
+mod skip_timer;
 mod spans;
 mod steps;
 mod submission;

@@ -164,6 +164,7 @@ impl From<Rejected> for RouteError {
             | Rejected::NothingToCheck
             | Rejected::CheckBeforeEnd
             | Rejected::TooManyChecks(_)
+            | Rejected::NoTimer
             | Rejected::Paused
             | Rejected::OverBudget(_) => Self::new(ErrorKind::Conflict, message),
             Rejected::WrongStatus { input, status } => {

@@ -111,6 +111,8 @@ pub enum Input {
     Control(Control),
     /// Somebody wants the next attempt of this step now.
     TryNow(Address),
+    /// Somebody wants its next timer to end now.
+    SkipTimer,
     /// Its parent has sent an order, with what the run needs to begin again.
     Order(Box<ParentOrder>, Option<ChildRetry>),
     /// The response to an [`Effect::OrderChild`] of this step, with the `seq` of the order.

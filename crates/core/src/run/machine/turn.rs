@@ -174,6 +174,7 @@ impl Run {
             | Input::Cancel
             | Input::Control(_)
             | Input::TryNow(_)
+            | Input::SkipTimer
             | Input::Order(..)
             | Input::ChildReported(..)
             | Input::ChildChanged(_)

@@ -55,6 +55,9 @@ pub enum Rejected {
     /// The step is not between two attempts of a call.
     #[error("step {0} does not wait for another attempt")]
     NoNextAttempt(String),
+    /// No step sleeps, waits with a timeout, or is between two attempts.
+    #[error("the run has no timer to skip")]
+    NoTimer,
     /// Nothing starts in a paused run.
     #[error("the run is paused; resume it first")]
     Paused,

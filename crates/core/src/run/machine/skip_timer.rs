@@ -1,0 +1,54 @@
+//! Ends the run's next timer before its time, so that a test need not wait for days. The timeouts of calls and of the
+//! run itself are limits, not timers, and are never skipped.
+
+use super::messages::{Decision, Rejected};
+use crate::event::Event;
+use crate::ids::StepIndex;
+use crate::limits::Limits;
+use crate::plan::Action;
+use crate::run::{Phase, Run, StepStatus};
+use crate::time::Timestamp;
+
+impl Run {
+    /// Ends the earliest sleep, wait or backoff whose time has not come.
+    pub(super) fn skip_timer(
+        &self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        if self.phase != Phase::Running {
+            return Err(Rejected::NoTimer);
+        }
+        if self.is_paused() {
+            return Err(Rejected::Paused);
+        }
+        let agenda = &self.facts.agenda;
+        let backoff = agenda.timers.iter().find(|(due, _)| *due > now);
+        let wait = agenda
+            .deadlines
+            .iter()
+            .find(|(due, step)| *due > now && self.waits_for_time(*step));
+        let next @ (_, step) = backoff
+            .into_iter()
+            .chain(wait)
+            .min()
+            .ok_or(Rejected::NoTimer)?;
+        match self.step(*step).filter(|_| Some(next) == backoff) {
+            Some(state) => decision.note(Event::StepRetryRequested.of(*step, state.attempt)),
+            None => self.time_is_over(*step, now, limits, decision),
+        }
+        Ok(())
+    }
+
+    /// Whether the step is a wait, or a loop between two of its turns.
+    fn waits_for_time(&self, step: StepIndex) -> bool {
+        let both = self.definition(step).zip(self.step(step));
+        both.is_some_and(|(definition, state)| {
+            matches!(
+                (&definition.action, state.status),
+                (Action::Wait(_), _) | (Action::Steps(_), StepStatus::Waiting)
+            )
+        })
+    }
+}
