@@ -85,6 +85,7 @@ pub(crate) fn submission(
         parent_span: None,
         scheduled_at: None,
         claims: Vec::new(),
+        worker_group: None,
     };
     Submission {
         accepted,

@@ -34,6 +34,7 @@ pub(crate) fn submission(plan: &Arc<Plan>) -> Submission {
             parent_span: None,
             scheduled_at: None,
             claims: Vec::new(),
+            worker_group: None,
         },
         plan: Some(plan.clone()),
     }

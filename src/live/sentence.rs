@@ -202,6 +202,7 @@ fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: P
         WaitKind::Paused => " for the end of the pause".to_owned(),
         WaitKind::Retry => " for its next attempt".to_owned(),
         WaitKind::Concurrency => " for its concurrency key".to_owned(),
+        WaitKind::Diverged => " for a decision about its changed code".to_owned(),
         WaitKind::Breaker | WaitKind::Rate | WaitKind::AllBusy => " for its tool".to_owned(),
     };
     let bound = if kind == WaitKind::Time {

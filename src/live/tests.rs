@@ -39,6 +39,7 @@ fn lines(mut live: Live, plan: &Value, mut tool: impl FnMut(&StartStep) -> Outco
         parent_span: None,
         scheduled_at: None,
         claims: Vec::new(),
+        worker_group: None,
     };
     let submission = Submission {
         inheritance: None,

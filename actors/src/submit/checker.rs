@@ -42,6 +42,7 @@ pub(crate) fn check(
         request_hash,
         trace_id: request.trace.map(|caller| trace_id(caller.trace).into()),
         parent_span: request.trace.map(|caller| caller.span),
+        worker_group: None,
     };
     Ok(Submission {
         inheritance: None,

@@ -135,6 +135,7 @@ fn waits_and_groups_are_what_the_domain_writes() {
         parent_span: None,
         scheduled_at: None,
         claims: Vec::new(),
+        worker_group: None,
     };
     let submission = Submission {
         inheritance: None,

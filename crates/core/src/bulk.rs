@@ -13,11 +13,19 @@ pub enum BulkAction {
     Pause,
     /// Resumes it.
     Resume,
+    /// Makes every next attempt due, and runs held functions again.
+    TryNow,
 }
 
 impl BulkAction {
     /// All actions.
-    pub const ALL: [Self; 4] = [Self::Cancel, Self::Retry, Self::Pause, Self::Resume];
+    pub const ALL: [Self; 5] = [
+        Self::Cancel,
+        Self::Retry,
+        Self::Pause,
+        Self::Resume,
+        Self::TryNow,
+    ];
 
     /// The action as users write it.
     pub fn as_str(self) -> &'static str {
@@ -26,6 +34,7 @@ impl BulkAction {
             Self::Retry => "retry",
             Self::Pause => "pause",
             Self::Resume => "resume",
+            Self::TryNow => "try-now",
         }
     }
 }

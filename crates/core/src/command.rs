@@ -29,7 +29,7 @@ pub enum RunCommand {
     Resume,
     /// Repeat the undos that have failed.
     Undo,
-    /// Make the next attempt of this step due.
+    /// Make the next attempt of this step due; with an empty address, that of every step.
     TryNow(Address),
     /// End the run's next sleep, wait or backoff as if its time had come.
     SkipTimer,
@@ -140,6 +140,7 @@ impl From<BulkAction> for RunCommand {
             BulkAction::Retry => Self::Retry(Box::default()),
             BulkAction::Pause => Self::Pause,
             BulkAction::Resume => Self::Resume,
+            BulkAction::TryNow => Self::TryNow(Address::new("")),
         }
     }
 }

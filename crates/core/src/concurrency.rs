@@ -10,7 +10,7 @@ use crate::json::kind;
 use crate::{Json, RunId, StepStatus, limits};
 
 /// The `concurrency` of a plan.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Concurrency {
     /// As it was written.
     pub(crate) written: Value,

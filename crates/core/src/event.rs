@@ -26,6 +26,7 @@ mod lease;
 mod model;
 mod value;
 mod wait;
+mod workflow;
 
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantNames};
 
 use crate::budget::{Budget, BudgetKind, OnExhausted};
-use crate::ids::{Attempt, Round, RunId, Seq, StepIndex};
+use crate::ids::{Address, Attempt, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Delivery;
 use crate::time::{Timestamp, as_milliseconds};
@@ -46,6 +47,10 @@ pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
 pub use wait::WaitKind;
+pub use workflow::{
+    CallKind, CallSite, Divergence, ErrorDetail, Guard, RecordedCall, RememberedCall, Resolution,
+    ShownCall,
+};
 
 /// One event with its place in the run's sequence.
 #[derive(Clone, Debug, PartialEq)]
@@ -327,6 +332,52 @@ pub enum Event {
     },
     /// Somebody has asked for the next attempt of the step now, before its time.
     StepRetryRequested,
+    /// The run has a new form for the calls of its workflows.
+    FormAdded {
+        /// A plan with one step, which has the action and the options of these calls (JSON text).
+        form: Json,
+    },
+    /// The function of this workflow has made a new call.
+    CallAdded(Arc<RecordedCall>),
+    /// The function has asked again for this call, which was withdrawn or starts over with a retry.
+    CallRepeated,
+    /// The function of this workflow has drawn a time or a random value.
+    ValueRecorded {
+        /// What the function recognizes it by.
+        id: Arc<str>,
+        /// The id of the local call in which it was drawn.
+        parent: Option<Arc<str>>,
+        /// The value (JSON text).
+        value: Json,
+    },
+    /// The failure of this step, which follows, was an exception in a worker.
+    ErrorRaised(Box<ErrorDetail>),
+    /// The attempt of a function ends while its calls go on. The next one starts when one of them ends.
+    CodeSuspended {
+        /// The ids of the open local calls that it has not reached, and that do not wake it.
+        unreached: Vec<Arc<str>>,
+        /// Whether the next attempt is due at once, since the function has news already.
+        resumes: bool,
+    },
+    /// The attempt of a function ends because it has left its record, and a person is asked.
+    CodeDiverged(Arc<Divergence>),
+    /// The person has answered, and the function runs again.
+    DivergenceResolved {
+        /// The answer.
+        answer: Resolution,
+    },
+    /// The function is about to end without these recorded calls.
+    CallsUnmatched {
+        /// Their addresses.
+        steps: Vec<Address>,
+    },
+    /// A workflow of the source has this in its record. All of these are stored together with the first event.
+    CallRemembered(Box<RememberedCall>),
+    /// This workflow takes a record of the source over, before its function runs.
+    RecordInherited {
+        /// The first `call_remembered` event of that record.
+        source: Seq,
+    },
 }
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.
@@ -413,7 +464,18 @@ impl Event {
             | Self::ChildEnded(_)
             | Self::ParentOrdered(_)
             | Self::RunAdmitted { .. }
-            | Self::StepRetryRequested => false,
+            | Self::StepRetryRequested
+            | Self::FormAdded { .. }
+            | Self::CallAdded(_)
+            | Self::CallRepeated
+            | Self::ValueRecorded { .. }
+            | Self::ErrorRaised(_)
+            | Self::CodeSuspended { .. }
+            | Self::CodeDiverged(_)
+            | Self::DivergenceResolved { .. }
+            | Self::CallsUnmatched { .. }
+            | Self::CallRemembered(_)
+            | Self::RecordInherited { .. } => false,
         }
     }
 }

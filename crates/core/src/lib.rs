@@ -45,6 +45,7 @@ pub mod time;
 pub mod tool;
 pub mod trace;
 mod url;
+pub mod workflow;
 
 pub use cause::Cause;
 pub use command::RunCommand;

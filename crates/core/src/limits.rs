@@ -11,6 +11,7 @@ mod starting;
 mod stores;
 mod traces;
 mod workers;
+mod workflows;
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ pub use starting::*;
 pub use stores::*;
 pub use traces::*;
 pub use workers::*;
+pub use workflows::*;
 
 /// Longest `${...}` expression or `when` condition, in bytes. Under this cap the expression
 /// parser cannot overflow a 2 MiB stack, so it is not settable.
@@ -284,7 +286,7 @@ impl Default for Limits {
             payload_bytes: 64 << 20,
             inline_bytes: 16 << 10,
             run_payload_bytes: 1 << 30,
-            run_bytes: 8 << 20,
+            run_bytes: 64 << 20,
             memory_bytes: 1 << 30,
             request_bytes: 4 << 20,
             attempts: 100,

@@ -36,6 +36,7 @@ mod step;
 mod undo;
 mod wait;
 mod work;
+mod workflow;
 
 #[cfg(test)]
 mod tests;
@@ -209,7 +210,8 @@ impl Plan {
     /// What kind of step it is, as its author wrote it.
     pub fn kind(&self, step: &Step) -> StepKind {
         match &step.action {
-            Action::Call(_) | Action::Dynamic(_) => StepKind::Tool,
+            Action::Call(_) => StepKind::Tool,
+            Action::Dynamic(driver) => driver.kind(),
             Action::Wait(_) => StepKind::Wait,
             Action::Steps(body) | Action::Child(body, _) => match self.body(*body) {
                 Body {

@@ -16,6 +16,7 @@ use crate::ids::ToolName;
 use crate::limits;
 use crate::model::Models;
 use crate::names::named;
+use crate::workflow::WorkflowSpec;
 
 /// What a tool declares about itself.
 #[derive(Clone, Debug)]
@@ -47,6 +48,8 @@ pub struct ToolSpec {
     pub rate_limit: Option<u32>,
     /// When the tool's circuit breaker opens and closes.
     pub breaker: BreakerPolicy,
+    /// What else it declares if it is a workflow. Plans name such a one by `workflow`, and agents cannot call it.
+    pub workflow: Option<WorkflowSpec>,
 }
 
 impl ToolSpec {
@@ -66,6 +69,7 @@ impl ToolSpec {
             concurrency: 256,
             rate_limit: None,
             breaker: BreakerPolicy::default(),
+            workflow: None,
         }
     }
 }

@@ -3,7 +3,7 @@
 use crane_core::event::WaitKind;
 use crane_core::run::OpenWaits;
 
-/// A set of such kinds, a bit each: 1 signal, 2 approval, 4 question. PostgreSQL stores the number.
+/// A set of such kinds, a bit each: 1 signal, 2 approval, 4 question, 8 divergence. PostgreSQL stores the number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WaitKinds(u8);
 
@@ -56,7 +56,8 @@ mod tests {
         assert_eq!(number(&[WaitKind::Signal]), 1);
         assert_eq!(number(&[WaitKind::Approval]), 2);
         assert_eq!(number(&[WaitKind::Ask]), 4);
-        assert_eq!(number(&WaitKind::ALL), 7);
+        assert_eq!(number(&[WaitKind::Diverged]), 8);
+        assert_eq!(number(&WaitKind::ALL), 15);
         assert_eq!(number(&[WaitKind::Time, WaitKind::Retry]), 0);
     }
 
@@ -67,7 +68,7 @@ mod tests {
             sets.map(WaitKinds::number).collect::<Vec<_>>()
         };
         assert_eq!(meeting(&[]), [0; 0]);
-        assert_eq!(meeting(&[WaitKind::Approval]), [2, 3, 6, 7]);
-        assert_eq!(meeting(&WaitKind::ANSWERABLE), [1, 2, 3, 4, 5, 6, 7]);
+        assert_eq!(meeting(&[WaitKind::Approval]), [2, 3, 6, 7, 10, 11, 14, 15]);
+        assert_eq!(meeting(&WaitKind::ANSWERABLE), Vec::from_iter(1..16));
     }
 }

@@ -175,6 +175,7 @@ fn question(kind: WaitKind, text: Option<&str>) -> String {
         | WaitKind::Breaker
         | WaitKind::Rate
         | WaitKind::Concurrency
+        | WaitKind::Diverged
         | WaitKind::AllBusy
         | WaitKind::NoWorker
         | WaitKind::Child

@@ -45,7 +45,7 @@ impl Question {
             Some(Hold::Raise(..)) => Some("with what to add to the budget"),
             None if run.tool(index).is_none() => None,
             // A call that was approved may wait for its budget or its tool.
-            Some(Hold::Room) | None => return None,
+            Some(Hold::Room | Hold::Diverged) | None => return None,
         };
         let wait = run.wait(index)?;
         let kind = match &wait.on {

@@ -40,4 +40,8 @@ pub struct Accepted {
     /// The places that the run needs before it starts, in the order in which it gets them.
     #[serde(default)]
     pub claims: Vec<Claim>,
+    /// Only workers of this group get the tasks of the run. Without one nothing is stored, so a further field has to
+    /// store this one in any case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker_group: Option<Arc<str>>,
 }

@@ -1,12 +1,14 @@
 //! The value and the plan that an event carries, and the size of the event. A value may be stored apart.
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use std::sync::Arc;
+
 use super::Event;
 use crate::json::Json;
 
 /// One list of the events with a value, for both kinds of borrow.
 macro_rules! value_of {
-    ($event:expr $(, $mut:tt)?) => {
+    ($event:expr, $shared:expr $(, $mut:tt)?) => {
         match $event {
             Event::RunAccepted(accepted) => Some(& $($mut)? accepted.input),
             Event::StepStarted { input: value }
@@ -18,6 +20,9 @@ macro_rules! value_of {
             Event::RunRemembered(step) => Some(& $($mut)? step.output),
             Event::RunReopened { restart: Some(restart), .. } => Some(& $($mut)? restart.input),
             Event::ModelSettled(end) => (& $($mut)? end.rejected).into(),
+            Event::ValueRecorded { value, .. } => Some(value),
+            Event::CallAdded(call) => Some(& $($mut)? $shared(call).input),
+            Event::CallRemembered(remembered) => Some(& $($mut)? remembered.call.input),
             Event::RunReopened { restart: None, .. }
             | Event::RunPlanned { .. }
             | Event::RunStarted
@@ -46,7 +51,15 @@ macro_rules! value_of {
             | Event::ChildEnded(_)
             | Event::ParentOrdered(_)
             | Event::RunAdmitted { .. }
-            | Event::StepRetryRequested => None,
+            | Event::StepRetryRequested
+            | Event::FormAdded { .. }
+            | Event::CallRepeated
+            | Event::ErrorRaised(_)
+            | Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::RecordInherited { .. } => None,
         }
     };
 }
@@ -54,15 +67,16 @@ macro_rules! value_of {
 impl Event {
     /// The input, output, result or data in it; a reference if that is stored apart.
     pub fn value(&self) -> Option<&Json> {
-        value_of!(self)
+        value_of!(self, Arc::as_ref)
     }
 
     /// As [`Event::value`], to exchange a value for its reference or the reverse.
     pub fn value_mut(&mut self) -> Option<&mut Json> {
-        value_of!(self, mut)
+        value_of!(self, Arc::make_mut, mut)
     }
 
     /// Bytes of the strings and values in the event, without payloads that are stored apart.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub fn content_bytes(&self) -> usize {
         let strings = match self {
             Self::RunAccepted(accepted) => {
@@ -80,6 +94,16 @@ impl Event {
             Self::StepsAdded { calls, .. } => {
                 calls.iter().map(|call| call.name.as_str().len()).sum()
             }
+            Self::FormAdded { form } => form.size(),
+            Self::CallAdded(call) => call.content_bytes(),
+            Self::CallRemembered(remembered) => remembered.call.content_bytes(),
+            Self::ValueRecorded { id, parent, .. } => {
+                id.len() + parent.as_deref().map_or(0, str::len)
+            }
+            Self::ErrorRaised(detail) => detail.content_bytes(),
+            Self::CodeSuspended { unreached, .. } => unreached.iter().map(|id| id.len()).sum(),
+            Self::CodeDiverged(divergence) => divergence.content_bytes(),
+            Self::CallsUnmatched { steps } => steps.iter().map(|step| step.as_str().len()).sum(),
             Self::ChildEnded(end) => end.failures.iter().map(|item| item.message.len()).sum(),
             Self::RunPlanned { .. }
             | Self::RunStarted
@@ -111,7 +135,10 @@ impl Event {
             | Self::ChildAccepted
             | Self::ParentOrdered(_)
             | Self::RunAdmitted { .. }
-            | Self::StepRetryRequested => 0,
+            | Self::StepRetryRequested
+            | Self::CallRepeated
+            | Self::DivergenceResolved { .. }
+            | Self::RecordInherited { .. } => 0,
         };
         let length = |json: Option<&Json>| json.map_or(0, |json| json.as_str().len());
         strings + length(self.plan()) + length(self.value())
@@ -158,7 +185,18 @@ impl Event {
             | Self::ChildEnded(_)
             | Self::ParentOrdered(_)
             | Self::RunAdmitted { .. }
-            | Self::StepRetryRequested => None,
+            | Self::StepRetryRequested
+            | Self::FormAdded { .. }
+            | Self::CallAdded(_)
+            | Self::CallRepeated
+            | Self::ValueRecorded { .. }
+            | Self::ErrorRaised(_)
+            | Self::CodeSuspended { .. }
+            | Self::CodeDiverged(_)
+            | Self::DivergenceResolved { .. }
+            | Self::CallsUnmatched { .. }
+            | Self::CallRemembered(_)
+            | Self::RecordInherited { .. } => None,
         }
     }
 }

@@ -33,11 +33,13 @@ pub enum WaitKind {
     Paused,
     /// A place of a concurrency key, or the end of the previous run of a schedule. Only runs wait for it.
     Concurrency,
+    /// A person's decision about a function that has left its record.
+    Diverged,
 }
 
 impl WaitKind {
     /// All kinds.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Time,
         Self::Signal,
         Self::Approval,
@@ -51,11 +53,12 @@ impl WaitKind {
         Self::Child,
         Self::Paused,
         Self::Concurrency,
+        Self::Diverged,
     ];
 
     /// The kinds that end when somebody sends something. Stores number them in this order, so that new ones
     /// go to the end.
-    pub const ANSWERABLE: [Self; 3] = [Self::Signal, Self::Approval, Self::Ask];
+    pub const ANSWERABLE: [Self; 4] = [Self::Signal, Self::Approval, Self::Ask, Self::Diverged];
 
     /// Whether such a wait ends when somebody sends something.
     pub fn is_answerable(self) -> bool {
@@ -78,6 +81,7 @@ impl WaitKind {
             Self::Child => "child",
             Self::Paused => "paused",
             Self::Concurrency => "concurrency",
+            Self::Diverged => "diverged",
         }
     }
 }

@@ -186,7 +186,18 @@ impl Grantable<'_> {
             ));
         }
         let mut known = self.catalog.names();
-        known.retain(|name| ![LLM, AGENT].contains(name));
+        let is_workflow = |name| {
+            self.catalog
+                .spec(name)
+                .is_some_and(|spec| spec.workflow.is_some())
+        };
+        if is_workflow(&entry.name) {
+            return Err(format!(
+                "an agent cannot call the workflow \"{}\" itself: put that step into a plan, and add {{plan: NAME}}",
+                entry.name
+            ));
+        }
+        known.retain(|name| ![LLM, AGENT].contains(name) && !is_workflow(name));
         let matching = known.iter().filter(|name| matches(&entry.name, name));
         let grants = matching
             .filter_map(|name| self.catalog.spec(name))

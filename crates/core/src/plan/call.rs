@@ -105,6 +105,14 @@ impl Reader<'_> {
             findings.add(&place, unknown_tool(tool, &against.catalog.names()));
             return None;
         }
+        let spec = self.against.and_then(|against| against.catalog.spec(tool));
+        if spec.is_some_and(|spec| spec.workflow.is_some()) {
+            findings.add(
+                &place,
+                format!("\"{tool}\" is a workflow: write \"workflow\" in place of \"{name}\""),
+            );
+            return None;
+        }
         Some(ToolName::new(tool.as_str()))
     }
 

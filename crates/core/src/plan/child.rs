@@ -33,7 +33,7 @@ const OF_PARENT: [&str; 6] = [
 ];
 
 /// How a loop is divided among child runs.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Slices {
     /// Items for each child.
     pub(crate) size: u32,
@@ -48,7 +48,7 @@ pub struct Slices {
 }
 
 /// The field `slice` in the plan of a child run.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Slice {
     /// The `index` of its first item.

@@ -27,7 +27,7 @@ use crate::retry::RetryPolicy;
 
 /// A list of steps that comes into a run as a whole: the plan's own, a group, an item or a turn of a
 /// loop, another plan.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Body {
     /// What kind of list it is.
     pub kind: BodyKind,
@@ -51,7 +51,7 @@ impl Body {
 }
 
 /// What kind of list of steps it is.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum BodyKind {
     /// The plan's own.
     Root,
@@ -66,7 +66,7 @@ pub enum BodyKind {
 }
 
 /// The lists that an agent adds for the calls of its model; each has one step.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct AgentBodies {
     /// The tool that the step names.
     pub(super) tool: ToolName,
@@ -77,7 +77,7 @@ pub struct AgentBodies {
 }
 
 /// A plan that steps can carry out.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct NamedPlan {
     /// Its name.
     pub name: Arc<str>,
@@ -106,11 +106,19 @@ pub enum StepKind {
     Group,
     /// It carries out another plan.
     Plan,
+    /// It carries out a function of a worker, whose calls become steps.
+    Workflow,
 }
 
 impl StepKind {
     /// All kinds.
-    pub const ALL: [Self; 4] = [Self::Tool, Self::Wait, Self::Group, Self::Plan];
+    pub const ALL: [Self; 5] = [
+        Self::Tool,
+        Self::Wait,
+        Self::Group,
+        Self::Plan,
+        Self::Workflow,
+    ];
 
     /// The kind as users read it.
     pub fn as_str(self) -> &'static str {
@@ -119,6 +127,7 @@ impl StepKind {
             Self::Wait => "wait",
             Self::Group => "group",
             Self::Plan => "plan",
+            Self::Workflow => "workflow",
         }
     }
 }
@@ -126,7 +135,7 @@ impl StepKind {
 named!(StepKind);
 
 /// What a step does.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Action {
     /// Calls a tool.
     Call(ToolName),
@@ -141,7 +150,7 @@ pub enum Action {
 }
 
 /// What a step waits for.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Wait {
     /// What ends it.
     pub on: WaitFor,
@@ -152,7 +161,7 @@ pub struct Wait {
 }
 
 /// What ends a wait.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum WaitFor {
     /// This much time.
     Duration(Template),
@@ -167,7 +176,7 @@ pub enum WaitFor {
 }
 
 /// How a step is repeated.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Repeat {
     /// Once for each item of a list.
     Each {
@@ -210,7 +219,7 @@ impl Tolerance {
 }
 
 /// A step of a plan.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Step {
     /// Its name inside its list.
     pub id: StepId,

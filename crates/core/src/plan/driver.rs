@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::step::Reader;
 use super::work::Reading;
-use super::{Action, Body, BodyKind, Plan, Step, agent};
+use super::{Action, Body, BodyKind, Plan, Step, StepKind, agent};
 use crate::ids::{BodyIndex, ToolName};
 use crate::model::AGENT;
 
@@ -15,6 +15,8 @@ use crate::model::AGENT;
 pub enum Driver {
     /// A model. The list has its call.
     Agent(BodyIndex),
+    /// A function of a worker. The list has the step that runs it.
+    Workflow(BodyIndex),
 }
 
 impl Driver {
@@ -32,13 +34,22 @@ impl Driver {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Agent(_) => AGENT,
+            Self::Workflow(_) => StepKind::Workflow.as_str(),
+        }
+    }
+
+    /// The kind of its step.
+    pub(super) fn kind(self) -> StepKind {
+        match self {
+            Self::Agent(_) => StepKind::Tool,
+            Self::Workflow(_) => StepKind::Workflow,
         }
     }
 
     /// The list with the driver's own step, with which each turn begins.
     pub fn body(self) -> BodyIndex {
         match self {
-            Self::Agent(body) => body,
+            Self::Agent(body) | Self::Workflow(body) => body,
         }
     }
 }
@@ -51,6 +62,11 @@ impl Reader<'_> {
 }
 
 impl Step {
+    /// Whether it carries out a function of a worker.
+    pub fn is_workflow(&self) -> bool {
+        matches!(self.action, Action::Dynamic(Driver::Workflow(_)))
+    }
+
     /// Its driver, if it is a dynamic step.
     pub fn driver(&self) -> Option<Driver> {
         match self.action {
@@ -85,6 +101,7 @@ impl Plan {
     pub(super) fn tool_of_driver(&self, driver: Driver) -> Option<&ToolName> {
         match driver {
             Driver::Agent(body) => Some(&self.agent_bodies(body)?.tool),
+            Driver::Workflow(body) => self.tool(self.body(body).steps.first()?),
         }
     }
 }

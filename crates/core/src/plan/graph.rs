@@ -199,6 +199,7 @@ fn work(plan: &Plan, step: &Step) -> String {
         StepKind::Tool => plan.tool(step).map(ToString::to_string),
         StepKind::Wait => written("wait").map(wait),
         StepKind::Group => None,
+        StepKind::Workflow => plan.tool(step).map(|name| format!("workflow {name}")),
         StepKind::Plan => written("plan")
             .and_then(Value::as_str)
             .map(|name| format!("plan {name}")),

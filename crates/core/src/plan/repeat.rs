@@ -62,7 +62,7 @@ impl Reader<'_> {
         }?;
         Some(match kind {
             StepKind::Group | StepKind::Plan => self.with_attempts(step, fields, reading.findings),
-            StepKind::Tool | StepKind::Wait => step,
+            StepKind::Tool | StepKind::Wait | StepKind::Workflow => step,
         })
     }
 
@@ -131,7 +131,7 @@ impl Reader<'_> {
                 let condition = self.condition(reading.here, until, reading)?;
                 (step, condition)
             }
-            StepKind::Tool | StepKind::Group | StepKind::Plan => {
+            StepKind::Tool | StepKind::Group | StepKind::Plan | StepKind::Workflow => {
                 let (body, condition) =
                     self.repeated_steps(kind, LoopKind::Until, Some(until), fields, reading)?;
                 let id = self.here.ids.id(self.position);

@@ -132,7 +132,8 @@ fn step() -> Value {
                     { "required": ["tool_name"], "properties": { "tool_name": { "type": "string" } } },
                     { "required": ["wait"], "properties": { "wait": { "type": ["string", "object"] } } },
                     { "required": ["steps"], "properties": { "steps": { "type": "array" } } },
-                    { "required": ["plan"], "properties": { "plan": { "type": "string" } } }
+                    { "required": ["plan"], "properties": { "plan": { "type": "string" } } },
+                    { "required": ["workflow"], "properties": { "workflow": { "type": "string" } } }
                 ]
             },
             { "not": { "required": ["input", "tool_input"] } }
@@ -147,7 +148,8 @@ fn step() -> Value {
                 "oneOf": [{ "$ref": "#/$defs/steps" }, { "type": "null" }]
             },
             "plan": { "description": "The plan to carry out: its name under plans, or that of a stored plan.", "type": ["string", "null"] },
-            "input": { "description": "Input of the tool or plan, with ${...}.", "type": ["object", "null"] },
+            "workflow": { "description": "The workflow to carry out: a function that a worker declares.", "type": ["string", "null"], "minLength": 1 },
+            "input": { "description": "Input of the tool, plan or workflow, with ${...}.", "type": ["object", "null"] },
             "tool_input": { "description": "The same as input.", "type": ["object", "null"] },
             "depends_on": {
                 "description": "Steps to wait for, beside those that the step refers to.",

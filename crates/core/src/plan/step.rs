@@ -24,6 +24,7 @@ pub(super) const FIELDS: &[&str] = &[
     "wait",
     "steps",
     "plan",
+    "workflow",
     "input",
     "depends_on",
     "when",
@@ -50,10 +51,11 @@ pub(super) const FIELDS: &[&str] = &[
 ];
 
 /// The fields that are shown as they are written.
-const OPTIONS: [&str; 19] = [
+const OPTIONS: [&str; 20] = [
     "wait",
     "steps",
     "plan",
+    "workflow",
     "when",
     "for_each",
     "max_parallel",

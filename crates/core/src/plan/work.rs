@@ -18,12 +18,13 @@ use crate::ids::{BodyIndex, StepId};
 use crate::retry::RetryPolicy;
 
 /// The fields for what a step does.
-const KINDS: [(&str, StepKind); 5] = [
+const KINDS: [(&str, StepKind); 6] = [
     ("tool", StepKind::Tool),
     ("tool_name", StepKind::Tool),
     ("wait", StepKind::Wait),
     ("steps", StepKind::Group),
     ("plan", StepKind::Plan),
+    ("workflow", StepKind::Workflow),
 ];
 
 /// The fields of calls alone.
@@ -99,7 +100,7 @@ impl Step {
 }
 
 impl Reader<'_> {
-    /// Which of the four things the step does; `None` when that is not clear.
+    /// Which of the five things the step does; `None` when that is not clear.
     pub(super) fn kind(
         &self,
         fields: &Map<String, Value>,
@@ -153,6 +154,7 @@ impl Reader<'_> {
         let id = self.here.ids.id(self.position);
         let step = match kind {
             StepKind::Tool => self.call(id, fields, reading),
+            StepKind::Workflow => self.workflow(id, fields, reading)?,
             StepKind::Wait => {
                 let wait = self.wait(fields.get("wait")?, reading)?;
                 // Runs that were accepted earlier may have one.
@@ -275,6 +277,9 @@ pub(super) fn check_fields(
 ) {
     if kind == StepKind::Tool {
         return;
+    }
+    if kind == StepKind::Workflow {
+        return reader.check_workflow_fields(fields, findings);
     }
     let has_steps = matches!(kind, StepKind::Group | StepKind::Plan);
     if !has_steps && given(fields, "budget").is_some() {

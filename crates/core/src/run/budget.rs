@@ -137,7 +137,7 @@ impl Run {
             .iter()
             .filter_map(|step| match self.hold(*step)? {
                 Hold::Raise(owner, _) => Some((*step, owner)),
-                Hold::Approval | Hold::Room => None,
+                Hold::Approval | Hold::Room | Hold::Diverged => None,
             })
     }
 

@@ -12,6 +12,7 @@
 pub(super) mod dynamic;
 mod grow;
 pub(super) mod places;
+pub(super) mod record;
 pub(super) mod slices;
 
 use std::collections::{BTreeMap, HashMap};
@@ -190,7 +191,18 @@ impl Graph {
             | Event::ChildEnded(_)
             | Event::ParentOrdered(_)
             | Event::RunAdmitted { .. }
-            | Event::StepRetryRequested => {}
+            | Event::StepRetryRequested
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => {}
         }
     }
 

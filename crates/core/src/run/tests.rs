@@ -101,6 +101,7 @@ fn accepted(prompt: Option<&str>, plan: Option<&Plan>) -> Accepted {
         parent_span: None,
         scheduled_at: None,
         claims: Vec::new(),
+        worker_group: None,
     }
 }
 

@@ -156,10 +156,12 @@ impl From<Rejected> for RouteError {
             Rejected::OutcomeUnknown(steps) => {
                 Self::new(ErrorKind::Conflict, message).with(json!({ "steps": steps }))
             }
-            Rejected::RetryOptions(_) | Rejected::TooLarge(_) => Self::invalid(&[Finding {
-                path: String::new(),
-                message,
-            }]),
+            Rejected::RetryOptions(_) | Rejected::TooLarge(_) | Rejected::UnfitAnswer(_) => {
+                Self::invalid(&[Finding {
+                    path: String::new(),
+                    message,
+                }])
+            }
             Rejected::NothingToUndo
             | Rejected::NothingToCheck
             | Rejected::CheckBeforeEnd

@@ -185,7 +185,7 @@ fn pending_first(
             runs.sort_by_key(|(_, status)| *status != RunStatus::Pending);
             runs.partition_point(|(_, status)| *status == RunStatus::Pending)
         }
-        BulkAction::Retry | BulkAction::Resume => 0,
+        BulkAction::Retry | BulkAction::Resume | BulkAction::TryNow => 0,
     };
     (runs.into_iter().map(|(run, _)| run).collect(), first)
 }
@@ -206,6 +206,7 @@ impl Routing {
             BulkAction::Retry => "run_reopened",
             BulkAction::Pause => "run_paused",
             BulkAction::Resume => "run_resumed",
+            BulkAction::TryNow => "step_retry_requested",
         };
         let until = tokio::time::Instant::now() + limits::BULK_SLOT_WAIT;
         while !self.has_event(id, seen, event).await? {

@@ -117,6 +117,7 @@ fn events() -> Vec<(String, Fact)> {
             parent_span: None,
             scheduled_at: None,
             claims: Vec::new(),
+            worker_group: None,
         }))
         .into(),
         Event::RunPlanned {
@@ -209,6 +210,7 @@ fn events() -> Vec<(String, Fact)> {
         parent_span: None,
         scheduled_at: None,
         claims: Vec::new(),
+        worker_group: None,
     };
     let traced = Accepted {
         parent_span: Some(*b"abcdefgh"),

@@ -78,6 +78,7 @@ impl SampleRun {
             parent_span: None,
             scheduled_at: None,
             claims: Vec::new(),
+            worker_group: None,
         })));
         sample
     }

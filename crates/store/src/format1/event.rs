@@ -118,6 +118,7 @@ impl From<Accepted> for event::Accepted {
             parent_span: None,
             scheduled_at: None,
             claims: Vec::new(),
+            worker_group: None,
         }
     }
 }

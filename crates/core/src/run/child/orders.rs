@@ -133,6 +133,7 @@ impl Run {
             sources: child.sources.clone(),
             may_repeat: self.facts.undos.released.contains(&step),
             labels: accepted.labels.clone(),
+            worker_group: accepted.worker_group.clone(),
             trace: accepted.span(self.id, SpanKey::Attempt(step, self.last_attempt(step))),
         })
     }

@@ -92,7 +92,7 @@ pub(in crate::run) trait Drive {
 /// The behavior of a driver.
 pub(in crate::run) fn drive(driver: Driver) -> &'static dyn Drive {
     match driver {
-        Driver::Agent(_) => &AgentDriver,
+        Driver::Agent(_) | Driver::Workflow(_) => &AgentDriver,
     }
 }
 

@@ -171,7 +171,18 @@ impl Run {
             | Event::ChildRequested { .. }
             | Event::ChildAccepted
             | Event::ChildEnded(_)
-            | Event::StepRetryRequested => false,
+            | Event::StepRetryRequested
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => false,
         }
     }
 
@@ -246,7 +257,18 @@ impl Run {
             | Event::RunResumed
             | Event::RunUndoing { .. }
             | Event::ParentOrdered(_)
-            | Event::RunAdmitted { .. } => false,
+            | Event::RunAdmitted { .. }
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => false,
         }
     }
 

@@ -72,6 +72,7 @@ impl Run {
             (_, Input::ChildReported(step, order, report)) => {
                 self.child_reported(step, order, report, now, limits, decision)
             }
+            (_, Input::Entry(_)) => return self.refuse("entry"),
             (_, Input::Signal(signal)) => self.arrived(*signal, limits, decision)?,
 
             // A timer may fire after what it was set for is gone; that is nobody's mistake.

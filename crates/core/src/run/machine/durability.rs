@@ -78,7 +78,18 @@ impl Run {
             | Event::ChildEnded(_)
             | Event::ParentOrdered(_)
             | Event::RunAdmitted { .. }
-            | Event::StepRetryRequested => Eager,
+            | Event::StepRetryRequested
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => Eager,
         }
     }
 

@@ -177,7 +177,18 @@ impl Run {
             | Event::ChildRequested { .. }
             | Event::ChildAccepted
             | Event::ChildEnded(_)
-            | Event::StepRetryRequested => {}
+            | Event::StepRetryRequested
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => {}
         }
     }
 

@@ -138,6 +138,7 @@ impl Run {
                     failure,
                 ]
             }
+            (Hold::Diverged, _) => Vec::new(),
             (Hold::Approval | Hold::Room, true) => vec![release(input.map(Json::from_value))],
             (Hold::Approval | Hold::Room, false) => vec![self.failure(step, error)],
         };

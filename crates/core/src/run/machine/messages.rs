@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::budget::Budget;
 use crate::event::{
-    Accepted, Fact, ParentOrder, Record, Reservation, Settlement, TaskLease, WaitKind,
+    Accepted, ErrorDetail, Fact, ParentOrder, Record, Reservation, Settlement, TaskLease, WaitKind,
 };
 use crate::expr::SecretRef;
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex, ToolName};
@@ -26,6 +26,7 @@ use crate::run::{Inheritance, LinkRef, LinkTarget};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::trace::Span;
+use crate::workflow::{Answer, EntryInput};
 use child::{ChildOrder, ChildReport, ChildRetry};
 pub use rejected::Rejected;
 pub(in crate::run) use rejected::first_finding;
@@ -103,6 +104,8 @@ pub enum Input {
     Loaded(Vec<Payload>),
     /// The messages that [`Effect::Recall`] has asked for, for this agent.
     Recalled(StepIndex, Result<Arc<[Message]>, ToolError>),
+    /// The function of a workflow has sent an entry. It is never refused, and [`Turn::answers`] has its answer.
+    Entry(Box<EntryInput>),
     /// The earliest timer is due.
     TimerFired,
     /// Somebody wants the run cancelled.
@@ -237,6 +240,8 @@ pub enum Outcome {
     Completed(Json),
     /// With this error.
     Failed(ToolError),
+    /// With this error, which a worker has described for the workflow that has called it.
+    Raised(ToolError, Box<ErrorDetail>),
     /// The tool was not called: it is cut off for a while. The step tries again after the error's
     /// `retry_after`, and this attempt does not count.
     Refused(ToolError),
@@ -352,6 +357,11 @@ pub struct Turn {
     /// Whether its events must be durable before anything follows from them. Those of a lazy turn
     /// may wait for the next eager one and be appended with it; until then they must not be published.
     pub eager: bool,
+    /// The answers to its entries, in their order. They may leave the node once all events so far are durable.
+    pub answers: Vec<Answer>,
+    /// The running attempts of functions whose records have changes that no answer has shown. They are told once all
+    /// events so far are durable.
+    pub news: Vec<(StepIndex, Attempt)>,
     /// Bytes of the large inputs of the steps that it starts.
     pub(in crate::run) input_bytes: usize,
 }

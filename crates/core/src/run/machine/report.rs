@@ -60,7 +60,7 @@ impl Run {
                     decision.note(event.of(step, attempt));
                 }
             }
-            Outcome::Failed(error) => {
+            Outcome::Failed(error) | Outcome::Raised(error, _) => {
                 let error = bounded(of_tool(error));
                 let event = match self.retry_delay(step, definition, state, &error) {
                     Some(delay) => Event::StepAttemptFailed {
@@ -274,7 +274,7 @@ impl Run {
                 r#"{{"status":"completed","output":{}}}"#,
                 output.as_str()
             ))),
-            Outcome::Failed(error) => {
+            Outcome::Failed(error) | Outcome::Raised(error, _) => {
                 let error = bounded(error);
                 Some(Json::from_value(
                     &serde_json::json!({ "status": "failed", "error": error }),

@@ -170,6 +170,7 @@ impl Run {
             | Input::Planning(_)
             | Input::Loaded(_)
             | Input::Recalled(..)
+            | Input::Entry(_)
             | Input::TimerFired
             | Input::Cancel
             | Input::Control(_)

@@ -29,6 +29,8 @@ pub enum StepWait {
     NextTurn,
     /// Its child run has not ended.
     Child,
+    /// It is the function of a workflow, and runs again when one of its calls ends.
+    Suspended,
     /// The tool has not taken its running attempt yet, which a reader shows as a wait. The fold never sets this.
     Observed {
         /// The reason.
@@ -47,6 +49,8 @@ pub enum Hold {
     Raise(Option<StepIndex>, BudgetKind),
     /// Other calls must settle, or get their answer from a person.
     Room,
+    /// It is the function of a workflow and has left its record. A person must decide.
+    Diverged,
 }
 
 impl Hold {
@@ -54,6 +58,7 @@ impl Hold {
     pub(in crate::run) fn kind(self) -> WaitKind {
         match self {
             Self::Approval => WaitKind::Approval,
+            Self::Diverged => WaitKind::Diverged,
             Self::Raise(..) | Self::Room => WaitKind::Budget,
         }
     }
@@ -115,6 +120,8 @@ impl StepState {
                 .unwrap_or(WaitKind::Retry),
             StepWait::NextTurn => WaitKind::Retry,
             StepWait::Child => WaitKind::Child,
+            // Its calls say what they wait for.
+            StepWait::Suspended => return None,
         })
     }
 

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use serde_json::{Map, Value};
 
-use crate::event::{Accepted, Event};
+use crate::event::{Accepted, Event, RecordedCall, RememberedCall};
 use crate::json::Json;
 
 /// What stands in place of a credential.
@@ -53,6 +53,7 @@ pub(in crate::run) fn json(text: &Json) -> Cow<'_, Json> {
 
 /// The event without credentials.
 #[deny(clippy::wildcard_enum_match_arm)]
+#[expect(clippy::too_many_lines, reason = "one arm for each event")]
 pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
     let hidden = match event {
         Event::RunAccepted(accepted) => accepted.plan.as_ref().and_then(hidden).map(|plan| {
@@ -77,6 +78,14 @@ pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
                 key: *key,
             })
         }
+        Event::FormAdded { form } => hidden(form).map(|form| Event::FormAdded { form }),
+        Event::CallAdded(call) => hidden_call(call).map(|call| Event::CallAdded(call.into())),
+        Event::CallRemembered(remembered) => hidden_call(&remembered.call).map(|call| {
+            Event::CallRemembered(Box::new(RememberedCall {
+                call,
+                ..(**remembered).clone()
+            }))
+        }),
         Event::StepReleased { input: None }
         | Event::RunStarted
         | Event::StepAttemptFailed { .. }
@@ -110,9 +119,27 @@ pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
         | Event::ChildEnded(_)
         | Event::ParentOrdered(_)
         | Event::RunAdmitted { .. }
-        | Event::StepRetryRequested => None,
+        | Event::StepRetryRequested
+        | Event::CallRepeated
+        | Event::ValueRecorded { .. }
+        | Event::ErrorRaised(_)
+        | Event::CodeSuspended { .. }
+        | Event::CodeDiverged(_)
+        | Event::DivergenceResolved { .. }
+        | Event::CallsUnmatched { .. }
+        | Event::RecordInherited { .. } => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)
+}
+
+/// The call without credentials; `None` when it has none.
+fn hidden_call(call: &RecordedCall) -> Option<RecordedCall> {
+    let (input, undo) = (hidden(&call.input), call.undo.as_ref().and_then(hidden));
+    (input.is_some() || undo.is_some()).then(|| RecordedCall {
+        input: input.unwrap_or_else(|| call.input.clone()),
+        undo: undo.or_else(|| call.undo.clone()),
+        ..call.clone()
+    })
 }
 
 /// The text without credentials; `None` when it has none.
@@ -227,6 +254,7 @@ mod tests {
             parent_span: None,
             scheduled_at: None,
             claims: Vec::new(),
+            worker_group: None,
         };
         for given in [
             Event::RunAccepted(Box::new(accepted)),

@@ -167,6 +167,7 @@ impl Told {
 parent_span: None,
 scheduled_at: None,
 claims: Vec::new(),
+worker_group: None,
         })));
         told.add(Event::RunStarted);
         told

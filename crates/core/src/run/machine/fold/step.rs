@@ -143,7 +143,18 @@ impl Run {
             | Event::RunResumed
             | Event::RunUndoing { .. }
             | Event::ParentOrdered(_)
-            | Event::RunAdmitted { .. } => {}
+            | Event::RunAdmitted { .. }
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => {}
         }
     }
 
@@ -263,7 +274,13 @@ impl Run {
             Some(StepWait::Worker(_) | StepWait::ToolQueue(_)) => calls.queued -= 1,
             Some(StepWait::NextAttempt { at, .. }) => _ = agenda.timers.remove(&(at, step)),
             // The queue of calls that may start is cleared from its front, when the event is counted.
-            Some(StepWait::NextTurn | StepWait::Child | StepWait::Observed { .. }) | None => {}
+            Some(
+                StepWait::NextTurn
+                | StepWait::Child
+                | StepWait::Suspended
+                | StepWait::Observed { .. },
+            )
+            | None => {}
         }
     }
 

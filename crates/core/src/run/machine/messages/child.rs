@@ -35,6 +35,9 @@ pub struct NewChild {
     pub input: Json,
     /// The labels of the parent.
     pub labels: Labels,
+    /// The worker group of the parent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker_group: Option<Arc<str>>,
     /// The span of the parent's step.
     pub trace: Option<TraceContext>,
     /// The only source, if all of it may be kept. Earlier versions send and read only this field.

@@ -100,6 +100,9 @@ pub enum Rejected {
     /// The step asks for something else than approval.
     #[error("step {0} does not wait for an approval, but for an answer: send that instead")]
     NoApproval(String),
+    /// The answer does not fit the question in a way that no schema shows.
+    #[error("{0}")]
+    UnfitAnswer(String),
     /// What was sent is larger than a limit.
     #[error("{0}")]
     TooLarge(Arc<str>),

@@ -1,0 +1,186 @@
+//! What events record of the function of a workflow: its calls, its errors, and where it has left its record.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{Address, StepIndex, ToolName};
+use crate::json::Json;
+use crate::limits::{ERROR_DATA_BYTES, TARGET_BYTES};
+
+/// A call that a function has made. The event of a fork has it inside, so it cannot get new fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedCall {
+    /// What the function recognizes it by.
+    pub id: Arc<str>,
+    /// The id of the local call in which it was made.
+    pub parent: Option<Arc<str>>,
+    /// What kind of thing it calls.
+    pub kind: CallKind,
+    /// The name of that thing; of a wait `sleep`, `signal:NAME`, `approval` or `ask`.
+    pub target: ToolName,
+    /// Its label.
+    pub name: Option<Arc<str>>,
+    /// Its address behind that of the workflow, such as `charge.1`.
+    pub step: Arc<str>,
+    /// The number of its form in the run, from 0.
+    pub form: u32,
+    /// What the guard makes of it.
+    pub guard: Guard,
+    /// Its input; of a wait, what it waits for.
+    pub input: Json,
+    /// Its undo as the function has written it.
+    pub undo: Option<Json>,
+    /// The id of the unreached call that it stands for, with `if_changed: repeat`.
+    pub replaces: Option<Arc<str>>,
+}
+
+/// What kind of thing a function calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CallKind {
+    /// A function in its own process.
+    Step,
+    /// A tool, a model or an agent.
+    Tool,
+    /// Another workflow.
+    Workflow,
+    /// A stored plan.
+    Plan,
+    /// A wait.
+    Wait,
+    /// Nothing: the call is invalid, and fails without an attempt.
+    Invalid,
+}
+
+/// What the guard makes of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Guard {
+    /// It ignores it.
+    Ignored,
+    /// It has an effect, and may be repeated with its own key.
+    Repeatable,
+    /// It must not be repeated.
+    AtMostOnce,
+}
+
+/// The target and the label of a call, which stay the same when its input changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallSite {
+    /// What it calls.
+    pub target: ToolName,
+    /// Its label.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<Arc<str>>,
+}
+
+/// What a function needs to raise the error of a call as the exception that it was. It is stored as it stands here, and
+/// cannot get new fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErrorDetail {
+    /// The class of the exception.
+    pub r#type: Option<Arc<str>>,
+    /// Its arguments and attributes.
+    pub data: Option<Json>,
+}
+
+impl ErrorDetail {
+    /// Those of the two that are within their limits; `None` if neither is.
+    pub fn new(r#type: Option<Arc<str>>, data: Option<Json>) -> Option<Self> {
+        let detail = Self {
+            r#type: r#type.filter(|name| name.len() <= TARGET_BYTES),
+            data: data.filter(|data| data.size() <= ERROR_DATA_BYTES),
+        };
+        (detail.r#type.is_some() || detail.data.is_some()).then_some(detail)
+    }
+
+    pub(super) fn content_bytes(&self) -> usize {
+        self.r#type.as_deref().map_or(0, str::len) + self.data.as_ref().map_or(0, Json::size)
+    }
+}
+
+/// Where a function has left its record.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Divergence {
+    /// What has happened, for people.
+    pub reason: Arc<str>,
+    /// The new call that is held; `None` if the function has ended.
+    pub call: Option<ShownCall>,
+    /// What the function has raised.
+    pub error: Option<Arc<str>>,
+    /// The first of the recorded calls that stand against it.
+    pub recorded: Vec<ShownCall>,
+    /// The recorded calls that the new one may stand for. A person's answer is about these.
+    #[serde(default, rename = "_replaced")]
+    pub replaced: Vec<StepIndex>,
+    /// The others that stand against it. After `repeat` they let this call pass, and stay guarded against others.
+    #[serde(default, rename = "_passed")]
+    pub passed: Vec<StepIndex>,
+    /// Whether `keep` is a possible answer. It is not if no recorded call is left for the new one.
+    #[serde(default, rename = "_may_keep")]
+    pub may_keep: bool,
+}
+
+impl Divergence {
+    pub(super) fn content_bytes(&self) -> usize {
+        let calls = self.call.iter().chain(&self.recorded);
+        let inputs: usize = calls.map(|call| call.input.size()).sum();
+        self.reason.len() + self.error.as_deref().map_or(0, str::len) + inputs
+    }
+}
+
+/// A call as a person sees it in a [`Divergence`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShownCall {
+    /// Its address, if it is recorded.
+    pub step: Option<Address>,
+    /// What it calls.
+    pub target: ToolName,
+    /// Its label.
+    pub name: Option<Arc<str>>,
+    /// Its input without credentials; of a long one, a string with its beginning.
+    pub input: Json,
+}
+
+/// What a person decides about a [`Divergence`]. The third answer, `fail`, is recorded as the failure that it causes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Resolution {
+    /// The new call gets the recorded result.
+    Keep,
+    /// The new call is made.
+    Repeat,
+}
+
+/// A call or a value in the record of a fork's source. The `run_remembered` event behind a call has its outcome.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RememberedCall {
+    /// On the first of a record: the hash by which a workflow recognizes that record.
+    #[serde(default, rename = "_key")]
+    pub key: Option<u128>,
+    /// The call. Of a value only the id, the parent and the input count.
+    pub call: RecordedCall,
+    /// Whether it is a value.
+    pub is_value: bool,
+    /// The class and data of its error.
+    pub detail: Option<ErrorDetail>,
+}
+
+impl RecordedCall {
+    /// Its target and label.
+    pub fn site(&self) -> CallSite {
+        CallSite {
+            target: self.target.clone(),
+            name: self.name.clone(),
+        }
+    }
+
+    /// Bytes of its strings, without its input.
+    pub(super) fn content_bytes(&self) -> usize {
+        let optional = [&self.parent, &self.name, &self.replaces];
+        let optional: usize = optional.into_iter().flatten().map(|text| text.len()).sum();
+        let undo = self.undo.as_ref().map_or(0, Json::size);
+        self.id.len() + self.target.as_str().len() + self.step.len() + optional + undo
+    }
+}

@@ -1,0 +1,22 @@
+//! The bounds of workflows.
+
+/// Longest id of a call or a value, in bytes.
+pub const CALL_ID_BYTES: usize = 96;
+/// Longest target or label of a call, and longest class of an exception, in bytes.
+pub const TARGET_BYTES: usize = 256;
+/// Largest data of an exception that is kept, in bytes.
+pub const ERROR_DATA_BYTES: usize = 4 << 10;
+/// Different forms of calls in one run.
+pub const FORMS: usize = 1_000;
+/// Largest form, with the stored plans in it, in bytes.
+pub const FORM_BYTES: usize = 8 << 20;
+/// Deepest nesting of workflows in one run, and of local calls in one workflow.
+pub const WORKFLOW_LEVELS: usize = 8;
+/// Largest undo of a call with its input, in bytes.
+pub const UNDO_BYTES: usize = 1 << 20;
+/// Recorded calls that a divergence shows.
+pub const DIVERGED_CALLS: usize = 20;
+/// Bytes of an input that a divergence or the approval of a call shows.
+pub const SHOWN_INPUT_BYTES: usize = 4 << 10;
+/// Calls that a workflow lists as unmatched.
+pub const UNMATCHED_CALLS: usize = 1_000;

@@ -1,0 +1,42 @@
+//! What the function of a workflow and its run say to each other, in the JSON form of the protocol.
+//!
+//! ```text
+//!   function ── Entry: results, values, new calls, its end ──> run      decided in one turn
+//!            <── Answer: the changes of the record, and the local calls to start
+//! ```
+//!
+//! Only the data is here. The decisions are in `run/workflow`, and docs/internals/workflows.md explains them.
+
+mod answer;
+mod call;
+mod entry;
+
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+
+use crate::json::Json;
+
+pub use answer::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
+pub use call::{Call, Callee};
+pub(crate) use call::{IfChanged, Options, UndoOptions, UndoWord};
+pub use entry::{CallResult, End, Entry, EntryInput, RaisedError, RaisedKind, RecordedValue};
+
+/// What a worker declares about a workflow, beside what it declares about any tool.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WorkflowSpec {
+    /// Whether any unreached call holds a new one.
+    pub strict: bool,
+    /// Its budget, written as in a plan.
+    pub budget: Option<Value>,
+    /// Its timeout, written as in a plan.
+    pub timeout: Option<Value>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// Reads a member for which `null` is a value.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
+    Json::deserialize(deserializer).map(Some)
+}

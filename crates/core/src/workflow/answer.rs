@@ -1,0 +1,169 @@
+//! The answer to an entry.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{is_default, present};
+use crate::event::CallSite;
+use crate::ids::{Address, Attempt, Seq, ToolName};
+use crate::json::Json;
+use crate::tool::ErrorKind;
+
+/// What a function gets for an entry.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Answer {
+    /// What has become of the entry.
+    pub status: AnswerStatus,
+    /// Why the attempt is over.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<OverReason>,
+    /// The event up to which the function knows the record with this answer.
+    pub after: Seq,
+    /// Whether later changes did not fit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub more: bool,
+    /// The calls and values that have changed behind the `after` of the entry.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub record: Vec<Item>,
+    /// The local calls of the entry whose bodies are to run now.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub start: Vec<LocalStart>,
+    /// The ids of local calls that would start if they were sent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ready: Vec<Arc<str>>,
+}
+
+impl Answer {
+    /// The answer to an entry of an attempt that is over.
+    pub fn over(reason: OverReason) -> Self {
+        Self {
+            status: AnswerStatus::Over,
+            reason: Some(reason),
+            ..Self::default()
+        }
+    }
+
+    /// The answer to an entry that could not be brought to its run.
+    pub fn later() -> Self {
+        Self {
+            status: AnswerStatus::Later,
+            ..Self::default()
+        }
+    }
+
+    /// Its outputs and values. The run gives [references](Json::reference) for large ones, which must be exchanged
+    /// before the answer leaves the node.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Json> {
+        let items = self.record.iter_mut();
+        items.flat_map(|item| item.output.iter_mut().chain(&mut item.value))
+    }
+}
+
+/// What has become of an entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AnswerStatus {
+    /// It is recorded.
+    #[default]
+    Ok,
+    /// The guard would hold its calls or its end. The rest is recorded.
+    Diverges,
+    /// The function has run ahead with an output that was not stored as sent, and must begin again.
+    Replay,
+    /// The run cannot be reached at the moment. The run itself never says so.
+    Later,
+    /// The attempt of the function has ended.
+    Over,
+}
+
+/// Why an attempt of a function has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OverReason {
+    /// The function has returned or raised, or the workflow has passed a limit.
+    Ended,
+    /// It is suspended.
+    Suspended,
+    /// The run is held for a person.
+    Diverged,
+    /// The attempt was lost or given back.
+    Stale,
+    /// The run was cancelled, or has given the workflow up.
+    RunCancelled,
+    /// The time of the workflow is over.
+    Timeout,
+}
+
+/// A call or a value in the record.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Item {
+    /// Its id.
+    pub id: Arc<str>,
+    /// The local call in which it was made.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Arc<str>>,
+    /// What it calls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<ToolName>,
+    /// Its label.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<Arc<str>>,
+    /// Its address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<Address>,
+    /// Its place in the order of ends, once it has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seq: Option<Seq>,
+    /// Its output.
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    pub output: Option<Json>,
+    /// Whether its output is the one that the entry has sent.
+    #[serde(skip_serializing_if = "is_default")]
+    pub same: bool,
+    /// Its error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<ItemError>,
+    /// Whether it is not in progress, and starts only if it is sent again.
+    #[serde(skip_serializing_if = "is_default")]
+    pub again: bool,
+    /// Whether the guard must be told if it is unreached.
+    #[serde(skip_serializing_if = "is_default")]
+    pub guarded: bool,
+    /// The new call that takes it, as a person has decided.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_for: Option<CallSite>,
+    /// The value, if it is not a call.
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    pub value: Option<Json>,
+}
+
+/// Why a recorded call has failed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ItemError {
+    /// The kind of failure.
+    pub kind: ErrorKind,
+    /// What went wrong, for people.
+    pub message: Arc<str>,
+    /// The class of its exception.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#type: Option<Arc<str>>,
+    /// What the function needs to build the exception again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<Json>,
+}
+
+/// An attempt of a local call that has started.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocalStart {
+    /// The call.
+    pub id: Arc<str>,
+    /// The attempt.
+    pub attempt: Attempt,
+    /// Its address.
+    pub step: Address,
+    /// Its idempotency key.
+    pub key: String,
+}

@@ -1,0 +1,157 @@
+//! A call as a function asks for it. Its options stay text until the run reads them: wrong ones fail the call, and
+//! never the request that has it.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::json::Json;
+use crate::model::AGENT;
+use crate::plan::agent_entries;
+
+/// A call of a function. It has one of `step`, `tool`, `workflow`, `plan` and `wait`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Call {
+    /// What the function recognizes it by. The run only compares ids.
+    pub id: Arc<str>,
+    /// The local call in which it is made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Arc<str>>,
+    /// Its label.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<Arc<str>>,
+    /// Its input; `None` is an empty object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<Json>,
+    /// The name of a function that runs in the process of the workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<Arc<str>>,
+    /// The name of a tool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tool: Option<Arc<str>>,
+    /// The name of a workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<Arc<str>>,
+    /// The name of a stored plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<Arc<str>>,
+    /// What it waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Json>,
+    /// Its options.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub options: Option<Json>,
+    /// Set by the node: the stored plans of [`Call::as_plan`], as the member `plans` of a plan.
+    #[serde(default, rename = "_plans", skip_serializing_if = "Option::is_none")]
+    pub plans: Option<Json>,
+    /// Set by the node: why it fails with `invalid_input` instead of starting.
+    #[serde(default, rename = "_refusal", skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<Arc<str>>,
+}
+
+/// Something outside the function's process that a call may reach.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Callee {
+    /// A tool or a workflow. Of an agent's tools it may be a pattern.
+    Tool(String),
+    /// A stored plan.
+    Plan(String),
+}
+
+impl Call {
+    /// A plan that uses the same stored plans as this call, for a [`PlanResolver`](crate::plan::PlanResolver); `None` if
+    /// it uses none.
+    pub fn as_plan(&self) -> Option<Value> {
+        let plans = Vec::from_iter(self.used_plans().map(|name| json!({ "plan": name })));
+        (!plans.is_empty()).then(|| json!({ "steps": plans }))
+    }
+
+    /// All that it may reach: its target, the tools and plans of an agent, and its undo.
+    pub fn callees(&self) -> Vec<Callee> {
+        let own = self.tool.iter().chain(&self.workflow);
+        let granted = self.agent_tools().into_iter().filter_map(|entry| {
+            let name = entry.as_str().or(entry["name"].as_str());
+            name.map(str::to_owned)
+        });
+        let undo = self.read_options().ok().and_then(|options| options.undo);
+        own.map(ToString::to_string)
+            .chain(granted)
+            .chain(undo.map(|undo| undo.tool))
+            .map(Callee::Tool)
+            .chain(self.used_plans().map(Callee::Plan))
+            .collect()
+    }
+
+    /// The names of the stored plans that it carries out, or lets an agent call.
+    pub(crate) fn used_plans(&self) -> impl Iterator<Item = String> {
+        let granted = self.agent_tools().into_iter();
+        let granted = granted.filter_map(|entry| entry["plan"].as_str().map(str::to_owned));
+        self.plan.iter().map(ToString::to_string).chain(granted)
+    }
+
+    fn agent_tools(&self) -> Vec<Value> {
+        match &self.input {
+            Some(input) if self.tool.as_deref() == Some(AGENT) => {
+                agent_entries(&input.to_value()).to_vec()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Its options, or what is wrong with them.
+    pub(crate) fn read_options(&self) -> Result<Options, String> {
+        let Some(text) = &self.options else {
+            return Ok(Options::default());
+        };
+        serde_json::from_str(text.as_str()).map_err(|error| format!("options: {error}"))
+    }
+}
+
+/// The options of a call. Those that plans have, too, are checked by the code that reads plans.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Options {
+    pub(crate) pure: bool,
+    pub(crate) idempotent: bool,
+    pub(crate) approve: bool,
+    pub(crate) if_changed: Option<IfChanged>,
+    pub(crate) timeout: Option<Value>,
+    pub(crate) start_within: Option<Value>,
+    pub(crate) retry: Option<Value>,
+    pub(crate) delivery: Option<Value>,
+    pub(crate) budget: Option<Value>,
+    pub(crate) child_runs: Option<Value>,
+    pub(crate) undo: Option<UndoOptions>,
+}
+
+/// What happens when a new call seems to stand for a recorded one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum IfChanged {
+    Hold,
+    Repeat,
+    /// The function takes the recorded call itself. A call that reaches the run has found none.
+    Keep,
+}
+
+/// The call that takes another one back.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct UndoOptions {
+    pub(crate) tool: String,
+    #[serde(default)]
+    pub(crate) input: serde_json::Map<String, Value>,
+    /// What the run adds to that input.
+    #[serde(default)]
+    pub(crate) with: Vec<UndoWord>,
+}
+
+/// What an undo may ask to know of its call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum UndoWord {
+    Output,
+    Key,
+}

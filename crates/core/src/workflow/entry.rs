@@ -1,0 +1,174 @@
+//! An entry: all that a function has to say at one moment.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Call, is_default};
+use crate::cause::Cause;
+use crate::event::{ErrorDetail, TaskLease};
+use crate::ids::{Attempt, Seq, StepIndex};
+use crate::json::Json;
+use crate::plan::parse_duration;
+use crate::tool::{ErrorKind, ToolError};
+
+/// An entry on its way to the run, with the attempt of the function that has sent it.
+#[derive(Clone, Debug)]
+pub struct EntryInput {
+    /// The step of the function.
+    pub step: StepIndex,
+    /// Its attempt.
+    pub attempt: Attempt,
+    /// The label of the worker.
+    pub worker: Option<Arc<str>>,
+    /// On which terms the worker holds the attempt. The first entry records them, unless the run knows them already.
+    pub lease: Arc<TaskLease>,
+    /// About how many bytes the record in the answer may have.
+    pub room: usize,
+    /// What the function says.
+    pub entry: Entry,
+}
+
+/// What a function says. Its members are decided in their order.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Entry {
+    /// The sealed name of the function's task. The run does not read it.
+    pub task: String,
+    /// Counts the entries of the task. One with a lower number than an earlier one changes nothing.
+    pub n: u64,
+    /// The `after` of the last answer.
+    pub after: Seq,
+    /// How attempts of local calls have ended.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub results: Vec<CallResult>,
+    /// Times and random values that the function has drawn.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<RecordedValue>,
+    /// The ids of waits, and of calls that have not started, which the function has given up.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cancel: Vec<Arc<str>>,
+    /// The ids of recorded calls that this attempt has not made.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreached: Vec<Arc<str>>,
+    /// Whether the guard only reports a divergence, and does not hold the run.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tentative: bool,
+    /// New calls, and recorded ones that are to start.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<Call>,
+    /// Whether the attempt ends until a call does.
+    #[serde(skip_serializing_if = "is_default")]
+    pub suspend: bool,
+    /// How the function has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end: Option<End>,
+}
+
+/// How an attempt of a local call has ended.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CallResult {
+    /// The call.
+    pub id: Arc<str>,
+    /// The attempt.
+    pub attempt: Attempt,
+    /// Its output, unless it has an error; `None` is `null`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<Json>,
+    /// Its error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<RaisedError>,
+    /// Whether the function has got the output already.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub ahead: bool,
+    /// Set by the node: whether it has changed what was sent, such as to hide a secret.
+    #[serde(default, rename = "_changed", skip_serializing_if = "is_default")]
+    pub is_changed: bool,
+}
+
+/// A value that the function has drawn, and must get again in each replay.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RecordedValue {
+    /// Its id, among those of calls.
+    pub id: Arc<str>,
+    /// The local call in which it was drawn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Arc<str>>,
+    /// The value.
+    #[serde(default = "Json::null")]
+    pub value: Json,
+}
+
+/// How a function has ended.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct End {
+    /// What it has returned, unless it has raised; `None` is `null`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output: Option<Json>,
+    /// What it has raised.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<RaisedError>,
+}
+
+/// An exception of a function or of a local call.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RaisedError {
+    /// Whether another attempt may succeed.
+    pub kind: RaisedKind,
+    /// What went wrong, for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<Arc<str>>,
+    /// How long to wait at least before another attempt, such as `5s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_after: Option<String>,
+    /// The class of the exception.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub r#type: Option<Arc<str>>,
+    /// What the function needs to build the exception again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data: Option<Json>,
+}
+
+/// The kinds of errors that a function reports.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RaisedKind {
+    /// It may pass.
+    #[default]
+    Transient,
+    /// It will not.
+    Permanent,
+    /// The call took longer than its timeout.
+    Timeout,
+}
+
+impl RaisedError {
+    /// The error as the run counts it.
+    pub(crate) fn to_error(&self) -> ToolError {
+        let message = self.message.clone().filter(|message| !message.is_empty());
+        let message = message
+            .or_else(|| self.r#type.clone())
+            .unwrap_or_else(|| "failed".into());
+        let kind = match (self.kind, Cause::of(&message).is_outcome_unknown()) {
+            (RaisedKind::Timeout, _) => ErrorKind::Timeout,
+            (RaisedKind::Permanent, true) => ErrorKind::OutcomeUnknown,
+            (RaisedKind::Transient, true) => ErrorKind::Disconnected,
+            (RaisedKind::Permanent, false) => ErrorKind::Permanent,
+            (RaisedKind::Transient, false) => ErrorKind::Transient,
+        };
+        let pause = self.retry_after.as_deref();
+        ToolError {
+            retry_after: pause.and_then(|pause| parse_duration(pause).ok()),
+            ..ToolError::new(kind, message)
+        }
+    }
+
+    /// Its class and data, if it has any.
+    pub(crate) fn detail(&self) -> Option<ErrorDetail> {
+        ErrorDetail::new(self.r#type.clone(), self.data.clone())
+    }
+}
