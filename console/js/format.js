@@ -70,6 +70,7 @@ export function waiting({ kind, text, tool, model, origin, until, next_call_at: 
     signal: `Waits for the signal ${text}`,
     approval: `Needs approval: ${text}`,
     ask: `Needs an answer: ${text}`,
+    diverged: line("Held, since its code differs from what it has recorded", text),
     paused: "Paused",
     child: "Waits for a child run",
     retry: "Waits for the next attempt",

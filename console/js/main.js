@@ -15,6 +15,7 @@ import { systemPage } from "./pages/system.js";
 import { toolsPage } from "./pages/tools.js";
 import { waitingPage } from "./pages/waiting.js";
 import { field, form, submit } from "./parts/forms.js";
+import { FOR_PEOPLE } from "./parts/question.js";
 import { button, notify } from "./parts/widgets.js";
 
 const PAGES = [
@@ -137,7 +138,7 @@ async function start() {
   route();
   if (!may("read")) return;
   const recount = poll(signedIn.signal, 5000, async () => {
-    questions = (await list(`/waits?kind=approval,ask&limit=${MOST_COUNTED}`)).items.length;
+    questions = (await list(`/waits?kind=${FOR_PEOPLE}&limit=${MOST_COUNTED}`)).items.length;
     drawTop();
   });
   session.addEventListener("answered", recount);

@@ -23,6 +23,9 @@ export const isActive = ({ status }) => status === "running" || status === "wait
 export const hasEnded = (item) => !isActive(item) && item.status !== "pending";
 export const isInside = (address, outer) => address === outer || address.startsWith(`${outer}.`);
 
+/** The name of the workflow that is all of `plan`, as in a run that was started with a workflow's name. */
+export const workflowOf = (plan) => (plan?.steps?.length === 1 ? plan.steps[0].workflow : undefined);
+
 /** Milliseconds from the start of a run or step to its end, or to now. */
 export const elapsed = (item) =>
   (hasEnded(item) ? Date.parse(item.completed_at) : Date.now()) - Date.parse(item.started_at);

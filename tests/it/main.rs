@@ -2,6 +2,7 @@
 
 mod agents;
 mod architecture;
+mod attach;
 mod children;
 mod cli;
 mod client;

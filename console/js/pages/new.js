@@ -1,16 +1,18 @@
-// Starts a run from a plan, a prompt or a stored plan. The node checks and draws a plan while it is typed.
+// Starts a run from a plan, a prompt, a stored plan or a workflow. The node checks and draws a plan while it is typed.
 
 import { choose, here, param, runLink } from "../address.js";
 import { get, path, send, session } from "../api.js";
 import { h, patch } from "../dom.js";
 import { json, parse } from "../format.js";
+import { workflowOf } from "../model.js";
 import { paced } from "../pace.js";
 import { field, form, jsonField, problems, submit } from "../parts/forms.js";
 import { picture } from "../parts/graph.js";
 import { copy } from "../parts/value.js";
 import { badge, button, card, chip, note } from "../parts/widgets.js";
+import { workflowFields } from "./new/workflow.js";
 
-const SOURCES = { plan: "Plan", prompt: "Prompt", stored: "Stored plan" };
+const SOURCES = { plan: "Plan", prompt: "Prompt", stored: "Stored plan", workflow: "Workflow" };
 const EXAMPLE = `name: order-total
 input: { price: 41, quantity: 7 }
 steps:
@@ -31,9 +33,15 @@ let draft = EXAMPLE;
 const source = () => (Object.hasOwn(SOURCES, param("source")) ? param("source") : "plan");
 
 export async function newRunPage(root, signal) {
-  const [stored, earlier] = await Promise.all([get("/plans?limit=100", signal), earlierRequest(signal)]);
+  const [stored, tools, earlier] = await Promise.all([
+    get("/plans?limit=100", signal),
+    get("/tools", signal),
+    earlierRequest(signal),
+  ]);
+  const workflows = tools.filter((tool) => tool.workflow);
   if (earlier.prompt && !param("source")) choose({ source: "prompt" });
-  const editor = requestEditor(stored, earlier);
+  if (earlier.workflow && !param("source")) choose({ source: "workflow" });
+  const editor = requestEditor(stored, workflowFields(workflows, earlier), earlier);
   const [tabs, verdict] = [h(".row"), h(".stack.tight", { role: "status", id: "verdict" })];
   const drawing = h(".graph", { tabindex: 0, role: "group", "aria-label": "Graph" });
   let edits = 0;
@@ -55,7 +63,7 @@ export async function newRunPage(root, signal) {
     }
   }
   // Planning a prompt may cost money, so that happens only on request.
-  const checkSoon = paced(signal, 400, () => source() !== "prompt" && check());
+  const checkSoon = paced(signal, 400, () => ["plan", "stored"].includes(source()) && check());
 
   function changed() {
     edits++;
@@ -64,12 +72,14 @@ export async function newRunPage(root, signal) {
       tabs,
       Object.entries(SOURCES).map(([name, text]) => chip(here({ source: name }), name === source(), text)),
     );
-    if (source() !== "prompt") return checkSoon();
-    patch(
-      verdict,
-      note("The planner turns the prompt into a plan. It may call a model for that."),
-      h(".row", {}, button("Preview the plan", check)),
-    );
+    if (source() === "workflow") patch(verdict, editor.describeWorkflow());
+    else if (source() !== "prompt") return checkSoon();
+    else
+      patch(
+        verdict,
+        note("The planner turns the prompt into a plan. It may call a model for that."),
+        h(".row", {}, button("Preview the plan", check)),
+      );
     patch(drawing);
   }
 
@@ -98,11 +108,11 @@ async function earlierRequest(signal) {
   if (!param("from")) return {};
   const url = path`/runs/${param("from")}`;
   const [[accepted], input] = await Promise.all([get(`${url}/events?limit=1`, signal), get(`${url}/input`, signal)]);
-  return { ...accepted.data, input };
+  return { ...accepted.data, input, workflow: workflowOf(accepted.data.plan) };
 }
 
 /** The fields of a request. `read` returns its media type and body. */
-function requestEditor(stored, earlier) {
+function requestEditor(stored, workflow, earlier) {
   const plan = h(
     "textarea.code",
     { rows: 18, spellcheck: "false", name: "plan", oninput: () => (draft = plan.value) },
@@ -120,16 +130,20 @@ function requestEditor(stored, earlier) {
     plan: field("Plan (YAML or JSON)", plan),
     prompt: field("Prompt", prompt),
     stored: field("Stored plan", name),
+    workflow: workflow.element,
   };
 
   // A request in YAML is only the plan, without other input or labels.
   const isYaml = () => source() === "plan" && !/^\s*\{\s*"/.test(plan.value);
   function arrange() {
     for (const [key, element] of Object.entries(fields)) element.hidden = key !== source();
-    input.element.hidden = labels.element.hidden = isYaml();
+    labels.element.hidden = isYaml();
+    input.element.hidden = isYaml() || source() === "workflow";
   }
   function read() {
     if (isYaml()) return ["application/yaml", plan.value];
+    if (source() === "workflow")
+      return ["application/json", JSON.stringify({ ...workflow.read(), labels: labels.read() })];
     if (source() === "stored" && !name.value) throw new Error("No plans are stored. Store one with crane plans put.");
     const what =
       source() === "plan"
@@ -139,7 +153,12 @@ function requestEditor(stored, earlier) {
           : { plan_name: name.value };
     return ["application/json", JSON.stringify({ ...what, input: input.read(), labels: labels.read() })];
   }
-  return { elements: [Object.values(fields), input.element, labels.element], arrange, read };
+  return {
+    elements: [Object.values(fields), input.element, labels.element],
+    arrange,
+    read,
+    describeWorkflow: workflow.describe,
+  };
 }
 
 function curl(type, body) {

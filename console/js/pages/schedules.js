@@ -1,4 +1,4 @@
-// Stored plans that start by the clock.
+// Stored plans and workflows that start by the clock.
 
 import { here, param, runLink, runsLink } from "../address.js";
 import { list, may, path, post, query } from "../api.js";
@@ -20,7 +20,9 @@ export function schedulesPage(root, signal) {
       h(
         ".card",
         {},
-        rows.length ? table(HEADS, rows) : empty("No schedules. Store a plan that has one with crane plans put."),
+        rows.length
+          ? table(HEADS, rows)
+          : empty("No schedules. Give a workflow one, or store a plan that has one with crane plans put."),
       ),
       h(
         ".row",

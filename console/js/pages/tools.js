@@ -1,4 +1,4 @@
-// Tools, models and workers. Breakers are described by what happens to calls, since "open" reads like its opposite.
+// Tools, workflows, models and workers. Breakers are described by what happens to calls, since "open" reads like its opposite.
 
 import { param, runsLink } from "../address.js";
 import { get, may, path, post, request } from "../api.js";
@@ -30,6 +30,7 @@ export function toolsPage(root, signal) {
         title,
         all.some(matches) ? table(heads, all.filter(matches).map(row)) : empty(all.length ? "None found." : hint),
       );
+    const workflows = tools.filter((tool) => tool.workflow);
     const usage = new Map(stats.tools.map((tool) => [tool.name, tool]));
     const others = cluster.members.filter((member) => !member.this && member.state !== "down");
     const blocking = (name) => others.filter((member) => member.open_breakers.includes(name)).map(({ node }) => node);
@@ -44,9 +45,11 @@ export function toolsPage(root, signal) {
         (model) => modelRow(model, refresh),
         "No models are configured. Add [models.NAME] to crane.toml.",
       ),
+      workflows.length > 0 &&
+        listed("Workflows", workflows, ["Workflow", "State", "Now", "Settings", "Actions"], workflowRow),
       listed(
         "Tools",
-        tools,
+        tools.filter((tool) => !tool.workflow),
         ["Tool", "State", "Now", "Last hour", "Actions"],
         (tool) => toolRow(tool, usage.get(tool.name), refresh),
         "No tools.",
@@ -84,11 +87,13 @@ const load = ({ running, waiting, concurrency, workers }) =>
     waiting && `${number(waiting)} waiting`,
   ) || "idle";
 
+const summary = ({ description }) => cut(description.split(/(?<=\.) /)[0], 100);
+
 function toolRow(tool, usage, refresh) {
   const { name } = tool;
   return [
     name,
-    [button(name, () => describe(tool), ".name"), note(cut(tool.description.split(/(?<=\.) /)[0], 100))],
+    [button(name, () => describe(tool), ".name"), note(summary(tool))],
     health(tool),
     [
       tool.waiting ? h("a", { href: runsLink({ tool: name, status: "running,waiting" }) }, load(tool)) : load(tool),
@@ -108,6 +113,30 @@ function toolRow(tool, usage, refresh) {
         !ONLY_IN_RUNS.includes(name) &&
         button("Try…", () => tryOut(name, path`/tools/${name}/test`, tool.input_schema), ".quiet"),
       may("operate") && button("Breaker…", () => force(tool, refresh), ".quiet"),
+    ),
+  ];
+}
+
+function workflowRow(tool) {
+  const { name, workflow: settings } = tool;
+  const { schedule, concurrency, budget, timeout, strict } = settings;
+  return [
+    name,
+    [button(name, () => describe(tool), ".name"), note(summary(tool))],
+    health(tool),
+    [load(tool), tool.workers > 0 && note(count(tool.workers, "worker"))],
+    line(
+      schedule && "scheduled",
+      concurrency && "concurrency key",
+      budget && "budget",
+      timeout && `timeout ${timeout}`,
+      strict && "strict",
+    ) || "–",
+    h(
+      ".row.actions",
+      {},
+      h("a.button.quiet", { href: runsLink({ tool: name }) }, "Runs"),
+      may("submit") && h("a.button.quiet", { href: path`#/new?source=workflow&name=${name}` }, "Start…"),
     ),
   ];
 }
@@ -152,12 +181,14 @@ function describe(tool) {
     .map(({ at, to, reason }) => [moment(at), `${STATES[to][1]}: ${reason}`]);
   dialog(tool.name, [
     h("p.prose", {}, tool.description),
-    facts([
-      ["Timeout", duration(tool.timeout_ms)],
-      ["Calls at once", number(tool.concurrency)],
-      ["Safe to repeat", tool.idempotent ? "yes" : "no"],
-      ["Last error", tool.last_error?.message],
-    ]),
+    tool.workflow
+      ? value("Settings", tool.workflow)
+      : facts([
+          ["Timeout", duration(tool.timeout_ms)],
+          ["Calls at once", number(tool.concurrency)],
+          ["Safe to repeat", tool.idempotent ? "yes" : "no"],
+          ["Last error", tool.last_error?.message],
+        ]),
     changes.length > 0 && section("Breaker", facts(changes)),
     value("Input schema", tool.input_schema),
   ]);

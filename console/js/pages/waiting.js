@@ -1,4 +1,4 @@
-// The inbox: approvals, questions and signals that runs wait for.
+// The inbox: approvals, questions and signals that runs wait for, and workflows that are held.
 //
 // A card never moves, so that a click cannot land on another question: new cards come last, and one that is decided
 // stays with its outcome.
@@ -8,13 +8,19 @@ import { get, list, path, query } from "../api.js";
 import { h, patch } from "../dom.js";
 import { cut, line } from "../format.js";
 import { poll } from "../pace.js";
-import { controls, question, waitKey } from "../parts/question.js";
+import { FOR_PEOPLE, controls, question, waitKey } from "../parts/question.js";
 import { badge, button, chip, empty, labels, moment, note, soft } from "../parts/widgets.js";
 import { history } from "./waiting/history.js";
 
 const PAGE = 25;
 const MOST_CARDS = 200;
-const KINDS = { "": "for a person", approval: "approvals", ask: "questions", signal: "signals" };
+const KINDS = {
+  "": "for a person",
+  approval: "approvals",
+  ask: "questions",
+  diverged: "held workflows",
+  signal: "signals",
+};
 
 export function waitingPage(root, signal) {
   let filtered;
@@ -76,7 +82,7 @@ function inbox(root, signal, restart) {
   }
 
   poll(signal, 2000, async () => {
-    page = await list(`/waits${query({ kind: kind || "approval,ask", label, before, limit: PAGE })}`, signal);
+    page = await list(`/waits${query({ kind: kind || FOR_PEOPLE, label, before, limit: PAGE })}`, signal);
     const fresh = page.items.filter((wait) => !waits.has(waitKey(wait)));
     if (waits.size + fresh.length > MOST_CARDS) return restart();
     const named = [...Map.groupBy(fresh, (wait) => wait.run_id)].map(async ([id, ofRun]) => {
@@ -102,12 +108,13 @@ async function outcomeOf(wait, signal) {
     error.status === 404 ? [] : Promise.reject(error),
   );
   const last = events.at(-1);
-  if (last?.type === "step_waiting" && last.at === wait.since) return null;
+  if (["step_waiting", "code_diverged"].includes(last?.type) && last.at === wait.since) return null;
   const answer = events.find(
     (event) => event.type === "signal_received" && event.step === wait.step && event.at >= wait.since,
   );
   if (!answer) return ["cancelled", "No longer waiting"];
   const by = answer.by ? ` by ${answer.by}` : "";
+  if (wait.divergence) return ["completed", `Answered "${answer.data.data}"${by}`];
   if (wait.kind !== "approval") return ["completed", `Answered${by}`];
   const { approved, comment, input } = answer.data.data;
   if (approved === undefined) return ["completed", `Decided${by}`];

@@ -1,11 +1,15 @@
-// An approval, question or signal that a run waits for, with the means to answer it.
+// An approval, question, signal or decision that a run waits for, with the means to answer it.
 
 import { may, path, post, session } from "../api.js";
 import { h } from "../dom.js";
 import { json, parse, undisguised } from "../format.js";
+import { choices, comparison } from "./divergence.js";
 import { budgetFields, dialog, field, form, jsonField, schemaFields, submit } from "./forms.js";
 import { code } from "./value.js";
 import { button, note } from "./widgets.js";
+
+/** The kinds of waits that need a person, as `GET /waits` takes them. */
+export const FOR_PEOPLE = "approval,ask,diverged";
 
 /** Identifies a wait. A step that asks again has a new one. */
 export const waitKey = (wait) => `${wait.run_id}/${wait.step}/${wait.since}`;
@@ -23,6 +27,7 @@ function callOf({ kind, step, text }) {
 
 /** What is asked. It is never shortened, since a person decides by it. */
 export function question(wait) {
+  if (wait.divergence) return comparison(wait);
   const call = callOf(wait);
   if (call) {
     const tool = h("code", {}, call.tool);
@@ -48,14 +53,21 @@ export function controls(wait, done) {
 }
 
 function buildControls(wait, done) {
-  const role = wait.kind === "approval" ? "operate" : "submit";
+  const role = wait.kind === "approval" || wait.divergence ? "operate" : "submit";
   if (!may(role)) return note(`To answer this, you need a token with the role ${role}.`);
   const answer = async (verb, body) => {
     const url = verb === "signal" ? path`/signals/${wait.text}` : path`/steps/${wait.step}/${verb}?since=${wait.since}`;
+    await send(url, body);
+  };
+  const send = async (url, body) => {
     await post(path`/runs/${wait.run_id}` + url, body);
     session.dispatchEvent(new Event("answered"));
     await done();
   };
+  if (wait.divergence) {
+    const runAgain = () => send(path`/steps/${wait.step}/try-now`);
+    return choices(wait, (choice) => answer("answer", choice), runAgain);
+  }
   if (wait.kind === "approval") return decision(wait, answer);
   if (wait.kind === "signal") {
     const { element, read } = schemaFields("Data", wait.schema);

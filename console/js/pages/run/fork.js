@@ -4,6 +4,7 @@ import { runLink } from "../../address.js";
 import { get, may, path, post } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, cut, json, number } from "../../format.js";
+import { workflowOf } from "../../model.js";
 import { dialog, jsonField, problems } from "../../parts/forms.js";
 import { button, note } from "../../parts/widgets.js";
 
@@ -14,6 +15,7 @@ export function forkButton(id, from) {
 
 async function open(url, from) {
   const [{ data }] = await get(`${url}/events?limit=1`);
+  const isCode = Boolean(workflowOf(data.plan));
   const fields = {
     input: jsonField("Input", data.input?.$payload ? {} : data.input, "A name that you remove keeps its value."),
     plan: jsonField("Plan", data.plan ?? undefined, "If you change it, fill in any hidden credentials again."),
@@ -49,9 +51,14 @@ async function open(url, from) {
   const content = h(
     ".stack",
     { oninput },
-    note("A new run keeps each step that gets the same input. This run does not change."),
+    note(
+      isCode
+        ? "A new run executes the code from the top, and keeps each call that it makes in the same way. "
+        : "A new run keeps each step that gets the same input. ",
+      "This run does not change.",
+    ),
     fields.input.element,
-    h("details", {}, h("summary", {}, "Change the plan"), fields.plan.element),
+    !isCode && h("details", {}, h("summary", {}, "Change the plan"), fields.plan.element),
     verdict,
   );
   dialog(from ? `Fork from ${from}` : "Fork this run", content, "Start fork", async () => {

@@ -12,6 +12,8 @@ import { pauseButton, relatives, undos } from "./control.js";
 import { forkButton } from "./fork.js";
 import { isAnswerable } from "./questions.js";
 
+const MOST_NAMED = 8;
+
 /** `retried` is called after a retry. */
 export function head(run, retried) {
   const { view } = run;
@@ -43,6 +45,7 @@ export function head(run, retried) {
     ),
     why(run),
     undos(view, retried),
+    unmatched(view.unmatched_calls),
     h(
       ".tiles.of-run",
       {},
@@ -70,6 +73,20 @@ function why(run) {
       isHidden && h("a", { href: here({ step }) }, "Show the step"),
     );
   return wait && !isAnswerable(wait) && h("p.callout", { "data-status": "waiting" }, waiting(wait));
+}
+
+/** The recorded calls that a workflow's code has not made when it ran for the last time. */
+function unmatched(calls = []) {
+  return (
+    calls.length > 0 &&
+    h(
+      ".callout.row",
+      { "data-status": "waiting" },
+      "These calls were made, but the code has ended without them:",
+      calls.slice(0, MOST_NAMED).map((step) => h("a", { href: here({ step }) }, step)),
+      calls.length > MOST_NAMED && `and ${number(calls.length - MOST_NAMED)} more`,
+    )
+  );
 }
 
 /** Tiles for what a run or step has spent, each against its limit. */

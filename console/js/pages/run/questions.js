@@ -10,7 +10,8 @@ import { moment, note } from "../../parts/widgets.js";
 const MOST_SHOWN = 3;
 
 /** Whether a person can end a wait. A wait for a budget has a text only if it asks for more. */
-export const isAnswerable = (wait) => ["approval", "ask", "signal", "budget"].includes(wait?.kind) && wait.text != null;
+export const isAnswerable = (wait) =>
+  wait?.kind === "diverged" || (["approval", "ask", "signal", "budget"].includes(wait?.kind) && wait.text != null);
 
 export function questionsPanel({ run, url, signal, chosen, reload }) {
   const element = h(".questions");
@@ -19,13 +20,14 @@ export function questionsPanel({ run, url, signal, chosen, reload }) {
   async function read({ id, waiting_for: { since } }) {
     const known = waits.find((wait) => wait.step === id && wait.since === since);
     if (known) return known;
-    const { waiting_for: wait, options } = await get(url + path`/steps/${id}`, signal);
+    const { waiting_for: wait, options, divergence } = await get(url + path`/steps/${id}`, signal);
     if (!isAnswerable(wait)) return null;
     return {
       ...wait,
       kind: wait.kind === "budget" ? "approval" : wait.kind,
       run_id: run.id,
       step: id,
+      divergence,
       schema: options?.wait?.schema,
     };
   }

@@ -7,7 +7,14 @@ import { count } from "../../format.js";
 import { dialog, field } from "../../parts/forms.js";
 import { button, facts, notify } from "../../parts/widgets.js";
 
-const ACTIONS = { "": "Choose…", cancel: "Cancel", retry: "Retry", pause: "Pause", resume: "Resume" };
+const ACTIONS = {
+  "": "Choose…",
+  cancel: "Cancel",
+  retry: "Retry",
+  pause: "Pause",
+  resume: "Resume",
+  "try-now": "Try now",
+};
 
 /** The button for the filters of a list, if it has any. */
 export function matchingButton(filters) {
