@@ -90,7 +90,7 @@ struct Cli {
 enum Command {
     /// Start a node: HTTP API and metrics
     Serve(serve::Arguments),
-    /// Execute a plan or a prompt, with a live view, and print its result
+    /// Execute a plan, a workflow or a prompt, with a live view, and print its result
     Run(run::Arguments),
     /// List, show and change runs
     #[command(subcommand)]
@@ -131,7 +131,7 @@ enum Command {
     /// Store plans under a name, run, list, show and delete them
     #[command(subcommand)]
     Plans(plans::Command),
-    /// List, pause, resume and run the schedules of stored plans
+    /// List, pause, resume and run the schedules of stored plans and workflows
     Schedules(schedules::Arguments),
     /// Verify stored runs
     Check(check::Arguments),

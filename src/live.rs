@@ -17,6 +17,7 @@ mod sentence;
 #[cfg(test)]
 mod tests;
 mod text;
+mod workflows;
 
 use crane_core::event::Event;
 use crane_core::{Record, Run, StepIndex};
@@ -27,6 +28,7 @@ use loops::{Shown, Standing};
 pub(crate) use sentence::callee;
 use text::StepText;
 pub use text::harmless;
+use workflows::Calls;
 
 /// A view of one run, or of several.
 #[derive(Debug)]
@@ -34,13 +36,14 @@ pub struct Live {
     paint: Paint,
     /// Whether each line has to name its run.
     several: bool,
-    /// Whether steps inside of loops have lines like all others.
+    /// Whether steps inside of loops, and all calls of long workflows, have lines like all others.
     is_verbose: bool,
     /// Whether people are asked on the same terminal: then a question needs no line.
     asks: bool,
     /// Steps of the plan that have ended and all of them, of a single run.
     progress: (usize, usize),
     loops: Shown,
+    calls: Calls,
     /// Of running steps, oldest first.
     texts: Vec<StepText>,
     bars: Option<Bars>,
@@ -72,13 +75,14 @@ impl Live {
             asks: false,
             progress: (0, 0),
             loops: Shown::default(),
+            calls: Calls::default(),
             bars,
             texts: Vec::new(),
             held: None,
         }
     }
 
-    /// The same view; if `is_verbose`, with a line for each step inside of loops, too.
+    /// The same view; if `is_verbose`, with a line for each step inside of loops and long workflows, too.
     #[must_use]
     pub fn verbose(self, is_verbose: bool) -> Self {
         Self { is_verbose, ..self }
@@ -128,13 +132,22 @@ impl Live {
 
     fn begins_with(&mut self, run: &Run, state: &str) {
         let (ended, total) = progress(run);
+        let calls = (0..run.steps.len()).map(StepIndex::from_position);
+        let calls = calls
+            .filter(|step| run.recorded_call(*step).is_some())
+            .count();
         let text = match total {
+            1 if calls > 0 => format!(
+                "run {} {state}; it has recorded {}",
+                run.id,
+                output::counted(calls, "call")
+            ),
             0 => format!("run {} {state}; it has no plan yet", run.id),
             _ => format!("run {} {state}; {ended} of {total} steps are done", run.id),
         };
         output::note(&self.paint.bold(text));
         self.progress = (ended, total);
-        self.show_progress();
+        self.show_progress(run);
     }
 
     /// Shows an event; `run` is the run right after it.
@@ -143,13 +156,25 @@ impl Live {
         let step = record.step.map(|(step, _)| step);
         let index = step.and_then(|step| loops::outermost(run, step));
         let standing = index.and_then(|index| Standing::of(run, index));
+        let is_quiet = !self.is_verbose && step.is_some_and(|step| self.calls.is_quiet(run, step));
         if let Some(bars) = &mut self.bars {
             match (index, &standing) {
                 (Some(index), Some(standing)) => bars.repeats(run, index, standing),
-                _ => bars.event(run, record),
+                _ => bars.event(run, record, is_quiet),
             }
         }
-        for line in self.lines(run, record, index, standing.as_ref()) {
+        let mut lines = Vec::new();
+        if !is_quiet || index.is_some() || self.calls.is_notable(run, record) {
+            lines = self.lines(run, record, index, standing.as_ref());
+        }
+        // On a terminal the run's bar has the same counts all the time.
+        if let Some(counts) = self.calls.count(run, record)
+            && self.bars.is_none()
+            && index.is_none()
+        {
+            lines.push(self.named(run, record, counts));
+        }
+        for line in lines {
             match &mut self.held {
                 Some(held) => held.push(line),
                 None => output::note(&line),
@@ -168,7 +193,7 @@ impl Live {
             }
             _ => {}
         }
-        self.show_progress();
+        self.show_progress(run);
     }
 
     /// The lines for an event; `index` is the loop that it is about, if it is about one.
@@ -219,15 +244,17 @@ impl Live {
     fn sentence(&self, run: &Run, record: &Record) -> Option<String> {
         let is_added_call = record
             .step
-            .is_some_and(|(step, _)| run.graph().call(step).is_some());
+            .is_some_and(|(step, _)| run.graph().call(step).is_some() || run.is_code(step));
         let has_bar = self.bars.is_some()
             && !is_added_call
             && matches!(record.event, Event::StepStarted { .. });
-        let is_question = matches!(record.event, Event::StepWaiting { .. })
-            && record
-                .step
-                .is_some_and(|(step, _)| loops::asks_a_person(run, step));
-        if has_bar || (is_question && self.asks) {
+        let is_question = matches!(
+            record.event,
+            Event::StepWaiting { .. } | Event::CodeDiverged(_)
+        ) && record
+            .step
+            .is_some_and(|(step, _)| loops::asks_a_person(run, step));
+        if has_bar || (is_question && self.asks) || workflows::is_routine(run, record) {
             return None;
         }
         sentence::of(run, record, self.paint)
@@ -241,11 +268,11 @@ impl Live {
         }
     }
 
-    fn show_progress(&self) {
+    fn show_progress(&self, run: &Run) {
         if let Some(bars) = &self.bars
             && !self.several
         {
-            bars.set_progress(self.progress);
+            bars.set_progress(self.progress, self.calls.text(run.id));
         }
     }
 }

@@ -135,7 +135,7 @@ async fn begin(arguments: &Arguments, data: &Data) -> Result<(Keeper, Note), Fai
     let folder = Folder::of(&config.node.data);
     folder.create().map_err(|error| folder.unusable(&error))?;
     let path = arguments.script.clone().unwrap_or_default();
-    let script = Script::new(&path, &arguments.arguments, folder.data());
+    let script = Script::new(folder.group(&path), &arguments.arguments);
     // The node first, so that a start that fails leaves no note.
     let keeper = Keeper::start(folder.clone(), arguments.config.file()).await?;
     let note = Note::take(&folder.notes(), &script, arguments.session.as_deref()).await;

@@ -12,6 +12,7 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,11 +20,23 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::failure::Failure;
+use crate::config::WorkerConfig;
 
 /// How long a node may take to close.
 pub(super) const CLOSING: Duration = Duration::from_secs(20);
 /// The pause between two looks at a lock or a file that is expected to change soon.
 pub(super) const RETRY: Duration = Duration::from_millis(5);
+/// What the worker group of a script begins with.
+const GROUP_PREFIX: &str = "script-";
+/// Most characters of a script's name in its group.
+const NAME_CHARS: usize = 24;
+/// The extensions by which a script is recognized in a command.
+const SCRIPTS: [&str; 7] = ["py", "js", "mjs", "cjs", "ts", "mts", "cts"];
+
+/// Whether a worker group stands for a script.
+pub(super) fn is_of_script(group: &str) -> bool {
+    group.starts_with(GROUP_PREFIX)
+}
 
 /// The folder `attach` of a data directory.
 #[derive(Clone, Debug)]
@@ -52,6 +65,29 @@ impl Folder {
 
     pub(super) fn log(&self) -> PathBuf {
         self.path("node.log")
+    }
+
+    /// The worker group that stands for a script. It stays when the script moves together with the data directory.
+    pub(super) fn group(&self, script: &Path) -> String {
+        let whole = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let (path, data) = (whole(script), whole(&self.data));
+        let within = data.parent().and_then(|top| path.strip_prefix(top).ok());
+        let hash = blake3::hash(within.unwrap_or(&path).as_os_str().as_bytes());
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        let name = name.chars().filter(char::is_ascii_alphanumeric);
+        let name: String = name.take(NAME_CHARS).collect();
+        format!("{GROUP_PREFIX}{name}-{:.12}", hash.to_hex().as_str())
+    }
+
+    /// The group of the script that a worker's command starts, so that it also serves the runs of that script.
+    /// `None` unless scripts have used this directory.
+    pub(super) fn group_of(&self, worker: &WorkerConfig) -> Option<String> {
+        let words = std::iter::once(&worker.program).chain(&worker.arguments);
+        let script = words.map(Path::new).find(|path| {
+            let extension = path.extension().unwrap_or_default();
+            SCRIPTS.iter().any(|known| extension == *known) && path.is_file()
+        })?;
+        self.notes().is_dir().then(|| self.group(script))
     }
 
     /// Creates what is missing, for this user alone.

@@ -163,6 +163,11 @@ pub(super) fn log_origin(filter: &str) -> Origin {
     }
 }
 
+/// The options of [`Data::option`] for a command whose `--data` is what it sends.
+pub(super) fn sender_option(option: &str) -> String {
+    option.replace("--data ", "--data-dir ")
+}
+
 /// As a shell reads it.
 pub(super) fn quoted(path: &Path) -> String {
     quoted_word(path.display())

@@ -155,7 +155,7 @@ fn check(arguments: &Check) -> Result<u8, Failure> {
             }))?;
             if findings
                 .iter()
-                .any(|finding| finding.message.contains(request::UNKNOWN_TOOL))
+                .any(|finding| request::is_unknown(&finding.message))
             {
                 output::note(request::tool_hint(has_server()));
             }

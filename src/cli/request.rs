@@ -7,6 +7,7 @@ use crane_actors::secrets::Secrets;
 use crane_actors::tool::Tool;
 use crane_actors::tools::ToolSet;
 use crane_client::Error;
+use crane_core::budget::Budget;
 use crane_core::event::Labels;
 use crane_core::plan::{Finding, PlanResolver};
 use crane_core::{Limits, Plan, RunStatus, Timestamp, limits, number};
@@ -21,7 +22,10 @@ use crate::plan_file::{self, Document, Located};
 const SERVER_BYTES: usize = 64 << 20;
 
 /// The words of a finding about a tool that is neither built in nor declared.
-pub(super) const UNKNOWN_TOOL: &str = "unknown tool";
+const UNKNOWN_TOOL: &str = "unknown tool";
+
+/// The same for a workflow.
+const UNKNOWN_WORKFLOW: &str = "unknown workflow";
 
 /// How a tool of a worker becomes known to a server.
 const SERVER_TOOL_HINT: &str = "hint: a tool of your own is known once a worker has declared it. Start the \
@@ -59,6 +63,19 @@ pub(super) fn key(text: &str) -> Result<String, String> {
 pub(super) fn time(text: &str) -> Result<Timestamp, &'static str> {
     text.parse()
         .map_err(|_| "write the time as 2026-01-31T08:00:00Z")
+}
+
+/// `NAME=AMOUNT` of `--budget`.
+pub(super) fn budget(text: &str) -> Result<Budget, String> {
+    let (name, amount) = label(text)?;
+    let mut budget = Budget::default();
+    budget.set(&name, &amount.parse().unwrap_or(Value::String(amount)))?;
+    Ok(budget)
+}
+
+/// All values of `--budget` together. Of two for one limit, the later one counts.
+pub(super) fn whole_budget(parts: &[Budget]) -> Option<Budget> {
+    parts.iter().copied().reduce(|all, next| next.or(&all))
 }
 
 /// A value of `--status`.
@@ -101,11 +118,14 @@ pub(super) fn uses_other_tools(document: &Document, config: &Config) -> bool {
     })
 }
 
-/// Whether the check of a plan has found a tool that a worker would have to declare.
+/// Whether the check of a plan has found a tool or a workflow that a worker would have to declare.
 pub(super) fn lacks_tool(findings: &[Finding]) -> bool {
-    findings
-        .iter()
-        .any(|finding| finding.message.contains(UNKNOWN_TOOL))
+    findings.iter().any(|finding| is_unknown(&finding.message))
+}
+
+/// Whether an error is about such a tool or workflow.
+pub(super) fn is_unknown(error: &str) -> bool {
+    error.contains(UNKNOWN_TOOL) || error.contains(UNKNOWN_WORKFLOW)
 }
 
 /// How a tool of a worker becomes known, with or without a server.
@@ -119,7 +139,7 @@ pub(super) fn tool_hint(has_server: bool) -> &'static str {
 /// The failure of a check, with [`tool_hint`] if the plan has an unknown tool.
 pub(super) fn with_tool_hint(failure: Failure, has_server: bool) -> Failure {
     match failure {
-        Failure::Usage(errors) if errors.contains(UNKNOWN_TOOL) => {
+        Failure::Usage(errors) if is_unknown(&errors) => {
             Failure::Usage(format!("{errors}\n{}", tool_hint(has_server)))
         }
         other => other,

@@ -1,4 +1,4 @@
-//! `crane run`: executes a plan or a prompt, or resumes unfinished runs.
+//! `crane run`: executes a plan, a workflow or a prompt, or resumes unfinished runs.
 //!
 //! `crane plans run` is the same command with the name of a stored plan.
 
@@ -8,7 +8,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use crane_api_types::NewRun;
-use serde_json::Value;
+use crane_core::budget::Budget;
+use serde_json::{Value, json};
 
 use super::failure::Failure;
 use super::format::Shape;
@@ -21,12 +22,13 @@ use super::target::{Place, Target};
 use crate::output::{self, counted};
 use crate::plan_file::Document;
 
-/// Execute a plan or a prompt, with a live view, and print its result
+/// Execute a plan, a workflow or a prompt, with a live view, and print its result
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  crane run examples/order.yaml --input price=3\n  \
     crane run --prompt \"calculate (10 + 5) * 2\"\n  crane run --resume\n  \
     crane run --work \"python shop.py\" plan.yaml\n  \
+    crane run --work \"python app.py\" --workflow hello --input name=Ada\n  \
     crane run examples/order.yaml --server http://127.0.0.1:8080 --detach\n\n\
     To run a stored plan: crane plans run NAME\n\n\
     Exit codes: 0 completed, 1 failed or cancelled, 2 usage or invalid plan, \
@@ -40,6 +42,20 @@ pub(super) struct Arguments {
     /// The goal in words, instead of a plan; without `[planner] model` only calculations and to-do lists
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["plan", "resume"])]
     prompt: Option<String>,
+
+    /// A workflow that a worker declares, instead of a plan; `--input` sets its parameters
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["plan", "prompt", "resume", "plan_only"])]
+    workflow: Option<String>,
+
+    /// The workflow's budget, in place of its own: usd=0.50, tokens=10000, model_calls=5, tool_calls=5 or time=5m; may
+    /// be repeated
+    #[arg(long, value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = request::budget,
+        requires = "workflow", conflicts_with_all = ["plan", "prompt", "resume"])]
+    budget: Vec<Budget>,
+
+    /// The workflow's longest time, in place of its own, such as 10m
+    #[arg(long, value_name = "TIME", requires = "workflow", conflicts_with_all = ["plan", "prompt", "resume"])]
+    timeout: Option<String>,
 
     /// Print the plan for the prompt instead of running it
     #[arg(long, requires = "prompt", conflicts_with_all = ["plan", "resume", "detach", "key"])]
@@ -57,7 +73,7 @@ pub(super) struct Arguments {
 
 #[derive(Debug, Args)]
 pub(super) struct RunStored {
-    /// The stored plan
+    /// The stored plan, or a workflow
     #[arg(value_name = "NAME")]
     name: String,
 
@@ -87,7 +103,7 @@ struct StartOptions {
     #[arg(long, value_name = "KEY", value_parser = request::key)]
     key: Option<String>,
 
-    /// Show each step inside of loops as well, and not only how far the loops are
+    /// Show each step inside of loops and long workflows as well, and not only how far they are
     #[arg(short, long)]
     verbose: bool,
 
@@ -133,9 +149,18 @@ impl StartOptions {
         };
         let key = self.key.as_deref();
         let launched = launch.run(target, access, async |connection| {
+            let is_alone = connection.local.is_some_and(|local| !local.has_workers());
+            let lacks_worker = is_alone && request.workflow.is_some();
             let submit = async || connection.client.submit_or_find(request, key).await;
             let submitted = connection.with_late_tools(submit).await;
-            let (run, exists) = submitted.map_err(|error| request::refused(error, plan))?;
+            let (run, exists) = submitted.map_err(|error| match request::refused(error, plan) {
+                Failure::Usage(errors) if lacks_worker && request::is_unknown(&errors) => {
+                    Failure::Usage(format!(
+                        "{errors}\nhint: to start that worker here, add --work \"COMMAND\""
+                    ))
+                }
+                failure => failure,
+            })?;
             // With a random key, the earlier request was this command's own.
             let is_existing = exists && key.is_some();
             if let Some(local) = connection.local {
@@ -180,9 +205,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         let target = options.place.local(&options.work, options.detach)?;
         return resume::resume(id, options.output, options.verbose, &target).await;
     }
-    if arguments.plan.is_none() && arguments.prompt.is_none() {
+    if arguments.plan.is_none() && arguments.prompt.is_none() && arguments.workflow.is_none() {
         return Err(Failure::usage(
-            "nothing to run; give a PLAN file, --prompt TEXT or --resume",
+            "nothing to run; give a PLAN file, --workflow NAME, --prompt TEXT or --resume",
         ));
     }
     let (target, mut request) = options.request()?;
@@ -192,6 +217,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         .transpose()?;
     request.plan = plan.as_ref().map(|document| document.value.clone());
     request.prompt = arguments.prompt;
+    request.workflow = arguments.workflow;
+    request.budget = request::whole_budget(&arguments.budget).map(|budget| json!(budget));
+    request.timeout = arguments.timeout;
     if !arguments.plan_only {
         return options
             .start(&target, Access::Start, &request, plan.as_ref())

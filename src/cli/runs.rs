@@ -65,6 +65,8 @@ pub(super) enum Command {
     /// Resume a paused run
     Resume(One),
     /// Start the next attempt of a step now, in place of waiting for its time
+    ///
+    /// For a workflow that is held, this runs its function again, as is needed after a fix of its code.
     TryNow(control::TryNow),
     /// End the run's next sleep, timeout of a wait, or backoff now
     SkipTimer(One),
@@ -86,7 +88,7 @@ pub(super) enum Command {
     /// A call whose outcome is unknown is not repeated on its own: name it with --repeat.
     /// The same command with --repeat starts no second fork, unless it has a new --key.
     Fork(fork::Arguments),
-    /// Cancel, retry, pause or resume all runs that match a filter
+    /// Cancel, retry, pause, resume or try now all runs that match a filter
     Bulk(bulk::Arguments),
     /// Print the result of a completed run
     Result(Outcome),
@@ -94,7 +96,10 @@ pub(super) enum Command {
     Approve(Approve),
     /// Reject what a step of a run asks for: the step fails
     Reject(Decide),
-    /// Answer the question of a step
+    /// Answer the question of a step, or decide about a workflow that is held
+    ///
+    /// A held workflow takes `--data keep` (use the result of the recorded call), `--data repeat` (make the new call
+    /// as well) or `--data fail`. `crane runs show` prints both calls.
     Answer(Answer),
     /// Send a signal to a run that waits for it, or will
     Signal(SendSignal),

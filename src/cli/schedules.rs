@@ -1,23 +1,24 @@
-//! `crane schedules`: lists, shows, pauses, resumes and runs the schedules of stored plans.
+//! `crane schedules`: lists, shows, pauses, resumes and runs the schedules of stored plans and workflows.
 
 use clap::{Args, Subcommand};
 use crane_api_types::{PlanRun, Schedule};
-use crane_client::Client;
+use crane_client::{Client, Error};
 
 use super::failure::Failure;
 use super::format::{Format, Shape, print_lines};
 use super::launch::{Launch, Started};
 use super::session::Access;
+use super::supervised::WorkOptions;
 use super::target::Place;
 use crate::live::harmless;
 use crate::output::{self, Table};
 use crate::plan_view;
 
-/// List, pause, resume and run the schedules of stored plans
+/// List, pause, resume and run the schedules of stored plans and workflows
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
-    after_help = "A stored plan with `schedule` ticks while `crane serve` runs. The list counts only \
+    after_help = "A stored plan or a workflow with `schedule` ticks while `crane serve` runs. The list counts only \
     ticks, not the runs that `crane schedules run` starts.\n\nExamples:\n  \
     crane plans put nightly examples/nightly.yaml\n  crane schedules\n  crane schedules pause nightly"
 )]
@@ -39,8 +40,17 @@ enum Command {
     Pause(One),
     /// Resume a schedule with its next tick
     Resume(One),
-    /// Run the plan now, if its `overlap` allows it. With a server this prints the run's id, otherwise its result
-    Run(One),
+    /// Run the plan or the workflow now, if its `overlap` allows it. With a server this prints the run's id, otherwise its result
+    Run(RunNow),
+}
+
+#[derive(Debug, Args)]
+struct RunNow {
+    #[command(flatten)]
+    one: One,
+
+    #[command(flatten)]
+    work: WorkOptions,
 }
 
 #[derive(Debug, Args)]
@@ -55,7 +65,7 @@ struct List {
 
 #[derive(Debug, Args)]
 struct One {
-    /// The stored plan
+    /// The stored plan or the workflow
     #[arg(value_name = "NAME")]
     name: String,
 
@@ -100,7 +110,7 @@ async fn show(one: One, paused: Option<bool>) -> Result<u8, Failure> {
         let client = &connection.client;
         let schedule = match paused {
             Some(paused) => Some(client.pause_schedule(name, paused).await?),
-            None => client.plan(name).await?.schedule,
+            None => find(client, name).await?,
         };
         let schedule = schedule.ok_or_else(|| Failure::failed(plan_view::lacks_schedule(name)))?;
         // The schedule is shown even if its last run cannot be read.
@@ -123,6 +133,25 @@ async fn show(one: One, paused: Option<bool>) -> Result<u8, Failure> {
     Ok(0)
 }
 
+/// The schedule of the stored plan or the workflow with this name.
+async fn find(client: &Client, name: &str) -> Result<Option<Schedule>, Error> {
+    match client.plan(name).await {
+        Ok(plan) => Ok(plan.schedule),
+        Err(error @ Error::Refused(_)) => {
+            let is_workflow = client
+                .tool(name)
+                .await
+                .is_ok_and(|tool| tool.workflow.is_some());
+            let all = is_workflow
+                .then(|| client.schedules())
+                .ok_or(error)?
+                .await?;
+            Ok(all.into_iter().find(|schedule| schedule.name == name))
+        }
+        Err(error) => Err(error),
+    }
+}
+
 /// Prints a warning if a schedule probably does not tick as its author expects.
 pub(super) fn warn(schedule: &Schedule) {
     if let Some(warning) = schedule
@@ -134,8 +163,8 @@ pub(super) fn warn(schedule: &Schedule) {
     }
 }
 
-async fn run_now(one: One) -> Result<u8, Failure> {
-    let (target, request) = (one.place.find()?, PlanRun::default());
+async fn run_now(RunNow { one, work }: RunNow) -> Result<u8, Failure> {
+    let (target, request) = (one.place.find_for(&work, false)?, PlanRun::default());
     let launch = Launch {
         shape: one.output,
         detach: !target.is_local(),

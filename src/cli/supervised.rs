@@ -98,7 +98,7 @@ impl SupervisedWorkers {
             .map_err(|error| Failure::failed(format!("cannot start a process: {error}")))?;
         for worker in workers.commands.iter() {
             for number in 1..=worker.config.instances {
-                let command = worker.command(&url, &config.secret_variables);
+                let command = worker.command(&url, config);
                 let mut instance = Instance::new(
                     worker.clone(),
                     number,

@@ -29,7 +29,7 @@ const HINTED_HOSTS: usize = 3;
     crane tools open http --server http://127.0.0.1:8080"
 )]
 pub(super) enum Command {
-    /// List the tools with their breakers and pauses
+    /// List the tools and workflows with their breakers and pauses
     List(List),
     /// Show a tool: its input, its limits and its breaker
     Show(Show),

@@ -27,7 +27,7 @@ pub(super) const REASON_CHARS: usize = 40;
     With -o ids each line has the id of a run and the address of the step that waits."
 )]
 pub(super) struct Arguments {
-    /// Only waits of this kind: approval, ask or signal; may be repeated, or separated by commas
+    /// Only waits of this kind: approval, ask, signal or diverged (a workflow that is held); may be repeated, or separated by commas
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind)]
     kind: Vec<WaitKind>,
 
@@ -96,6 +96,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
             print_lines(page.waits.iter().map(line))?;
         }
     }
+    let held = page
+        .waits
+        .iter()
+        .find(|wait| wait.kind == WaitKind::Diverged);
+    if let Some(wait) = held.filter(|_| arguments.output == Format::Table) {
+        let (id, option) = (wait.run_id, target.option());
+        output::note(&format!(
+            "hint: to compare the calls of a held workflow: crane runs show {id}{option}"
+        ));
+    }
     for note in &notes {
         output::note(note);
     }
@@ -131,7 +141,11 @@ fn table(waits: &[OpenWait]) -> String {
             wait.kind.as_str().to_owned(),
             seconds(wait.since),
             wait.expires_at.map_or_else(String::new, seconds),
-            wait.text.as_deref().unwrap_or_default().to_owned(),
+            wait.text
+                .as_deref()
+                .or(wait.divergence.as_ref().map(|held| held.reason.as_str()))
+                .unwrap_or_default()
+                .to_owned(),
         ]);
     }
     let whole = table.cut_rows().into_iter().filter_map(|row| {

@@ -6,19 +6,24 @@ mod repeats;
 use crane_client::{Client, Error};
 use crane_core::event::FailureReason;
 use crane_core::payload::is_left_out;
+use crane_core::plan::Step;
 use crane_core::run::view::run_view;
-use crane_core::{Json, Run, RunId, RunStatus};
+use crane_core::{Address, Json, Run, RunId, RunStatus};
 use serde::Deserialize;
 
 use super::failure::{FAILED, Failure};
+use super::folder;
 use super::format::Shape;
-use super::place::quoted_word;
+use super::place::{quoted_word, sender_option};
 use super::screen::Screen;
 use super::target::Target;
 use crate::output;
 
 pub(super) use advice::{print_unknown_calls, unknown_outcomes, with_flags};
 pub(super) use repeats::{names, steps};
+
+/// The option that a command needs to execute a workflow in its own process.
+const WORK: &str = " --work \"COMMAND\"";
 
 /// Follows a run from its next event to the end of that round, even over restarts of its server.
 pub(super) async fn to_the_end(
@@ -74,6 +79,49 @@ pub(super) fn how_to_end_pause(id: RunId, option: &str) -> String {
     format!("run {id} is paused; to end the pause: crane runs resume {id}{option}")
 }
 
+/// The commands that let a held workflow continue. `step` is its function, and `choices` are the answers that it takes.
+pub(super) fn how_to_end_hold(
+    id: RunId,
+    step: &Address,
+    choices: &[(&str, &str)],
+    option: &str,
+) -> String {
+    let (step, sending) = (quoted_word(step), sender_option(option));
+    let answers = choices.iter().map(|(word, what)| {
+        format!("\nto {what}: crane runs answer {id} {step}{sending} --data {word}")
+    });
+    format!(
+        "to run the code again after a fix: crane runs try-now {id} {step}{option}{}",
+        String::from_iter(answers)
+    )
+}
+
+/// Whether a script has started the run on its own node, so that no other worker serves it.
+fn is_of_script(run: &Run) -> bool {
+    let group = run
+        .accepted
+        .as_ref()
+        .and_then(|accepted| accepted.worker_group.as_deref());
+    group.is_some_and(folder::is_of_script)
+}
+
+/// How to continue an unfinished run of a data directory.
+pub(super) fn how_to_continue(run: &Run, option: &str) -> String {
+    let resume = format!("crane run --resume {}{option}", run.id);
+    match is_of_script(run) {
+        true => format!("start its script again, or: {resume}{WORK}"),
+        false if has_workflow(run) => format!("{resume}{WORK}"),
+        false => resume,
+    }
+}
+
+/// Whether the plan of a run has a workflow.
+fn has_workflow(run: &Run) -> bool {
+    run.plan
+        .as_ref()
+        .is_some_and(|plan| plan.steps().any(Step::is_workflow))
+}
+
 /// A run as its node shows it, with its whole result.
 pub(super) async fn as_json(client: &Client, id: RunId) -> Result<Json, Error> {
     #[derive(Deserialize)]
@@ -125,7 +173,11 @@ pub(super) fn report(run: &Run, json: Option<&Json>, target: &Target) -> Result<
 /// Prints the calls whose outcome is unknown, and how to continue a run that has failed or was cancelled.
 /// `fork` is a fork that is known to repeat those calls.
 pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)>) {
-    let option = &target.option_with_workers();
+    let mut option = target.option_with_workers();
+    if has_workflow(run) && matches!(target, Target::Data(_, work) if work.commands.is_empty()) {
+        option.push_str(WORK);
+    }
+    let option = &option;
     // The planner refuses the same prompt again.
     let is_hopeless = run.failure == Some(FailureReason::Planning);
     let can_retry =

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crane_core::plan::WaitFor;
 use crane_core::run::Hold;
-use crane_core::{Attempt, Record, Run, RunId, StepIndex, StepStatus};
+use crane_core::{Attempt, Event, Record, Run, RunId, StepIndex, StepStatus};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::loops::{Key, Standing};
@@ -61,7 +61,7 @@ impl Bars {
         let whole = all.add(ProgressBar::new(runs.unwrap_or(0) as u64));
         let unit = if runs.is_some() { "runs" } else { "steps" };
         whole.set_style(style(&format!(
-            "[{{bar:30}}] {{pos}}/{{len}} {unit}, {{elapsed}}"
+            "[{{bar:30}}] {{pos}}/{{len}} {unit}, {{msg}}{{elapsed}}"
         )));
         whole.enable_steady_tick(TICK);
         output::set_bars(Some(all.clone()));
@@ -75,7 +75,11 @@ impl Bars {
         }
     }
 
-    pub(super) fn set_progress(&self, (ended, total): (usize, usize)) {
+    /// `calls` is how far the run's workflows are, if it has any.
+    pub(super) fn set_progress(&self, (ended, total): (usize, usize), calls: String) {
+        if !calls.is_empty() {
+            self.whole.set_message(calls + ", ");
+        }
         self.whole.set_length(total as u64);
         self.whole.set_position(ended as u64);
     }
@@ -106,8 +110,8 @@ impl Bars {
         self.all.set_draw_target(target);
     }
 
-    /// Shows an event that is about no loop.
-    pub(super) fn event(&mut self, run: &Run, record: &Record) {
+    /// Shows an event that is about no loop. A step that `is_quiet` has a bar only while it waits.
+    pub(super) fn event(&mut self, run: &Run, record: &Record, is_quiet: bool) {
         let Some((step, attempt)) = record.step else {
             if record.event.is_terminal() {
                 self.run_ended(run.id);
@@ -117,7 +121,11 @@ impl Bars {
         let status = run
             .step(step)
             .map_or(StepStatus::Pending, |state| state.status);
+        // The workflow's own bar stands for its function.
+        let is_suspended = matches!(record.event, Event::CodeSuspended { .. });
         match status {
+            StepStatus::Running if is_quiet || run.is_code(step) => self.remove((run.id, step)),
+            StepStatus::Waiting if is_suspended => self.remove((run.id, step)),
             StepStatus::Running if attempt.0 <= 1 => self.show(run, step, "running", None),
             StepStatus::Running => {
                 self.show(run, step, &format!("running, attempt {attempt}"), None);
@@ -228,6 +236,9 @@ impl Drop for Bars {
 
 /// What a step waits for, in a few words.
 fn waiting(run: &Run, step: StepIndex, attempt: Attempt) -> String {
+    if run.divergence(step).is_some() {
+        return "held for a decision".to_owned();
+    }
     if run.hold(step) == Some(Hold::Room) {
         return "waiting for room in its budget".to_owned();
     }

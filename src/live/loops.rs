@@ -137,6 +137,7 @@ impl Shown {
                 lines.failures += 1;
                 lines.failures <= FAILURES
             }
+            Event::CodeDiverged(_) => true,
             Event::StepWaiting { .. } | Event::SignalReceived { .. } => asks_a_person(run, step),
             _ => false,
         }

@@ -8,7 +8,7 @@ use crane_core::run::view::without_credentials;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Json, Record, Run, StepIndex, StepStatus};
 
-use crate::output::{Paint, counted, duration, micros, one_line, spending};
+use crate::output::{Paint, counted, divergence, duration, micros, one_line, spending};
 
 /// Longest error in a line, in characters; `crane runs show` has the whole.
 const ERROR_CHARS: usize = 300;
@@ -22,6 +22,18 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
     };
     let text = match &record.event {
         Event::StepKept { .. } => paint.dim("kept"),
+        Event::StepStarted { .. } if run.is_code(step) => "runs again from the top".to_owned(),
+        Event::CodeDiverged(held) => {
+            format!("{}: {}", paint.warn("held"), divergence::describe(held))
+        }
+        Event::CodeSuspended { resumes: false, .. } => {
+            paint.dim("suspended until one of its calls ends")
+        }
+        Event::CallsUnmatched { steps } => format!(
+            "{} without its recorded {}",
+            paint.warn("ends"),
+            unmatched(steps)
+        ),
         Event::StepStarted { input } => started(run, step, input, paint) + &again(attempt),
         Event::StepAttemptFailed {
             error,
@@ -106,19 +118,25 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
     })
 }
 
-/// Of an agent's call, the plan shows neither the tool nor the input.
+/// Of the call of an agent or a workflow, the plan shows neither the tool nor the input.
 fn started(run: &Run, step: StepIndex, input: &Json, paint: Paint) -> String {
-    match run.graph().call(step) {
-        Some(call) => one_line(
-            &format!(
-                "calls {} {}",
-                call.name,
-                without_credentials(input).as_str()
-            ),
+    let calls = |name: &str, input| {
+        one_line(
+            &format!("calls {name} {}", without_credentials(input).as_str()),
             CALL_CHARS,
-        ),
-        None => paint.step(StepStatus::Running),
+        )
+    };
+    match (run.recorded_call(step), run.graph().call(step)) {
+        (Some(call), _) => calls(call.target.as_str(), &call.input),
+        (None, Some(call)) => calls(call.name.as_str(), input),
+        (None, None) => paint.step(StepStatus::Running),
     }
+}
+
+fn unmatched(steps: &[Address]) -> String {
+    let names = Vec::from_iter(steps.iter().map(Address::as_str)).join(", ");
+    let noun = if steps.len() == 1 { "call" } else { "calls" };
+    format!("{noun} {}", one_line(&names, ERROR_CHARS))
 }
 
 fn completed(
@@ -229,6 +247,9 @@ fn received(run: &Run, record: &Record, name: &str, data: &Json) -> String {
     let what = match verdict.flatten() {
         Some(true) => "a yes".to_owned(),
         Some(false) => "a no".to_owned(),
+        None if record.step.is_some_and(|(step, _)| run.is_code(step)) => {
+            format!("the answer {}", one_line(data.as_str(), CALL_CHARS))
+        }
         None if is_answer => "the answer to its question".to_owned(),
         None => format!("the signal {name}"),
     };

@@ -1,6 +1,9 @@
 //! `crane attach`, with the test in the place of the scripts.
 
-#![allow(clippy::unwrap_used, reason = "a helper of a test may panic like the test")]
+#![allow(
+    clippy::unwrap_used,
+    reason = "a helper of a test may panic like the test"
+)]
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -42,7 +45,8 @@ impl Attached {
     #[track_caller]
     fn text(&self, name: &str) -> String {
         let text = self.greeting[name].as_str();
-        text.unwrap_or_else(|| panic!("{}", self.greeting)).to_owned()
+        text.unwrap_or_else(|| panic!("{}", self.greeting))
+            .to_owned()
     }
 
     /// The exit code of a command that reaches the node as a script does.
@@ -118,7 +122,10 @@ fn the_next_process_gets_the_key_of_a_killed_one() {
     blue.child.kill().unwrap();
     drop(blue);
     let blue = start(&format!("--session {session}"));
-    assert_eq!([blue.text("key"), blue.text("session")], [&*blue_key, &session]);
+    assert_eq!(
+        [blue.text("key"), blue.text("session")],
+        [&*blue_key, &session]
+    );
     drop(blue);
 
     let (blue, red) = (start("-- blue"), start("-- green"));

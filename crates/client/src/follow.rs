@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crane_core::event::CallKind;
 use crane_core::payload::{Payload, is_left_out};
 use crane_core::run::OutcomeCheck;
 use crane_core::run::read::{Unreadable, record_of};
@@ -106,13 +107,17 @@ impl Client {
 /// fit into memory, and the node does not keep them there either.
 fn limit_value(run: &Run, record: &mut Record, budget: &mut ValueBudget) {
     let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
-    if let Some((step, _)) = record.step
-        && step.position() >= own
-        && run.definition(step).is_some_and(|step| step.is_call())
-        && matches!(
-            record.event,
-            Event::StepStarted { .. } | Event::StepCompleted { .. }
-        )
+    let is_inner_call = |(step, _): (StepIndex, _)| {
+        step.position() >= own && run.definition(step).is_some_and(|step| step.is_call())
+    };
+    let is_dispensable = match &record.event {
+        Event::StepStarted { .. } | Event::StepCompleted { .. } => {
+            record.step.is_some_and(is_inner_call)
+        }
+        Event::CallAdded(call) => call.kind == CallKind::Step,
+        _ => false,
+    };
+    if is_dispensable
         && let Some(value) = record.event.value_mut()
         && !budget.admits(value)
     {

@@ -16,6 +16,8 @@
 //! # }
 //! ```
 //!
+//! [`NewRun::workflow`] starts a workflow that a worker in another language has declared.
+//!
 //! ```text
 //!   runs, steps, signals, plans, tools, operate ──> request ──> transport: HTTP, or in process ──> /api/v1/...
 //!                                               └── outage: pauses, repeats what may be repeated, reports it
@@ -65,8 +67,9 @@ use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
 pub use crane_api_types::{
-    Event, Message, NewRun, OpenWait, PlanRun, Run, RunPlan, RunSummary, Schedule, StoredPlan,
-    StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration, WorkerSession,
+    Divergence, DivergentCall, Event, Message, NewRun, OpenWait, PlanRun, Run, RunPlan, RunSummary,
+    Schedule, StoredPlan, StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration,
+    WorkerSession, WorkflowSettings,
 };
 pub use crane_core::Json;
 pub use crane_core::delta::StepDelta;
@@ -75,7 +78,7 @@ pub use events::Events;
 pub use follow::Follower;
 pub use reqwest::StatusCode;
 pub use runs::{Page, RunQuery};
-pub use signals::Asker;
+pub use signals::{Asker, Resolution};
 pub use steps::{StepFilter, StepPage};
 pub use transport::{BodyStream, Routes};
 pub use waits::{WaitPage, WaitQuery};

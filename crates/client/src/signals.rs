@@ -22,6 +22,31 @@ impl<'a> From<&'a str> for Asker<'a> {
     }
 }
 
+/// What a person decides about a workflow that is held, because its code differs from its record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resolution {
+    /// The function gets the result of the recorded call.
+    Keep,
+    /// The new call is made as well.
+    Repeat,
+    /// The workflow fails.
+    Fail,
+}
+
+impl Resolution {
+    /// All of them.
+    pub const ALL: [Self; 3] = [Self::Keep, Self::Repeat, Self::Fail];
+
+    /// The word that the API takes.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Keep => "keep",
+            Self::Repeat => "repeat",
+            Self::Fail => "fail",
+        }
+    }
+}
+
 impl Client {
     /// Sends a signal to a run; it is durable when this returns. `name` is the name of the signal, or the id of
     /// a step that asks a person. With the same key again it counts once; without a key the client makes a new
@@ -120,6 +145,20 @@ impl Client {
         answer: &Value,
     ) -> Result<RunSummary, Error> {
         self.send_to(run, step.into(), "answer", answer).await
+    }
+
+    /// Decides about a workflow that is held. `step` is its function, such as `order:code`.
+    ///
+    /// # Errors
+    /// As [`Client::answer`]; `forbidden` without the role `operate`.
+    pub async fn resolve(
+        &self,
+        run: RunId,
+        step: impl Into<Asker<'_>>,
+        resolution: Resolution,
+    ) -> Result<RunSummary, Error> {
+        self.send_to(run, step.into(), "answer", &resolution.as_str())
+            .await
     }
 
     /// The same request again has no further effect.

@@ -21,8 +21,6 @@ use crate::cli::folder::{RETRY, try_lock};
 const SESSIONS: usize = 8;
 /// How long the lock of a note may outlive its script.
 const RELEASE: Duration = Duration::from_secs(2);
-/// Most characters of a script's name in its group.
-const NAME_CHARS: usize = 24;
 
 /// A script, and the arguments of one of its processes.
 pub(super) struct Script {
@@ -32,21 +30,13 @@ pub(super) struct Script {
 }
 
 impl Script {
-    /// A script keeps its group when it moves together with its data directory.
-    pub(super) fn new(path: &Path, arguments: &[OsString], data: &Path) -> Self {
-        let whole = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        let (path, data) = (whole(path), whole(data));
-        let within = data.parent().and_then(|top| path.strip_prefix(top).ok());
-        let hash = blake3::hash(within.unwrap_or(&path).as_os_str().as_bytes());
-        let name = path.file_stem().unwrap_or_default().to_string_lossy();
-        let name = name.chars().filter(char::is_ascii_alphanumeric);
-        let name: String = name.take(NAME_CHARS).collect();
+    pub(super) fn new(group: String, arguments: &[OsString]) -> Self {
         let mut words = blake3::Hasher::new();
         for word in arguments {
             words.update(word.as_bytes()).update(&[0]);
         }
         Self {
-            group: format!("script-{name}-{:.12}", hash.to_hex().as_str()),
+            group,
             arguments: words.finalize().to_hex().to_string(),
         }
     }

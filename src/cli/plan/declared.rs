@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crane_actors::tool::{CallContext, Outcome, Tool};
 use crane_client::{Client, NewRun};
 use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
+use crane_core::workflow::WorkflowSpec;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 
@@ -27,6 +28,11 @@ impl Tool for DescribedTool {
         ToolSpec {
             idempotent: tool.idempotent,
             pure: tool.pure,
+            workflow: tool.workflow.as_ref().map(|workflow| WorkflowSpec {
+                strict: workflow.strict.unwrap_or_default(),
+                budget: workflow.budget.clone(),
+                timeout: workflow.timeout.clone().map(Value::String),
+            }),
             ..ToolSpec::new(&tool.name, &tool.description, tool.input_schema.clone())
         }
     }

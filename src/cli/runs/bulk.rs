@@ -21,7 +21,7 @@ use crate::output::{self, counted};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// cancel, retry, pause or resume
+    /// cancel, retry, pause, resume or try-now
     #[arg(value_parser = action)]
     action: BulkAction,
 

@@ -3,7 +3,8 @@
 use clap::Args;
 use crane_api_types::{ErrorType, NewOutcomeCheck};
 use crane_client::Client;
-use crane_core::{Address, Json, Run, RunCommand, RunId, RunStatus};
+use crane_core::run::StepState;
+use crane_core::{Address, Json, Run, RunCommand, RunId, RunStatus, StepStatus};
 
 use super::reference::One;
 use crate::cli::failure::{FAILED, Failure};
@@ -31,9 +32,9 @@ pub(crate) struct TryNow {
     #[command(flatten)]
     one: One,
 
-    /// The step, such as `fetch` or `page.3.fetch`
+    /// The step, such as `fetch` or `page.3.fetch`; not needed if only one is held or waits for its next attempt
     #[arg(value_name = "STEP")]
-    step: String,
+    step: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -93,19 +94,21 @@ pub(super) async fn change(
         if format == Format::Json && change.run.is_none() {
             change.run = Some(watch::as_json(&connection.client, change.id).await?);
         }
-        Ok(change)
+        let mut next = None;
+        if change.is_due && target.is_local() {
+            let run = Box::pin(connection.client.folded(change.id)).await?;
+            next = Some(watch::how_to_continue(&run, &connection.option));
+        }
+        Ok((change, next))
     });
-    let change @ Change { id, .. } = changed.await?;
+    let (change @ Change { id, .. }, next) = changed.await?;
     match format {
         Format::Table => output::print(&change.sentence)?,
         Format::Json => output::print_json(&change.run)?,
         Format::Ids => output::print(&id.to_string())?,
     }
-    if change.is_due && target.is_local() {
-        let option = target.option();
-        output::note(&format!(
-            "to continue the run: crane run --resume {id}{option}"
-        ));
+    if let Some(next) = next {
+        output::note(&format!("to continue the run: {next}"));
     }
     Ok(change.code)
 }
@@ -126,14 +129,37 @@ pub(super) async fn send(one: One, command: RunCommand, state: &str) -> Result<u
 
 impl TryNow {
     pub(super) async fn send(self) -> Result<u8, Failure> {
-        let state = format!("due to try step {} again", self.step);
-        send(
-            self.one,
-            RunCommand::TryNow(Address::new(self.step)),
-            &state,
-        )
-        .await
+        let Self { one, step } = self;
+        let step = match step {
+            Some(step) => Address::new(step),
+            None => only_step_to_try(&one.id.read(&one.place.find()?, Client::folded).await?)?,
+        };
+        let state = format!("due to try step {step} again");
+        send(one, RunCommand::TryNow(step), &state).await
     }
+}
+
+/// The only step of a run that is a held function, or that waits for the time of its next attempt.
+fn only_step_to_try(run: &Run) -> Result<Address, Failure> {
+    let sleeps =
+        |state: &StepState| state.status == StepStatus::Waiting && state.retry_at().is_some();
+    let steps = Vec::from_iter(
+        watch::steps(run)
+            .filter(|step| run.divergence(*step).is_some() || run.step(*step).is_some_and(sleeps)),
+    );
+    let only = steps.first().filter(|_| steps.len() == 1);
+    only.and_then(|step| run.address(*step)).ok_or_else(|| {
+        let id = run.id;
+        Failure::failed(match watch::names(run, steps.iter().copied()) {
+            Some(names) => format!(
+                "several steps of run {id} wait for their next attempt; name one of {names}"
+            ),
+            None => format!(
+                "no step of run {id} is held or waits for its next attempt; the run is {}",
+                watch::state(run)
+            ),
+        })
+    })
 }
 
 impl MarkChecked {
@@ -164,7 +190,12 @@ impl Ending {
         let (id, plan) = (before.id, before.plan.as_ref());
         require_cancellable(id, before.status())?;
         // Only undos need workers, MCP servers and a live view.
-        let has_undos = plan.is_some_and(|plan| plan.steps().any(|step| step.undo.is_some()));
+        let has_undos = plan.is_some_and(|plan| plan.steps().any(|step| step.undo.is_some()))
+            || watch::steps(&before).any(|step| {
+                before
+                    .recorded_call(step)
+                    .is_some_and(|call| call.undo.is_some())
+            });
         let access = if has_undos {
             Access::Execute
         } else {

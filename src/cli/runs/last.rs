@@ -22,13 +22,13 @@ const QUESTION_CHARS: usize = 100;
 /// The statuses of runs that the user may mean before they ask.
 const MAY_ASK: [RunStatus; 3] = [RunStatus::Pending, RunStatus::Running, RunStatus::Waiting];
 
-/// The run with a wait of this kind that `fits` the message; `None` if no run has one.
+/// The run with a wait of these kinds that `fits` the message; `None` if no run has one.
 pub(super) async fn waiting_run(
     client: &Client,
-    kind: WaitKind,
+    kinds: &[WaitKind],
     fits: impl Fn(&OpenWait) -> bool,
 ) -> Result<Option<RunId>, Failure> {
-    let waits = fitting_waits(client, kind, fits).await?;
+    let waits = fitting_waits(client, kinds, fits).await?;
     let query = RunQuery {
         statuses: MAY_ASK.to_vec(),
         limit: 1,
@@ -46,18 +46,27 @@ pub(super) async fn waiting_run(
 /// The first wait of each run that the message fits, until there are more than [`NAMED`].
 async fn fitting_waits(
     client: &Client,
-    kind: WaitKind,
+    kinds: &[WaitKind],
     fits: impl Fn(&OpenWait) -> bool,
 ) -> Result<Vec<OpenWait>, Failure> {
     let mut query = WaitQuery {
-        kinds: vec![kind],
+        // An older server refuses to be asked for held workflows.
+        kinds: if kinds.contains(&WaitKind::Diverged) {
+            Vec::new()
+        } else {
+            kinds.to_vec()
+        },
         limit: PAGE_RUNS,
         ..WaitQuery::default()
     };
     let mut waits: Vec<OpenWait> = Vec::new();
     loop {
         let read = client.waits(&query).await?;
-        waits.extend(read.waits.into_iter().filter(&fits));
+        waits.extend(
+            read.waits
+                .into_iter()
+                .filter(|wait| kinds.contains(&wait.kind) && fits(wait)),
+        );
         // The waits of a run are listed together.
         waits.dedup_by_key(|wait| wait.run_id);
         query.before = read.next;

@@ -25,6 +25,10 @@ pub(crate) struct Show {
     /// Print the output of this step instead
     #[arg(long, value_name = "ID")]
     step: Option<String>,
+
+    /// List all steps, also all calls of long workflows and the finished steps inside of loops and agents
+    #[arg(long, conflicts_with = "step")]
+    all: bool,
 }
 
 #[derive(Debug, Args)]
@@ -65,7 +69,7 @@ pub(crate) struct Watch {
     place: Place,
 }
 
-pub(super) async fn show(Show { one, step }: Show) -> Result<u8, Failure> {
+pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
     let target = one.place.find()?;
     match (step, one.output) {
         (Some(step), format) => {
@@ -88,7 +92,7 @@ pub(super) async fn show(Show { one, step }: Show) -> Result<u8, Failure> {
                 Ok((run, fork, hints))
             });
             let (run, fork, hints) = read.await?;
-            output::print(&show::run(&run))?;
+            output::print(&show::run(&run, all))?;
             watch::advise(&run, &target, fork);
             hints.iter().for_each(|hint| output::note(hint));
         }
@@ -177,8 +181,8 @@ pub(super) async fn watch(Watch { id, output, place }: Watch) -> Result<u8, Fail
         if target.is_local() && !run.status().is_ended() {
             screen.joins(&run);
             return Err(Failure::failed(format!(
-                "no process executes the run; to resume it: crane run --resume {id}{}",
-                connection.option
+                "no process executes the run; to resume it: {}",
+                watch::how_to_continue(&run, &connection.option)
             )));
         }
         let following = Box::pin(watch::join(client, run, &screen));

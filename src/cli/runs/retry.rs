@@ -32,7 +32,7 @@ pub(crate) struct Retry {
     repeat: Vec<String>,
 
     /// Add to the budget, such as usd=0.50, tokens=10000, model_calls=5, tool_calls=5 or time=5m; may be repeated
-    #[arg(long, value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = budget)]
+    #[arg(long, value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = request::budget)]
     budget: Vec<Budget>,
 
     /// Print the id of the run and exit (requires a server)
@@ -60,11 +60,7 @@ impl Retry {
         };
         let assume = self.assume.iter();
         let options = RetryOptions {
-            budget: self
-                .budget
-                .iter()
-                .copied()
-                .reduce(|all, next| next.or(&all)),
+            budget: request::whole_budget(&self.budget),
             assume: assume
                 .map(|(step, output)| (step.clone(), Json::from_value(output)))
                 .collect(),
@@ -117,11 +113,4 @@ fn refused(error: Error, run: &Run, target: &Target) -> Failure {
         (None, Failure::Usage(message)) => Failure::Usage(watch::with_flags(&message)),
         (None, other) => other,
     }
-}
-
-fn budget(text: &str) -> Result<Budget, String> {
-    let (name, amount) = request::label(text)?;
-    let mut budget = Budget::default();
-    budget.set(&name, &amount.parse().unwrap_or(Value::String(amount)))?;
-    Ok(budget)
 }

@@ -1,7 +1,7 @@
 //! `crane runs approve`, `reject`, `answer` and `signal`: what people send to runs that wait.
 
 use clap::Args;
-use crane_client::{Asker, Client, OpenWait, RunSummary};
+use crane_client::{Asker, Client, OpenWait, Resolution, RunSummary};
 use crane_core::event::WaitKind;
 use crane_core::run::Hold;
 use crane_core::{Address, Run, RunId, RunStatus, StepStatus, Timestamp, number};
@@ -68,8 +68,8 @@ pub(crate) struct Answer {
     #[arg(value_name = "STEP")]
     step: Option<String>,
 
-    /// The answer
-    #[arg(long, value_name = "JSON", value_parser = json_text)]
+    /// The answer; for a held workflow keep, repeat or fail
+    #[arg(long, value_name = "JSON", value_parser = answer)]
     data: Value,
 
     /// How to print the run
@@ -110,6 +110,18 @@ fn json_text(text: &str) -> Result<Value, String> {
              --data-dir)"
         )
     })
+}
+
+/// As [`json_text`], but the answers for a held workflow need no quotes.
+fn answer(text: &str) -> Result<Value, String> {
+    match is_resolution(text) {
+        true => Ok(text.into()),
+        false => json_text(text),
+    }
+}
+
+fn is_resolution(text: &str) -> bool {
+    Resolution::ALL.iter().any(|one| one.as_str() == text)
 }
 
 fn json_object(text: &str) -> Result<Value, &'static str> {
@@ -210,10 +222,10 @@ impl Sending {
             self.to.as_deref().is_none_or(|to| to == wait.step.as_str())
                 && self.since.is_none_or(|since| since == wait.since)
         };
-        let kind = self.message.kind();
+        let kinds = self.message.kinds();
         if self.run == Reference::Last
-            && kind != WaitKind::Signal
-            && let Some(id) = last::waiting_run(client, kind, fits).await?
+            && kinds != [WaitKind::Signal]
+            && let Some(id) = last::waiting_run(client, kinds, fits).await?
         {
             return Ok(id);
         }
@@ -245,12 +257,15 @@ impl Sending {
 }
 
 impl Message {
-    /// The kind of wait that it ends.
-    fn kind(&self) -> WaitKind {
+    /// The kinds of waits that it can end.
+    fn kinds(&self) -> &'static [WaitKind] {
         match self {
-            Self::Approval(..) | Self::Rejection(_) => WaitKind::Approval,
-            Self::Answer(_) => WaitKind::Ask,
-            Self::Signal(_) => WaitKind::Signal,
+            Self::Approval(..) | Self::Rejection(_) => &[WaitKind::Approval],
+            Self::Answer(Value::String(text)) if is_resolution(text) => {
+                &[WaitKind::Ask, WaitKind::Diverged]
+            }
+            Self::Answer(_) => &[WaitKind::Ask],
+            Self::Signal(_) => &[WaitKind::Signal],
         }
     }
 
@@ -307,13 +322,20 @@ impl Message {
     /// The address of the only step that waits for a message like this one.
     fn only_step(&self, run: &Run) -> Result<String, Failure> {
         let id = run.id;
-        let what = match self.kind() {
-            WaitKind::Approval => "an approval",
+        let what = match self.kinds() {
+            [WaitKind::Approval] => "an approval",
             _ => "an answer",
         };
-        let open = run.open_waits().filter(|(_, kind)| *kind == self.kind());
+        let open = run
+            .open_waits()
+            .filter(|(_, kind)| self.kinds().contains(kind));
         match Vec::from_iter(open.filter_map(|(step, _)| run.address(step))).as_slice() {
             [only] => Ok(only.to_string()),
+            [] if run.open_waits().any(|(_, kind)| kind == WaitKind::Diverged) => {
+                Err(Failure::failed(format!(
+                    "run {id} is held; decide with `crane runs answer` and --data keep, repeat or fail"
+                )))
+            }
             [] => {
                 let status = run.status().as_str();
                 Err(Failure::failed(format!(

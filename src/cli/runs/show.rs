@@ -1,6 +1,7 @@
 //! Runs and events as text for people.
 
 mod events;
+mod listed;
 mod models;
 mod step;
 
@@ -21,9 +22,6 @@ pub(super) use step::print_step;
 
 /// Longest goal or payload, and longest error in a table, in characters.
 const CELL_CHARS: usize = 100;
-
-/// Steps inside of one group or loop that a table shows.
-const INNER_STEPS: usize = 20;
 
 /// What a run is for. A stored run that cannot be read has only an error.
 fn goal_or_error(goal: &str, error: Option<&str>) -> String {
@@ -98,8 +96,8 @@ fn goal(run: &Run) -> String {
     goal_or_error(&view::goal(run), run.error.as_deref())
 }
 
-/// One run and its steps.
-pub(super) fn run(run: &Run) -> String {
+/// One run and its steps, or some of them unless `all` are asked for.
+pub(super) fn run(run: &Run, all: bool) -> String {
     let mut lines = Vec::new();
     let mut line = |name: &str, value: String| {
         let text = format!("{name:<10} {value}");
@@ -118,6 +116,8 @@ pub(super) fn run(run: &Run) -> String {
     }
     let undone = watch::steps(run).filter(|step| run.is_undone(*step));
     line("undone", watch::names(run, undone).unwrap_or_default());
+    let unmatched = Vec::from_iter(run.unmatched_calls().map(|step| step.as_str()));
+    line("unmatched", one_line(&unmatched.join(", "), CELL_CHARS));
     line("scheduled", run.scheduled_at().unwrap_or_default());
     relatives(run).for_each(|(name, value)| line(name, value));
     line("goal", one_line(&goal(run), CELL_CHARS));
@@ -163,19 +163,21 @@ pub(super) fn run(run: &Run) -> String {
         line("result", payload(result));
     }
     if !run.steps.is_empty() {
-        lines.extend(steps(run));
+        lines.extend(steps(run, all));
     }
     lines.join("\n")
 }
 
 /// The table of the steps, what it has cut short, and the tables of models.
-fn steps(run: &Run) -> Vec<String> {
-    let (table, listed) = step_table(run);
+fn steps(run: &Run, all: bool) -> Vec<String> {
+    let (table, listed) = step_table(run, all);
     let cut = table.cut_rows().into_iter().map(|row| listed[row]);
     let questions = waiting::questions(run, cut);
     let table = table.render();
     let errors = waiting::cut_errors(run, &table);
     let mut lines = vec![String::new(), table];
+    lines.extend(listed::rest(run, &listed));
+    lines.extend(waiting::holds(run));
     lines.extend(questions);
     lines.extend(errors);
     lines.extend(waiting::deadline(run));
@@ -217,53 +219,8 @@ fn payload(json: &Json) -> String {
     one_line(json.as_str(), CELL_CHARS)
 }
 
-/// The plan's `own` steps, each followed by some of those inside of it that are in progress or have failed.
-/// Of an agent in the plan, the newest calls of tools are listed as well.
-fn listed_steps(run: &Run, own: usize) -> Vec<StepIndex> {
-    let is_notable = |(position, state): (usize, &StepState)| {
-        let is_notable = matches!(
-            state.status,
-            StepStatus::Running | StepStatus::Waiting | StepStatus::Failed
-        );
-        let step = StepIndex::from_position(position);
-        let is_own_call = run
-            .graph()
-            .call(step)
-            .and(run.added_by(step))
-            .is_some_and(|around| around.position() < own);
-        (is_notable || is_own_call).then_some(step)
-    };
-    let inner: Vec<StepIndex> = run
-        .steps
-        .iter()
-        .enumerate()
-        .skip(own)
-        .filter_map(is_notable)
-        .collect();
-    let mut listed = Vec::new();
-    for step in (0..own).map(StepIndex::from_position) {
-        listed.push(step);
-        let inside = inner
-            .iter()
-            .filter(|inner| run.graph().is_inside(**inner, step));
-        let older = if run.is_dynamic(step) {
-            inside.clone().count().saturating_sub(INNER_STEPS)
-        } else {
-            0
-        };
-        listed.extend(inside.skip(older).take(INNER_STEPS));
-    }
-    listed.extend(
-        inner
-            .iter()
-            .filter(|step| run.graph().undone_by(**step).is_some())
-            .take(INNER_STEPS),
-    );
-    listed
-}
-
 /// The table of the steps, and the step of each row.
-fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
+fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
     let columns = [
         "STEP",
         "TOOL",
@@ -275,9 +232,8 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
     let mut table = Table::new(columns)
         .optional(&["ATTEMPTS", "TOOL", "TOOK"])
         .cut_at(CELL_CHARS);
-    let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
     let (mut listed, now) = (Vec::new(), Clock::system().now());
-    for index in listed_steps(run, own) {
+    for index in listed::steps(run, all) {
         let (Some(step), Some(state), Some(address)) =
             (run.definition(index), run.step(index), run.address(index))
         else {
@@ -299,7 +255,9 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
         };
         table.row([
             address.to_string(),
-            run.tool(index)
+            run.recorded_call(index)
+                .map(|call| &call.target)
+                .or(run.tool(index))
                 .map_or_else(String::new, |tool| one_line(tool.as_str(), CELL_CHARS)),
             match state.status {
                 _ if run.is_undone(index) => COLORS.warn("undone"),
@@ -319,6 +277,10 @@ fn step_table(run: &Run) -> (Table, Vec<StepIndex>) {
 /// The output or error of a step, or else what it waits for or how far it is.
 fn outcome(run: &Run, index: StepIndex, step: &Step, state: &StepState) -> String {
     match (run.output(index), &state.error) {
+        _ if run.divergence(index).is_some() => "held, see below".to_owned(),
+        (None, _) if waiting::is_suspended(run, index) => {
+            "suspended until one of its calls ends".to_owned()
+        }
         (Some(output), _) => payload(output),
         (None, Some(error)) => error.message.to_string(),
         (None, None) if state.held_up().is_some() => {

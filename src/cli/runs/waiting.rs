@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 
 use crane_client::{Client, Error, RunQuery, StepFilter};
 use crane_core::breaker::State;
-use crane_core::event::WaitKind;
+use crane_core::event::{Divergence, WaitKind};
 use crane_core::limits::{PAGE_RUNS, STEP_TIMEOUT};
 use crane_core::plan::nearest;
 use crane_core::run::StepState;
 use crane_core::run::view::http_origin;
-use crane_core::{Run, RunId, RunStatus, StepIndex, StepStatus};
+use crane_core::{Address, Run, RunId, RunStatus, StepIndex, StepStatus};
 
 use crate::cli::tools::reset::pause_hint;
 use crate::cli::{models, watch};
 use crate::live::callee;
-use crate::output::{self, one_line};
+use crate::output::{self, divergence, one_line};
 
 /// Most waiting steps inside of groups and loops that are asked for: one page.
 const INNER_STEPS: usize = 100;
@@ -106,13 +106,16 @@ pub(super) fn deadline(run: &Run) -> Option<String> {
 /// of a running call.
 pub(super) fn with_call(run: &Run, step: StepIndex, text: String) -> String {
     let origin = http_origin(run, step).map(|origin| one_line(&origin, usize::MAX));
-    let timeout = running_call(run, step).and_then(|state| {
-        let of_http = origin.as_ref().map(|_| STEP_TIMEOUT);
-        match run.timeout(step).or(of_http) {
-            Some(limit) => Some(format!("timeout {}", output::duration(limit))),
-            None => Some(format!("times out at {}", output::seconds(state.until?))),
-        }
-    });
+    // A function has no timeout of its own.
+    let timeout = running_call(run, step)
+        .filter(|_| !run.is_code(step))
+        .and_then(|state| {
+            let of_http = origin.as_ref().map(|_| STEP_TIMEOUT);
+            match run.timeout(step).or(of_http) {
+                Some(limit) => Some(format!("timeout {}", output::duration(limit))),
+                None => Some(format!("times out at {}", output::seconds(state.until?))),
+            }
+        });
     let origin = origin.filter(|origin| !text.contains(origin.as_str()));
     let text = Some(text).filter(|text| !text.is_empty());
     // The time comes first, since the table cuts long errors.
@@ -132,9 +135,32 @@ pub(super) fn questions(run: &Run, steps: impl Iterator<Item = StepIndex>) -> Ve
     let questions = steps.filter_map(|step| {
         let (address, state) = (run.address(step)?, run.step(step)?);
         let question = one_line(state.question.as_deref()?, usize::MAX);
-        (state.status == StepStatus::Waiting).then(|| format!("\n{address} asks: {question}"))
+        (state.status == StepStatus::Waiting && !run.is_code(step))
+            .then(|| format!("\n{address} asks: {question}"))
     });
     questions.collect()
+}
+
+/// Whether the step is the function of a workflow, and no worker has it while its calls go on.
+pub(super) fn is_suspended(run: &Run, step: StepIndex) -> bool {
+    let waits_for_calls = |state: &StepState| {
+        state.status == StepStatus::Waiting
+            && state.held_up().is_none()
+            && state.retry_at().is_none()
+    };
+    run.is_code(step) && run.hold(step).is_none() && run.step(step).is_some_and(waits_for_calls)
+}
+
+/// The first functions that are held, each with its address.
+fn held(run: &Run) -> impl Iterator<Item = (Address, &Divergence)> {
+    let held = watch::steps(run).filter_map(|step| Some((step, run.divergence(step)?)));
+    held.filter_map(|(step, why)| Some((run.address(step)?, why)))
+        .take(WHOLE_ERRORS)
+}
+
+/// What each held workflow has recorded, beside what its code does.
+pub(super) fn holds(run: &Run) -> impl Iterator<Item = String> {
+    held(run).map(|(step, why)| format!("\n{step} is held: {}", divergence::describe(why)))
 }
 
 /// The errors of waiting steps that `table` has cut, each once and whole: the cause is at their end.
@@ -225,7 +251,9 @@ async fn rate_causes(run: &Run, client: &Client, option: &str) -> BTreeSet<Strin
 
 /// Where to look next. A request that fails only makes a hint less exact.
 pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<String> {
-    let mut hints = Vec::new();
+    let mut hints = Vec::from_iter(held(run).map(|(step, why)| {
+        watch::how_to_end_hold(run.id, &step, &divergence::choices(why), option)
+    }));
     let unserved = held_up_tools(run, WaitKind::NoWorker);
     if !unserved.is_empty() {
         let workers = client.workers().await.unwrap_or_default();

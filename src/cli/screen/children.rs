@@ -10,7 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use super::Screen;
 
 /// A plan without these strings asks nothing, so its children, which may be large, are not followed.
-const ASKING: [&str; 3] = ["\"wait\"", "\"agent\"", "\"ask\""];
+const ASKING: [&str; 4] = ["\"workflow\"", "\"wait\"", "\"agent\"", "\"ask\""];
 /// Child runs that are followed at a time; on a server each takes a connection.
 const FOLLOWED: usize = 64;
 

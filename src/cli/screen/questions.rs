@@ -10,9 +10,10 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::answer;
-use crate::cli::place::quoted_word;
+use crate::cli::place::{quoted_word, sender_option};
+use crate::cli::watch::how_to_end_hold;
 use crate::live::harmless;
-use crate::output::one_line;
+use crate::output::{divergence, one_line};
 
 /// A step of a run.
 type Key = (RunId, StepIndex);
@@ -32,6 +33,8 @@ pub(super) struct Question {
     schema: Option<Value>,
     /// What JSON behind a yes means, where there may be any.
     editable: Option<&'static str>,
+    /// The answers that a held workflow takes, each with what it does.
+    choices: Vec<(&'static str, &'static str)>,
 }
 
 impl Question {
@@ -40,7 +43,22 @@ impl Question {
         let state = run
             .step(index)
             .filter(|state| state.status == StepStatus::Waiting)?;
+        if let Some(held) = run.divergence(index) {
+            return Some(Self {
+                run: run.id,
+                step: run.address(index)?,
+                since: state.attempted_at,
+                index,
+                kind: WaitKind::Diverged,
+                text: divergence::describe(held),
+                schema: None,
+                editable: None,
+                choices: divergence::choices(held),
+            });
+        }
         let editable = match run.hold(index) {
+            // The function has the arguments, and would not learn of others.
+            Some(Hold::Approval) if run.recorded_call(index).is_some() => None,
             Some(Hold::Approval) => Some("with other arguments"),
             Some(Hold::Raise(..)) => Some("with what to add to the budget"),
             None if run.tool(index).is_none() => None,
@@ -63,6 +81,7 @@ impl Question {
             text: harmless(state.question.as_deref().unwrap_or_default()),
             schema: wait.schema.clone(),
             editable,
+            choices: Vec::new(),
         })
     }
 
@@ -72,16 +91,34 @@ impl Question {
 
     /// Whether a person has to answer it, and no service.
     pub(super) fn is_for_people(&self) -> bool {
-        matches!(self.kind, WaitKind::Approval | WaitKind::Ask)
+        matches!(
+            self.kind,
+            WaitKind::Approval | WaitKind::Ask | WaitKind::Diverged
+        )
     }
 
-    /// Whether it is an approval, which needs the role `operate`.
+    /// Whether it is an approval or a held workflow, which need the role `operate`.
     pub(super) fn is_approval(&self) -> bool {
-        self.kind == WaitKind::Approval
+        matches!(self.kind, WaitKind::Approval | WaitKind::Diverged)
     }
 
     /// The question with the name of its step, and `with_run` that of its run.
     pub(super) fn text(&self, with_run: bool) -> String {
+        if self.kind == WaitKind::Diverged {
+            let run = with_run
+                .then(|| format!(" of run {}", self.run))
+                .unwrap_or_default();
+            let choices = self
+                .choices
+                .iter()
+                .map(|(word, what)| format!("\n{word}: {what}"));
+            return format!(
+                "{}{run} is held: {}{}\nIf the code is wrong, press Ctrl-C, fix it, and use `crane runs try-now`.",
+                self.step,
+                self.text,
+                String::from_iter(choices)
+            );
+        }
         let lines = self.text.lines().map(|line| one_line(line, usize::MAX));
         let (step, text) = (&self.step, lines.collect::<Vec<_>>().join("\n"));
         match with_run {
@@ -92,6 +129,10 @@ impl Question {
 
     /// What stands before the cursor.
     pub(super) fn prompt(&self) -> String {
+        if self.kind == WaitKind::Diverged {
+            let words = Vec::from_iter(self.choices.iter().map(|(word, _)| *word));
+            return format!("answer ({}): ", words.join(", "));
+        }
         if let Some(what) = self.editable {
             return format!("y or n and a comment if you like, or y {{JSON}} {what}: ");
         }
@@ -110,6 +151,12 @@ impl Question {
         match self.kind {
             WaitKind::Approval if self.editable.is_some() => answer::verdict_with_input(line),
             WaitKind::Approval => answer::verdict(line),
+            WaitKind::Diverged => {
+                let mut words = self.choices.iter().map(|(word, _)| *word);
+                let word = words.find(|word| word.eq_ignore_ascii_case(line.trim()));
+                word.map(Value::from)
+                    .ok_or("type one of these words in full")
+            }
             // Nobody is asked for the others.
             _ => answer::value(self.schema.as_ref(), line),
         }
@@ -118,9 +165,9 @@ impl Question {
     /// The command that answers it; `option` leads it to the run.
     pub(super) fn how_to_answer(&self, option: &str) -> String {
         let (run, step, text) = (self.run, quoted_word(&self.step), quoted_word(&self.text));
-        // What is sent is the --data of these commands.
-        let sending = format!("{} --data JSON", option.replace("--data ", "--data-dir "));
+        let sending = format!("{} --data JSON", sender_option(option));
         match self.kind {
+            WaitKind::Diverged => how_to_end_hold(run, &self.step, &self.choices, option),
             WaitKind::Approval => format!(
                 "to answer {step}: crane runs approve {run} {step}{option}   (or reject, in place of \
                  approve)"
@@ -180,7 +227,7 @@ impl Questions {
             return;
         };
         match &record.event {
-            Event::StepWaiting { .. } => {
+            Event::StepWaiting { .. } | Event::CodeDiverged(_) => {
                 if let Some(question) = Question::of(run, step) {
                     self.0.send_modify(|open| open.add(question));
                 }
@@ -237,6 +284,7 @@ mod tests {
             text: "Which one?\n(a or b)".to_owned(),
             schema: None,
             editable: None,
+            choices: Vec::new(),
         }
     }
 

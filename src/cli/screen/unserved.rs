@@ -25,7 +25,13 @@ pub(super) async fn report(connection: &Connection<'_>, url: &str, data: &Path) 
             let count = looks.entry(name.clone()).or_default();
             *count += 1;
             // Not at the first look: a worker may be restarting.
-            if *count == 2 {
+            if *count == 2 && tool.workflow.is_some() {
+                output::note(&format!(
+                    "no worker serves the workflow {name}\n\
+                     press Ctrl-C, and then: crane run --resume{option} --work \"COMMAND\"\n\
+                     COMMAND starts the program that defines it, such as \"python app.py\""
+                ));
+            } else if *count == 2 {
                 output::note(&format!(
                     "no worker serves {name}; listening on {url}, with the token in {}\n\
                      the tool was declared earlier; if you have renamed it, change the plan\n\

@@ -11,8 +11,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::failure::Failure;
+use super::super::folder::Folder;
 use super::super::remote::{SERVER_VARIABLE, TOKEN_VARIABLE};
-use crate::config::{self, WorkerConfig};
+use crate::config::{self, Config, WorkerConfig};
 use crate::output;
 use crate::process::{self, Pipes, ProcessGroup, ProcessGuard};
 
@@ -37,11 +38,11 @@ pub(super) struct WorkerCommand {
 
 impl WorkerCommand {
     /// The command, with the environment of the node except for its settings and secrets.
-    pub(super) fn command(&self, url: &str, secrets: &[String]) -> Command {
+    pub(super) fn command(&self, url: &str, node: &Config) -> Command {
         let mut command = Command::new(&self.config.program);
         command.args(&self.config.arguments);
         for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
-            if config::is_node_variable(&name) || secrets.contains(&name) {
+            if config::is_node_variable(&name) || node.secret_variables.contains(&name) {
                 command.env_remove(name);
             }
         }
@@ -50,6 +51,9 @@ impl WorkerCommand {
             .env(TOKEN_VARIABLE, &self.token);
         // A script that would start a workflow at its top level only serves.
         command.env("CRANE_WORK", "1");
+        if let Some(group) = Folder::of(&node.node.data).group_of(&self.config) {
+            command.env("CRANE_WORKER_GROUP", group);
+        }
         // No proxy could reach that port.
         command.env_remove("CRANE_PROXY");
         // Otherwise Python keeps what it prints to a pipe until it ends.

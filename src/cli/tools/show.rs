@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crane_api_types::{Breaker, LastError, Tool};
+use crane_api_types::{Breaker, LastError, Tool, WorkflowSettings};
 use crane_core::breaker::{Mode, State};
 use serde_json::Value;
 
@@ -46,8 +46,11 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
         format!("description  {}", tool.description),
         format!("kind         {}", kind(tool)),
         format!("timeout      {}", timeout(tool)),
-        format!("concurrency  {}{each}", tool.concurrency),
     ];
+    match &tool.workflow {
+        Some(workflow) => lines.extend(settings(workflow)),
+        None => lines.push(format!("concurrency  {}{each}", tool.concurrency)),
+    }
     if let Some(rate) = tool.rate_limit {
         lines.push(format!("rate limit   {rate}/s{each}"));
     }
@@ -93,6 +96,19 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
     lines.join("\n")
 }
 
+/// A line for each setting that a workflow has, but for its timeout.
+fn settings(workflow: &WorkflowSettings) -> impl Iterator<Item = String> {
+    let strict = workflow.strict.filter(|strict| *strict).map(Value::from);
+    let all = [
+        ("schedule", workflow.schedule.clone()),
+        ("concurrency", workflow.concurrency.clone()),
+        ("budget", workflow.budget.clone()),
+        ("strict", strict),
+    ];
+    all.into_iter()
+        .filter_map(|(name, value)| Some(format!("{name:13}{}", value?)))
+}
+
 /// A line for each field of an input, the required ones first, and a last line on where the rest is.
 fn fields(schema: &Value) -> Vec<String> {
     let required = schema["required"].as_array().map_or(&[][..], Vec::as_slice);
@@ -127,6 +143,7 @@ fn calls(running: usize, waiting: usize) -> String {
 fn kind(tool: &Tool) -> &'static str {
     // "Stateless" refers to state on this node: a repeated call may still change something elsewhere.
     match (tool.stateful, tool.idempotent) {
+        _ if tool.workflow.is_some() => "workflow",
         _ if tool.pure => "pure",
         (true, true) => "stateful",
         (true, false) => "stateful, not idempotent",
@@ -136,6 +153,9 @@ fn kind(tool: &Tool) -> &'static str {
 }
 
 fn timeout(tool: &Tool) -> String {
+    if let Some(workflow) = &tool.workflow {
+        return workflow.timeout.as_deref().unwrap_or("none").to_owned();
+    }
     let timeout = Duration::try_from_secs_f64(tool.timeout_ms / 1_000.0);
     timeout.map(output::duration).unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use crane_core::event::FailureReason;
 use crane_core::plan::{OnError, WaitFor};
 use crane_core::run::view::input_for_logs;
 use crane_core::tool::ErrorKind;
-use crane_core::{Address, Cause, Run, StepIndex, StepStatus};
+use crane_core::{Address, Cause, Run, RunStatus, StepIndex, StepStatus};
 
 use super::{has_failed_undos, repeats};
 use crate::cli::place::quoted_word;
@@ -89,6 +89,14 @@ fn next_command(run: &Run, option: &str) -> String {
             None => "ask again",
         };
         return format!("The run has ended because step {step} was rejected. To {again}: {retry}");
+    }
+    let has_raised = repeats::with_status(run, StepStatus::Failed).any(|step| run.is_code(step));
+    if has_raised && run.status() == RunStatus::Failed {
+        let kept = match run.undo_counts() {
+            Some(_) => "Calls that were not undone",
+            None => "Finished calls",
+        };
+        return format!("{kept} are saved. When the code or what it calls is fixed: {retry}");
     }
     if !run.fails_again() {
         return match run.undo_counts() {

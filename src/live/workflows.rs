@@ -1,0 +1,102 @@
+//! Workflows: the first calls of a run have lines of their own. Later ones are counted, unless they fail or wait.
+
+use std::collections::HashMap;
+
+use crane_core::event::WaitKind;
+use crane_core::{Event, Record, Run, RunId, StepIndex};
+
+use crate::output::counted;
+
+/// Calls of a run that have all their lines.
+const DETAILED: usize = 50;
+/// Failed attempts and waits behind those that have lines; questions always have one.
+const NOTABLE: usize = 20;
+
+/// How many calls the workflows of each run have made since the view has begun.
+#[derive(Debug, Default)]
+pub(super) struct Calls(HashMap<RunId, Count>);
+
+#[derive(Debug, Default)]
+struct Count {
+    added: usize,
+    done: usize,
+    failed: usize,
+    /// Lines about calls that are only counted otherwise.
+    notable: usize,
+    /// The first step whose call is only counted.
+    quiet_from: Option<usize>,
+}
+
+impl Calls {
+    /// Counts an event. Returns the counts in words when a line about them is due: at 100, 200, ... 1,000, 2,000 calls.
+    pub(super) fn count(&mut self, run: &Run, record: &Record) -> Option<String> {
+        let (step, _) = record.step?;
+        if let Event::CallAdded(_) = record.event {
+            let count = self.0.entry(run.id).or_default();
+            count.added += 1;
+            if count.added == DETAILED {
+                count.quiet_from = Some(run.steps.len());
+            }
+        }
+        run.recorded_call(step)?;
+        let count = self.0.entry(run.id).or_default();
+        match record.event {
+            Event::StepCompleted { .. } | Event::StepKept { .. } => count.done += 1,
+            Event::StepFailed { .. } => count.failed += 1,
+            _ => return None,
+        }
+        let ended = count.done + count.failed;
+        let is_due = ended > DETAILED && ended.is_multiple_of(10_usize.pow(ended.ilog10().max(2)));
+        is_due.then(|| self.text(run.id))
+    }
+
+    /// Such as `340 calls done, 1 failed`; empty for a run without calls.
+    pub(super) fn text(&self, run: RunId) -> String {
+        match self.0.get(&run) {
+            None => String::new(),
+            Some(Count {
+                done, failed: 0, ..
+            }) => format!("{} done", counted(*done, "call")),
+            Some(Count { done, failed, .. }) => {
+                format!("{} done, {failed} failed", counted(*done, "call"))
+            }
+        }
+    }
+
+    /// Whether the step is a call that is only counted.
+    pub(super) fn is_quiet(&self, run: &Run, step: StepIndex) -> bool {
+        let from = self.0.get(&run.id).and_then(|count| count.quiet_from);
+        from.is_some_and(|from| step.position() >= from) && run.recorded_call(step).is_some()
+    }
+
+    /// Whether an event of such a call has a line all the same.
+    pub(super) fn is_notable(&mut self, run: &Run, record: &Record) -> bool {
+        match &record.event {
+            Event::StepWaiting { kind, .. } if WaitKind::ANSWERABLE.contains(kind) => true,
+            Event::SignalReceived { .. } => true,
+            Event::StepFailed { .. }
+            | Event::StepAttemptFailed { .. }
+            | Event::StepWaiting { .. } => {
+                let count = self.0.entry(run.id).or_default();
+                count.notable += 1;
+                count.notable <= NOTABLE
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Whether an event of a workflow's function tells nothing that those of the workflow and its calls do not.
+pub(super) fn is_routine(run: &Run, record: &Record) -> bool {
+    let Some((_, attempt)) = record.step.filter(|(step, _)| run.is_code(*step)) else {
+        return false;
+    };
+    match record.event {
+        Event::StepStarted { .. } => attempt.0 <= 1,
+        Event::StepTaken { .. }
+        | Event::StepCompleted { .. }
+        | Event::StepFailed { .. }
+        | Event::StepCancelled { .. } => true,
+        _ => false,
+    }
+}
