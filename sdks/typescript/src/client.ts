@@ -7,7 +7,7 @@ import { encode } from './json/encode.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
-import { type BulkPreview, type ForkPreview, type Schedule, duration } from './values.js'
+import { type BulkPreview, type ForkPreview, type Schedule, type TextEvent, duration, isPayload } from './values.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
 
@@ -20,12 +20,20 @@ export interface ClientOptions extends Connection {
   retryForMs?: number
 }
 
-/** A new run, with exactly one of `steps`, `plan`, `planName` and `prompt`. */
+/** A new run, with exactly one of `steps`, `plan`, `planName`, `workflow` and `prompt`. */
 export interface Submission {
   steps?: Step[]
   /** A plan in YAML cannot have `input` or `labels` beside it: for those, use `putPlan` and `planName`. */
   plan?: Plan | YamlPlan
   planName?: string
+  /** The name of a workflow that a worker has declared. */
+  workflow?: string
+  /** For a workflow: what the run may use, with the fields that plans have. */
+  budget?: Plan['budget']
+  /** For a workflow: how long it may take. */
+  timeout?: Duration
+  /** Only workers of this group get the run's tasks. */
+  workerGroup?: string
   prompt?: string
   input?: object
   labels?: Record<string, string>
@@ -45,6 +53,9 @@ export interface EventOptions {
   onText?: (delta: Delta) => void
   signal?: AbortSignal
 }
+
+/** How to follow a run with its text. */
+export type StreamOptions = Omit<EventOptions, 'onText'>
 
 /** How to resume a run. */
 export interface RetryOptions {
@@ -69,7 +80,7 @@ export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'key'
 }
 
 /** What `bulk` does to each run. */
-export type BulkAction = 'cancel' | 'retry' | 'pause' | 'resume'
+export type BulkAction = 'cancel' | 'retry' | 'pause' | 'resume' | 'try-now'
 
 /** Which runs `bulk` changes; at least one condition. */
 export interface BulkFilter {
@@ -115,7 +126,7 @@ export interface ReplyOptions {
 
 /** Which waits to list. */
 export interface WaitFilter {
-  kind?: 'approval' | 'ask' | 'signal'
+  kind?: 'approval' | 'ask' | 'signal' | 'diverged'
   labels?: Record<string, string>
   /** Default: 100. */
   limit?: number
@@ -130,7 +141,8 @@ export class Client {
   }
 
   /** Starts a run. It is on disk when the promise resolves. */
-  async submit({ steps, plan, planName, key, wait, ...rest }: Submission): Promise<Run> {
+  async submit({ steps, plan, planName, key, wait, timeout, workerGroup, ...more }: Submission): Promise<Run> {
+    const rest = { ...more, timeout: duration(timeout), worker_group: workerGroup }
     if (steps && plan) throw new TypeError('invalid submission with both steps and plan; pass one of them')
     const target = `/runs${query({ wait: duration(wait) })}`
     if (!isYaml(plan)) {
@@ -171,16 +183,24 @@ export class Client {
   }
 
   /** Yields the run's events until it ends: each once, also across interruptions. */
-  async *events(run: RunRef, { after = 0, onProgress, onText, signal }: EventOptions = {}): AsyncGenerator<Event> {
+  async *events(run: RunRef, { onText, ...options }: EventOptions = {}): AsyncGenerator<Event> {
+    for await (const event of this.stream(run, options)) {
+      if ('seq' in event) yield event
+      else onText?.({ step: event.step, attempt: event.attempt, from: event.from, text: event.text })
+    }
+  }
+
+  /** Like `events`, but it also yields the text of models as it comes. Only text has the member `text`. */
+  async *stream(run: RunRef, { after = 0, onProgress, signal }: StreamOptions = {}): AsyncGenerator<Event | TextEvent> {
     const seen = new Map<string, number>()
     for await (const { id, event, data } of this.#transport.follow(runPath(run, 'events'), after, signal)) {
       if (data && id) {
         const stored = decode(data) as Event
         if (event === 'step_started') seen.delete(stored.step ?? '')
         yield stored
-      } else if (data && onText && event === 'step_delta') {
+      } else if (data && event === 'step_delta') {
         const delta = fresh(decode(data) as Delta, seen)
-        if (delta.text) onText(delta)
+        if (delta.text) yield { ...delta, type: event }
       } else if (data && event === 'step_progress') onProgress?.(decode(data) as Progress)
     }
   }
@@ -236,6 +256,11 @@ export class Client {
   /** Starts the next attempt of a step before its time. Throws `ApiError` (409) unless it waits for one. */
   tryNow(run: RunRef, step: string): Promise<Run> {
     return this.#json('POST', runPath(run, 'steps', step, 'try-now'))
+  }
+
+  /** Ends the run's next timer now: a sleep, a wait's timeout or a backoff. Throws `ApiError` (409) if it has none. */
+  async skipTimer(run: RunRef): Promise<void> {
+    await this.#transport.request('POST', runPath(run, 'skip-timer'))
   }
 
   /** Starts a new run that keeps each step which `run` has completed with the same input. */
@@ -395,8 +420,4 @@ function query(parameters: Record<string, string | number | undefined>, labels: 
   for (const [name, value] of Object.entries(parameters)) if (value !== undefined) search.append(name, String(value))
   for (const [name, value] of Object.entries(labels)) search.append('label', `${name}=${value}`)
   return search.size ? `?${search}` : ''
-}
-
-function isPayload(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && '$payload' in value && Object.keys(value).length === 1
 }

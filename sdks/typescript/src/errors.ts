@@ -1,6 +1,6 @@
 // The errors that the SDK throws, and those that tools throw.
 
-import type { Duration } from './values.js'
+import type { Duration, Run } from './values.js'
 
 /** Thrown by a tool to fail its step without another attempt. */
 export class Permanent extends Error {
@@ -26,6 +26,65 @@ export class Transient extends Error {
 /** The base of all errors that the SDK throws. */
 export class CraneError extends Error {
   override name = 'CraneError'
+}
+
+/**
+ * A call of a workflow has failed, after all its attempts.
+ *
+ * The error of every call is an instance of this class, also where it is one of its own class as well.
+ */
+export class CallFailed extends CraneError {
+  override name = 'CallFailed'
+  /** Such as 'permanent', 'timeout', 'invalid_input', 'rejected' or 'outcome_unknown'. */
+  declare readonly kind: string
+  /** The name of the class that was thrown, if code has thrown one. */
+  declare readonly type: string | undefined
+  /** The call's address. */
+  declare readonly step: string
+}
+
+/** A person has said no to an approval. */
+export class Rejected extends CallFailed {
+  override name = 'Rejected'
+}
+
+/** The run of a workflow has failed or was cancelled. `cause` is what its function threw, if it ran in this process. */
+export class RunFailed extends CraneError {
+  override name = 'RunFailed'
+  declare readonly run: Run
+
+  constructor(workflow: string, run: Run, cause?: unknown, advice = '') {
+    const what = run.status === 'cancelled' ? 'was cancelled' : `failed: ${run.error}`
+    super(
+      `run ${run.run_id} of ${workflow} ${what}${advice}`,
+      cause === undefined || run.status === 'cancelled' ? {} : { cause },
+    )
+    // Node would print all steps of the run below the error.
+    Object.defineProperty(this, 'run', { value: run })
+  }
+}
+
+/** A class of errors, whatever its constructor takes. */
+export type ErrorClass = abstract new (...args: never[]) => Error
+
+/** Where each error that was built from a record comes from. `classes` names the thrown class and its ancestors. */
+export const recorded = new WeakMap<object, { classes: string[]; step: string; message: string; data: unknown }>()
+
+// A replay may run in a process that has never thrown the class, and no class registers itself. So `instanceof`
+// compares names, and thereby learns the class whose methods the error lacks.
+for (const base of [Permanent, Transient, OutcomeUnknown, CallFailed]) {
+  Object.defineProperty(base, Symbol.hasInstance, {
+    value(this: ErrorClass, value: object): boolean {
+      if (Object.prototype.isPrototypeOf.call(this.prototype, value)) return true
+      const origin = recorded.get(value)
+      if (!origin || this === CallFailed) return !!origin
+      if (!origin.classes.includes(this.name)) return false
+      const known = Object.getPrototypeOf(value) as object
+      const isCloser = known === CallFailed.prototype || Object.prototype.isPrototypeOf.call(known, this.prototype)
+      if (isCloser) Object.setPrototypeOf(value, this.prototype)
+      return true
+    },
+  })
 }
 
 /** No complete response arrived. If `sent` is true, the request may still have had its effect. */

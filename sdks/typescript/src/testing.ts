@@ -1,20 +1,21 @@
 // Helpers for tests: call a tool without a server, or start a real server.
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join, resolve, sep } from 'node:path'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
-import { Client } from './client.js'
-import { CraneError } from './errors.js'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Client, type RunRef } from './client.js'
+import { ApiError, CraneError } from './errors.js'
+import { links } from './link.js'
+import type { Serving } from './link/serving.js'
+import { program } from './program.js'
 import { type Context, testContext, type Tool } from './tool.js'
-import { Worker } from './worker.js'
+import type { Worker } from './worker.js'
 
 const START_MS = 60_000
-/** The program, in a package that was built with it. */
-const CARRIED = fileURLToPath(new URL('../bin/crane', import.meta.url))
+const SKIP_MS = 10_000
 
 /** Calls a tool as a worker does, with checked input and a context. */
 export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<Context> = {}): Promise<O> {
@@ -25,17 +26,19 @@ export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<Context>
  * Starts a server on a free port with temporary data, and `workers` for it. Call `close` at the end.
  *
  * The program `crane` is found by CRANE_BIN, in this package, or on the PATH. `config` is the content of its
- * crane.toml.
+ * crane.toml. Until `close`, `run` and `start` of the workers' workflows use this server, and a run that is held throws.
+ * With `replay`, each workflow runs again from the top whenever one of its calls has ended, as it would after a crash.
  */
 export async function server({
   workers = [],
   config = '',
-}: { workers?: Worker[]; config?: string } = {}): Promise<Server> {
+  replay = false,
+}: { workers?: Worker[]; config?: string; replay?: boolean } = {}): Promise<Server> {
   const node = new Server(await mkdtemp(join(tmpdir(), 'crane-')))
   try {
     await writeFile(join(node.directory, 'crane.toml'), config)
     await node.start()
-    for (const worker of workers) await node.attach(worker)
+    for (const worker of workers) await node.attach(worker, { replay })
     return node
   } catch (error) {
     await node.close()
@@ -48,7 +51,7 @@ export class Server {
   url = 'http://127.0.0.1:0'
   #process: ChildProcess | undefined
   #ended: Promise<unknown> | undefined
-  readonly #workers = new Map<Worker, Promise<void>>()
+  readonly #workers: Serving[] = []
 
   constructor(readonly directory: string) {}
 
@@ -59,11 +62,9 @@ export class Server {
 
   /** Starts the server. After `kill` it has the same address and data as before. */
   async start(): Promise<void> {
-    const named = process.env.CRANE_BIN || (existsSync(CARRIED) ? CARRIED : 'crane')
     // The developer's own settings could point a test at a real database.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CRANE_')))
-    const program = named.includes(sep) ? resolve(named) : named
-    const child = spawn(program, ['serve', '--listen', new URL(this.url).host], { cwd: this.directory, env })
+    const child = spawn(program(), ['serve', '--listen', new URL(this.url).host], { cwd: this.directory, env })
     const kill = () => child.kill('SIGKILL')
     const watchdog = setTimeout(kill, START_MS)
     process.on('exit', kill)
@@ -81,13 +82,30 @@ export class Server {
     }).finally(() => clearTimeout(watchdog))
   }
 
-  /** Serves a worker's tools for this server, and resolves when plans can name them. */
-  attach(original: Worker): Promise<void> {
-    return new Promise((onReady, fail) => {
-      const worker = new Worker({ ...original.options, server: this.url, proxy: '', graceMs: 0, onReady })
-      for (const [name, tool] of original.tools) worker.tools.set(name, tool)
-      this.#workers.set(worker, worker.serve().catch(fail))
-    })
+  /** Serves a worker's tools and workflows for this server, and resolves when runs can name them. */
+  async attach(worker: Worker, { replay = false }: { replay?: boolean } = {}): Promise<void> {
+    const serving = links.get(worker)!.serveTest(this.url, replay)
+    this.#workers.push(serving)
+    await serving.ready
+  }
+
+  /** Ends the run's next timer: a sleep, a wait's timeout or a backoff. It waits for one, and moves no clock. */
+  async skip(run: RunRef): Promise<void> {
+    const client = this.client()
+    const giveUp = performance.now() + SKIP_MS
+    for (;;) {
+      try {
+        return await client.skipTimer(run)
+      } catch (error) {
+        if (!(error instanceof ApiError) || error.status !== 409) throw error
+        const { run_id, status, completed_at, waiting_for } = await client.get(run)
+        if (completed_at || performance.now() > giveUp) {
+          const state = waiting_for ? `waits for ${waiting_for.kind}` : `is ${status}`
+          throw new CraneError(`run ${run_id} has no timer to skip; it ${state}`, { cause: error })
+        }
+        await sleep(20)
+      }
+    }
   }
 
   /** Ends the server as a crash does. */
@@ -98,8 +116,8 @@ export class Server {
 
   /** Stops the workers and the server, and removes the data. */
   async close(): Promise<void> {
-    for (const worker of this.#workers.keys()) worker.stop()
-    await Promise.all(this.#workers.values())
+    for (const worker of this.#workers) worker.stop()
+    await Promise.allSettled(this.#workers.map(({ done }) => done))
     await this.kill()
     await rm(this.directory, { recursive: true, force: true })
   }

@@ -5,6 +5,8 @@ import { CraneError } from './errors.js'
 import { checkInput } from './tool/input.js'
 import { checkOutput } from './tool/output.js'
 import { type Duration, duration, type Step } from './values.js'
+import { type CallOptions, make, register, remote, type Target } from './workflow/requests.js'
+import { currentScope } from './workflow/scope.js'
 
 /** The attempt that a tool executes. */
 export interface Context {
@@ -55,10 +57,12 @@ export type StepInput<T> = { [K in keyof T]: StepInput<T[K]> | `${string}\${${st
 /** More fields of a step, such as `timeout`, `retry`, `depends_on` or `for_each`. */
 export type StepOptions = Omit<Step, 'id' | 'tool' | 'input'>
 
-/** A function that plans can call. */
+/** A function that plans and workflows can call. */
 export interface Tool<I, O> {
-  /** Checks the input and calls the function, without a server. */
+  /** In a workflow, a recorded call that any worker may serve. Elsewhere it checks the input and calls the function. */
   (input: I, context?: Context): Promise<O>
+  /** Returns the tool with options for a call in a workflow. */
+  options(options: CallOptions<I>): (input: I) => Promise<O>
   /** Returns a step that calls this tool. */
   step(id: string, input: StepInput<I>, options?: StepOptions): Step
   /** Returns a call of this tool for the `undo` of a step; '${output}' is the output of that step. */
@@ -87,17 +91,32 @@ export function defineTool<S extends z.ZodType, O>(name: string, options: ToolOp
   if (!(input instanceof z.core.$ZodType)) {
     throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)
   }
-  const call = async (value: z.input<S>, context = testContext()) => {
+  const plain = async (value: z.input<S>, context = testContext()) => {
     const result = await run(await checkInput(input, value), context)
     return output ? checkOutput(output, result) : result
   }
+  const recorded = (value: z.input<S>, options?: CallOptions<z.input<S>>): Promise<O> => {
+    const scope = currentScope()
+    return scope ? make(scope, () => remote(target, value, options)) : plain(value)
+  }
+  const call = (value: z.input<S>, context?: Context) =>
+    typeof context === 'object' ? plain(value, context) : recorded(value)
+  const schema = z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
+  const target = register(call, {
+    kind: 'tool',
+    name,
+    output,
+    isPure: options.pure,
+    schema: schema as Target['schema'],
+  })
   return Object.assign(call, {
+    options: (options: CallOptions<z.input<S>>) => (value: z.input<S>) => recorded(value, options),
     asUndo: (input: unknown) => ({ tool: name, input }) as NonNullable<Step['undo']>,
     step: (id: string, input: unknown, more?: StepOptions) => ({ id, tool: name, input, ...more }) as Step,
     declaration: {
       ...rest,
       description,
-      input_schema: z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' }),
+      input_schema: schema,
       output_schema: output && z.toJSONSchema(output, { unrepresentable: 'any' }),
       timeout: duration(timeout),
       lease: duration(lease),

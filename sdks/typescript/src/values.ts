@@ -35,6 +35,11 @@ export interface Delta {
   text: string
 }
 
+/** A piece of text among the events of a run. It has no `seq` and is not stored. */
+export interface TextEvent extends Delta {
+  type: 'step_delta'
+}
+
 /** A message of a conversation with a model. */
 export interface Message {
   role: 'system' | 'user' | 'assistant' | 'tool'
@@ -50,6 +55,25 @@ export type Duration = number | string
 /** Formats a duration for the API. */
 export function duration(value: Duration | undefined): string | undefined {
   return typeof value === 'number' ? `${Math.max(0, Math.ceil(value))}ms` : value
+}
+
+const UNIT_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+
+/** Reads a duration. `what` names it in the error. */
+export function milliseconds(value: Duration | undefined, what: string): number | undefined {
+  if (value === undefined || (typeof value === 'number' && value >= 0)) return value
+  let total = 0
+  const rest = String(value).replace(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/gy, (_, number: string, unit: string) => {
+    total += Number(number) * UNIT_MS[unit]!
+    return ''
+  })
+  if (value && !rest) return total
+  throw new TypeError(`invalid ${what} "${value}"; use milliseconds, or a string such as '5s', '1m30s' or '2h'`)
+}
+
+/** Whether a value of a run stands for one that is too large to be shown there. */
+export function isPayload(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && '$payload' in value && Object.keys(value).length === 1
 }
 
 /** What a fork would keep and call. */

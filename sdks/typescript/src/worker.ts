@@ -1,17 +1,17 @@
-// The worker as its users see it: tools, start and stop.
+// The worker as its users see it: tools, workflows, start and stop.
 
-import { hostname } from 'node:os'
-import { parse } from 'node:path'
 import type { z } from 'zod'
-import { CraneError } from './errors.js'
+import type { Client } from './client.js'
+import { CraneError, type ErrorClass } from './errors.js'
 import type { Connection } from './http.js'
+import { Link, links } from './link.js'
 import { defineTool, type Tool, type ToolOptions } from './tool.js'
 import { unreachable } from './tool/declaration.js'
-import { Instance } from './worker/instance.js'
+import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from './workflow.js'
+import type { Logger } from './workflow/logger.js'
+import type { Recorded } from './workflow/outputs.js'
 
-// Each request names all held tasks, and must have room for a result beside them.
-const MAX_SLOTS = 1_000
-const EXIT_MS = 1_000
+type NoInput = z.ZodObject<Record<never, never>>
 
 /** The settings of a worker. */
 export interface WorkerOptions extends Connection {
@@ -25,23 +25,81 @@ export interface WorkerOptions extends Connection {
   log?: (message: string) => void
   /** Called when plans can name the tools. */
   onReady?: () => void
+  /** Workflows in memory at the same time. A suspended one needs no slot. Default: 1,000. */
+  workflowSlots?: number
+  /** Classes of errors that workflows catch as themselves. Subclasses of `Permanent` and `Transient` need no entry. */
+  errors?: ErrorClass[]
+  /** Where `ctx.logger` writes. Default: `console`. */
+  logger?: Logger
+  /** Where the embedded node keeps its runs. It is used unless `server` or CRANE_SERVER is set. Default: ./crane-data. */
+  dataDir?: string
 }
 
-/** Serves functions as tools. */
+/** A worker that serves beside other work of the program. */
+export interface Running extends AsyncDisposable {
+  /** Stops like `worker.stop`, and resolves when the worker has left. */
+  stop(): Promise<void>
+}
+
+/** Serves functions as tools and as workflows. */
 export class Worker {
   /** The tools by name. */
   readonly tools = new Map<string, Tool<never, unknown>>()
-  #instance: Instance | undefined
+  readonly #link: Link
 
-  constructor(readonly options: WorkerOptions = {}) {}
+  constructor(readonly options: WorkerOptions = {}) {
+    this.#link = new Link(options, this.tools)
+    links.set(this, this.#link)
+  }
 
   /** Makes a function a tool. */
   tool<S extends z.ZodType, O>(name: string, options: ToolOptions<S, O>): Tool<z.input<S>, O> {
-    if (this.tools.has(name)) throw new CraneError(`duplicate tool "${name}"; choose another name`)
+    this.#checkFree('tool', name)
     const tool = defineTool(name, options)
-    for (const problem of unreachable(options.input)) this.#log(`warning: tool "${name}": ${problem}`)
+    for (const problem of unreachable(options.input)) this.#link.log(`warning: tool "${name}": ${problem}`)
     this.tools.set(name, tool)
     return tool
+  }
+
+  /** Makes a function a workflow, whose result is rebuilt from the record by the schema `output`. */
+  workflow<T extends z.ZodType, S extends z.ZodType = NoInput>(
+    name: string,
+    options: WorkflowOptions<S, z.input<T>> & { output: T },
+  ): Workflow<z.input<S>, z.output<T>>
+  /**
+   * Makes a function a workflow. Its calls are recorded; after a crash or a long wait it runs again from the top, and
+   * the record answers the calls that it has made.
+   */
+  workflow<R, S extends z.ZodType = NoInput>(
+    name: string,
+    options: WorkflowOptions<S, R>,
+  ): Workflow<z.input<S>, Recorded<R>>
+  workflow(name: string, options: WorkflowOptions<z.ZodType, unknown>): Workflow<unknown, unknown> {
+    const definition = defineWorkflow(name, options)
+    this.#checkFree('workflow', name)
+    this.#link.workflows.set(name, definition)
+    return callable(definition, this.#link)
+  }
+
+  /** Returns a client of the server that the workflows run on, and starts the embedded node if that is the one. */
+  client(): Promise<Client> {
+    return this.#link.client()
+  }
+
+  /**
+   * Starts to serve beside a web application, and resolves when runs can be started. It leaves signals alone.
+   *
+   * Without `server` and CRANE_SERVER it uses the embedded node.
+   */
+  async running(): Promise<Running> {
+    const serving = this.#link.serve(true)
+    await serving.ready
+    serving.done.catch((error: Error) => this.#link.log(`the worker has stopped: ${error.message}`))
+    const stop = () => {
+      serving.stop()
+      return serving.done
+    }
+    return { stop, [Symbol.asyncDispose]: stop }
   }
 
   /**
@@ -50,15 +108,7 @@ export class Worker {
    * If a tool is still running afterwards, the process exits a second later: another worker may have its task.
    */
   async run(): Promise<void> {
-    const stop = () => this.stop()
-    process.on('SIGTERM', stop).on('SIGINT', stop)
-    try {
-      await this.serve()
-      const stopped = this.#instance
-      setTimeout(() => stopped?.isIdle || process.exit(), EXIT_MS).unref()
-    } finally {
-      process.off('SIGTERM', stop).off('SIGINT', stop)
-    }
+    await this.#link.serveUntilSignal()
   }
 
   /**
@@ -67,42 +117,17 @@ export class Worker {
    * Waits for a server that is unreachable. Throws `ApiError` if the server refuses the token or a declaration.
    */
   async serve(): Promise<void> {
-    const { server, token, proxy, name = defaultName(), slots = 64, graceMs = 25_000 } = this.options
-    if (!this.tools.size) throw new CraneError('missing tools; call worker.tool before the worker starts')
-    if (!Number.isInteger(slots) || slots < 1 || slots > MAX_SLOTS) {
-      throw new CraneError(`invalid slots ${slots}; use 1 to ${MAX_SLOTS}, and more processes for more`)
-    }
-    const declarations = [...this.tools].map(([name, tool]): [string, string] => [
-      name,
-      JSON.stringify(tool.declaration, (_, value: unknown) =>
-        typeof value === 'string' ? value.toWellFormed() : value,
-      ),
-    ])
-    this.#instance = new Instance(
-      { server, token, proxy, name, slots, declarations },
-      {
-        call: (task, context) => this.tools.get(task.tool)!(task.input as never, context),
-        isIdempotent: (tool) => this.tools.get(tool)?.declaration.idempotent !== false,
-        log: (message) => this.#log(message),
-        onReady: this.options.onReady,
-      },
-    )
-    await this.#instance.serve(graceMs)
+    await this.#link.serve().done
   }
 
   /** Takes no more tasks, and releases those that do not end within `graceMs`. A second call releases them now. */
   stop(): void {
-    this.#instance?.stop()
+    this.#link.stop()
   }
 
-  #log(message: string): void {
-    if (this.options.log) this.options.log(message)
-    else console.error(`crane: ${message}`)
+  #checkFree(kind: string, name: string): void {
+    if (this.tools.has(name) || this.#link.workflows.has(name)) {
+      throw new CraneError(`duplicate ${kind} "${name}"; choose another name`)
+    }
   }
-}
-
-function defaultName(): string {
-  // A label has at most 128 bytes.
-  const script = Buffer.from(parse(process.argv[1] ?? 'node').name).toString('utf8', 0, 48)
-  return `${script}@${hostname().slice(0, 64)}:${process.pid}`
 }

@@ -5,23 +5,41 @@ import { hidesContent, isPlain, typeName } from './content.js'
 
 const CONVERT = 'convert it to plain objects, arrays, strings and numbers'
 
+/** Further rules for `encode`. */
+export interface Rules {
+  /** Whether members and the items of sets are sorted, so that equal values have the same JSON. */
+  isSorted?: boolean
+  /** Says what an instance of a class is, if it is refused. */
+  refuse?: (value: object) => string | undefined
+  /** What to do about a refused instance. */
+  remedy?: string
+}
+
 /**
  * Like `JSON.stringify`, but it also writes a `Map`, a `Set` and each `bigint` that `decode` returns, and replaces
  * unpaired surrogates. Throws `TypeError` for a value whose content would be lost; its path begins with `name`.
  */
-export function encode(value: unknown, name: string): string | undefined {
-  return new Writer(name).write(value, '')
+export function encode(value: unknown, name: string, rules: Rules = {}): string | undefined {
+  return new Writer(name, rules).write(value, '')
 }
 
 class Writer {
   readonly #path: (string | number)[]
   readonly #parents = new Set<object>()
 
-  constructor(name: string) {
+  constructor(
+    name: string,
+    readonly rules: Rules,
+  ) {
     this.#path = [name]
   }
 
   write(value: unknown, key: string | number): string | undefined {
+    const { refuse, remedy = CONVERT } = this.rules
+    if (refuse && typeof value === 'object' && value && !Array.isArray(value) && !isPlain(value)) {
+      const what = refuse(value)
+      if (what) this.#refuse(what, remedy)
+    }
     if (hasToJson(value)) value = value.toJSON(String(key))
     switch (typeof value) {
       case 'undefined':
@@ -57,7 +75,7 @@ class Writer {
     const fields = Object.entries(value)
     if (fields.length && isPlain(value)) return this.#fields(fields)
     if (types.isBoxedPrimitive(value)) return this.write(value.valueOf(), '') ?? 'null'
-    if (!fields.length && value instanceof Set) return this.#items([...value])
+    if (!fields.length && value instanceof Set) return this.#items([...value], this.rules.isSorted)
     if (!fields.length && value instanceof Map) {
       if ([...value.keys()].every((key) => typeof key === 'string')) return this.#fields(value)
       this.#refuse('a Map with keys that are not strings', 'convert it with Array.from()')
@@ -67,9 +85,10 @@ class Writer {
     return this.#fields(fields.filter(([, field]) => typeof field !== 'function'))
   }
 
-  #items(items: unknown[]): string {
+  #items(items: unknown[], isSorted = false): string {
     const written: string[] = []
     for (let index = 0; index < items.length; index++) written.push(this.#member(items[index], index) ?? 'null')
+    if (isSorted) written.sort()
     return `[${written.join(',')}]`
   }
 
@@ -79,6 +98,7 @@ class Writer {
       const json = this.#member(field, key)
       if (json !== undefined) written.push(`${quote(key)}:${json}`)
     }
+    if (this.rules.isSorted) written.sort()
     return `{${written.join(',')}}`
   }
 

@@ -1,20 +1,29 @@
-// One start of a worker: the session's thread, the runner, and the order in which they stop.
+// One start of a worker: the session's thread, the tools' runner, the workflows, and the order in which they stop.
 
 import { Worker as Thread } from 'node:worker_threads'
 import { ApiError } from '../errors.js'
-import type { Command, Notice, Setup } from './protocol.js'
+import { endpoints } from '../http.js'
+import { Channel } from '../workflow/channel.js'
+import { Executions, type Workflows } from '../workflow/executions.js'
+import { Nodes } from './nodes.js'
+import type { Command, Notice, Setup, Task } from './protocol.js'
 import { type Host, Runner } from './runner.js'
 import { Wakeup } from './wakeup.js'
 
 const CLEANUP_MS = 1_000
+const QUIET_MS = 250
 
 /** The functions that an instance calls. */
-export type Hooks = Pick<Host, 'call' | 'isIdempotent' | 'log'> & { onReady?: () => void }
+export type Hooks = Pick<Host, 'call' | 'isIdempotent' | 'errors' | 'log'> & {
+  workflows: Workflows
+  onReady?: () => void
+}
 
 /** A started worker. */
 export class Instance {
   readonly #thread: Thread
   readonly #runner: Runner
+  readonly #executions: Executions | undefined
   readonly #changed = new Wakeup()
   #stops = 0
   #hasEnded = false
@@ -29,12 +38,12 @@ export class Instance {
     this.#thread.on('message', (notice: Notice) => this.#handle(notice))
     this.#thread.on('error', (error) => this.#end(error))
     const send = (command: Command) => this.#send(command)
-    this.#runner = new Runner({
-      ...hooks,
-      slots: setup.slots,
-      send,
-      onIdle: () => this.#stops && this.#changed.notify(),
-    })
+    const onIdle = () => this.#stops && this.#changed.notify()
+    this.#runner = new Runner({ ...hooks, slots: setup.slots, send, onIdle })
+    if (!setup.workflowSlots) return
+    // Entries go out from this thread, since each step waits for one. The session's thread logs what is unreachable.
+    const channel = new Channel(new Nodes(endpoints(setup), () => {}), setup.session)
+    this.#executions = new Executions(hooks.workflows, channel, send, onIdle)
   }
 
   /** Runs tasks until `stop`. Running ones then get `graceMs`, or the time until a second `stop`. */
@@ -42,12 +51,16 @@ export class Instance {
     await this.#until(() => this.#stops > 0)
     const deadline = performance.now() + graceMs
     this.#send({ type: 'drain' })
-    if (!this.#runner.isIdle && !this.#hasEnded) {
+    this.#executions?.drain()
+    // A workflow that only waits leaves within one request.
+    if (this.#runner.isIdle) await this.#until(() => this.isIdle || this.#stops > 1, Math.min(graceMs, QUIET_MS))
+    if (!this.isIdle && !this.#hasEnded) {
       this.hooks.log(`waiting up to ${graceMs / 1000}s for running tasks; press Ctrl-C again to stop now`)
     }
-    await this.#until(() => this.#runner.isIdle || this.#stops > 1, graceMs)
+    await this.#until(() => this.isIdle || this.#stops > 1, deadline - performance.now())
     this.#runner.close()
-    await this.#until(() => this.#runner.isIdle, CLEANUP_MS)
+    this.#executions?.close()
+    await this.#until(() => this.isIdle, CLEANUP_MS)
     this.#send({ type: 'close', timeoutMs: Math.max(this.#stops > 1 ? 0 : deadline - performance.now(), CLEANUP_MS) })
     await this.#changed.until(() => this.#hasEnded)
     await this.#thread.terminate()
@@ -56,7 +69,7 @@ export class Instance {
 
   /** Whether all functions have returned. */
   get isIdle(): boolean {
-    return this.#runner.isIdle
+    return this.#runner.isIdle && (this.#executions?.isIdle ?? true)
   }
 
   /** Begins to stop, or hurries. */
@@ -78,8 +91,13 @@ export class Instance {
       case 'ready':
         return this.hooks.onReady?.()
       case 'tasks':
-        return this.#runner.start(notice.tasks, notice.receivedAt)
+        return this.#start(notice.tasks, notice.receivedAt)
+      case 'news':
+        return this.#executions?.news(notice.tasks)
+      case 'nodes':
+        return this.#executions?.channel.nodes.succeeded(notice.urls)
       case 'stop':
+        this.#executions?.stop(notice.task, notice.reason)
         return this.#runner.stop(notice.task, notice.reason)
       case 'log':
         return this.hooks.log(notice.message)
@@ -88,6 +106,12 @@ export class Instance {
       case 'closed':
         return this.#end()
     }
+  }
+
+  #start(all: Task[], receivedAt: number): void {
+    const tasks = all.filter(({ workflow }) => !workflow)
+    if (tasks.length) this.#runner.start(tasks, receivedAt)
+    this.#executions?.start(all.filter(({ workflow }) => workflow))
   }
 
   #end(error?: Error): void {

@@ -8,6 +8,7 @@ const REQUEST_BYTES = 999_000
 export interface Batch {
   body: string
   results: Map<string, string>
+  released: string[]
 }
 
 /**
@@ -19,6 +20,10 @@ export interface Batch {
 export class Ledger {
   readonly held = new Set<string>()
   readonly running = new Set<string>()
+  /** The tasks of workflows, which have slots of their own. */
+  readonly functions = new Set<string>()
+  /** Held tasks that the next request releases. */
+  readonly released = new Set<string>()
   readonly unacknowledged = new Set<string>()
   readonly results = new Map<string, string>()
   readonly progress = new Map<string, string>()
@@ -27,6 +32,7 @@ export class Ledger {
   constructor(
     readonly identity: object,
     public slots: number,
+    public workflowSlots?: number,
   ) {}
 
   /** How many more tasks the worker can take. A stopped task keeps its slot until its function returns. */
@@ -34,9 +40,18 @@ export class Ledger {
     return Math.max(0, this.slots - this.running.size)
   }
 
+  /** How many more workflows the worker can take, if it serves any. */
+  get freeForWorkflows(): number | undefined {
+    return this.workflowSlots === undefined ? undefined : Math.max(0, this.workflowSlots - this.functions.size)
+  }
+
   /** Builds the next request, with as many results and as much progress as fit. */
   batch(members: object): Batch {
-    const head = JSON.stringify({ ...this.identity, slots: this.free, ...members }).slice(0, -1)
+    const released = [...this.released]
+    this.released.clear()
+    const offer = { slots: this.free, workflow_slots: this.freeForWorkflows }
+    const release = released.length ? released : undefined
+    const head = JSON.stringify({ ...this.identity, ...offer, release, ...members }).slice(0, -1)
     const suspect = [...this.#suspects].find((task) => this.results.has(task))
     let room = REQUEST_BYTES - Buffer.byteLength(head)
     for (const task of this.held) room -= task.length + 3
@@ -53,22 +68,26 @@ export class Ledger {
     }
     const results = take(this.results)
     const progress = [...take(this.progress).values()]
-    const holding = JSON.stringify([...this.held].filter((task) => !results.has(task)))
+    const holding = JSON.stringify([...this.held].filter((task) => !results.has(task) && !released.includes(task)))
     return {
       body: `${head},"holding":${holding},"results":[${[...results.values()]}],"progress":[${progress}]}`,
       results,
+      released,
     }
   }
 
   /** Applies a response, and returns its tasks that are new. */
   acknowledge(batch: Batch, response: WorkResponse): Task[] {
-    const tasks = (response.tasks ?? []).filter(({ task }) => !this.held.has(task) && !this.running.has(task))
-    for (const { task } of tasks) {
+    const tasks = (response.tasks ?? []).filter(
+      ({ task }) => !this.held.has(task) && !this.running.has(task) && !this.functions.has(task),
+    )
+    for (const { task, workflow } of tasks) {
       this.held.add(task)
-      this.running.add(task)
+      if (workflow) this.functions.add(task)
+      else this.running.add(task)
     }
     for (const { task } of response.stop ?? []) this.held.delete(task)
-    for (const task of batch.results.keys()) this.forget(task)
+    for (const task of [...batch.results.keys(), ...batch.released]) this.forget(task)
     return tasks
   }
 
@@ -82,6 +101,7 @@ export class Ledger {
   /** Keeps the results of a failed request for the next one. */
   restore(batch: Batch): void {
     for (const [task, result] of batch.results) this.results.set(task, result)
+    for (const task of batch.released) this.released.add(task)
   }
 
   /** Handles an invalid request: each result is sent alone, and fails its step if that is invalid, too. */

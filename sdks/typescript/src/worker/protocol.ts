@@ -19,6 +19,19 @@ export interface Task {
   timeout_ms: number
   trace_id?: string
   traceparent?: string
+  /** Set if the task is the function of a workflow. */
+  workflow?: { recorded?: boolean; labels?: Record<string, string> }
+  /** The address of the workflow that has called the tool. */
+  called_by?: string
+}
+
+/** Why an attempt has failed. `type` and `data` are for a workflow, which builds the error again. */
+export interface Failure {
+  kind: 'transient' | 'permanent' | 'timeout'
+  message: string
+  retry_after?: string
+  type?: string
+  data?: unknown
 }
 
 /** The response to `POST /work`. */
@@ -26,6 +39,8 @@ export interface WorkResponse {
   tasks?: Task[]
   stop?: { task: string; reason: string }[]
   refused?: { task: string; reason: string }[]
+  /** The functions whose record has changed. */
+  news?: string[]
   heartbeat_ms?: number
   nodes?: string[]
 }
@@ -38,7 +53,13 @@ export function explain(reason: string): string {
 /** What the session's thread starts with. */
 export interface Setup extends Connection {
   name: string
+  session: string
   slots: number
+  /** Missing without workflows, since older servers refuse it. */
+  workflowSlots?: number
+  group?: string
+  /** Whether the start is not logged. */
+  isQuiet?: boolean
   /** The encoded declaration of each tool. */
   declarations: [string, string][]
 }
@@ -55,6 +76,7 @@ export interface Outcome {
 export type Command =
   | ({ type: 'finish'; task: string } & Outcome)
   | { type: 'progress'; task: string; item: string }
+  | { type: 'leave'; task: string; isReleased: boolean }
   | { type: 'drain' }
   | { type: 'close'; timeoutMs: number }
 
@@ -63,6 +85,8 @@ export type Notice =
   | { type: 'ready' }
   | { type: 'tasks'; tasks: Task[]; receivedAt: number }
   | { type: 'stop'; task: string; reason: string }
+  | { type: 'news'; tasks: string[] }
+  | { type: 'nodes'; urls: string[] }
   | { type: 'log'; message: string }
   | { type: 'refused'; status: number; body: string }
   | { type: 'closed' }
@@ -84,8 +108,18 @@ export function substitute(task: string, result: string, reason: string): string
 }
 
 /** Encodes the result of a failed attempt. */
-export function failure(task: string, kind: 'transient' | 'permanent', message: string, retryAfter?: string): string {
+export function failure(task: string, kind: 'transient' | 'permanent', message: string): string {
+  return JSON.stringify({ task, error: shortened({ kind, message }) })
+}
+
+/** The failure of a step or a workflow whose output cannot be used. */
+export function invalid(reason: string, isUnknown: boolean): Failure {
+  const message = isUnknown ? `${UNKNOWN}the tool has returned an invalid output: ` : 'invalid output: '
+  return shortened({ kind: 'permanent', message: message + reason })
+}
+
+/** A failure with a message that the server takes. */
+export function shortened(failure: Failure): Failure {
   // The buffer replaces half a surrogate pair, which the server would refuse.
-  message = Buffer.from(message.slice(0, MESSAGE_CHARACTERS)).toString()
-  return JSON.stringify({ task, error: { kind, message, retry_after: retryAfter } })
+  return { ...failure, message: Buffer.from(failure.message.slice(0, MESSAGE_CHARACTERS)).toString() }
 }

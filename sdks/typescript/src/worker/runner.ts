@@ -1,13 +1,14 @@
 // Executes a session's tasks on the program's own event loop.
 
 import { inspect } from 'node:util'
-import { OutcomeUnknown, Permanent, Transient } from '../errors.js'
+import type { ErrorClass } from '../errors.js'
 import { encode } from '../json/encode.js'
 import type { Context } from '../tool.js'
 import { encodeOutput, InvalidOutput } from '../tool/output.js'
-import { duration } from '../values.js'
-import { describe, isUnanswered, members } from './causes.js'
-import { type Command, explain, failure, invalidOutput, type Outcome, type Task, UNKNOWN } from './protocol.js'
+import { details } from '../workflow/failures.js'
+import { describe } from './causes.js'
+import { type Command, explain, invalidOutput, type Outcome, shortened, type Task } from './protocol.js'
+import { isVerdict, verdict } from './verdict.js'
 import { LONGEST_TIMER_MS } from './wakeup.js'
 
 const PROGRESS_BYTES = 64 * 1024
@@ -25,6 +26,7 @@ export interface Host {
   slots: number
   call(task: Task, context: Context): Promise<unknown>
   isIdempotent(tool: string): boolean
+  errors: ErrorClass[]
   send(command: Command): void
   log(message: string): void
   onIdle(): void
@@ -140,17 +142,11 @@ export class Runner {
     else this.host.send({ type: 'progress', task, item })
   }
 
-  #failure({ task, tool, step, run_id }: Task, error: unknown): string {
-    const all = members(error)
+  #failure({ task, tool, step, run_id, called_by }: Task, error: unknown): string {
     if (error instanceof InvalidOutput) return invalidOutput(task, error.reason)
-    if (all.some((one) => one instanceof OutcomeUnknown || one instanceof InvalidOutput)) {
-      return failure(task, 'permanent', UNKNOWN + describe(error))
-    }
-    if (all.every((one) => one instanceof Permanent)) return failure(task, 'permanent', describe(error))
-    if (error instanceof Transient) return failure(task, 'transient', describe(error), duration(error.retryAfter))
-    this.host.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
-    const prefix = !this.host.isIdempotent(tool) && isUnanswered(error) ? UNKNOWN : ''
-    return failure(task, 'transient', prefix + describe(error))
+    if (!isVerdict(error)) this.host.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
+    const failure = shortened(verdict(error, this.host.isIdempotent(tool)))
+    return JSON.stringify({ task, error: called_by ? { ...failure, ...details(error, this.host.errors) } : failure })
   }
 }
 

@@ -34,6 +34,8 @@ export class Session {
   #isClosed = false
   #heartbeatMs = 1_000
   #offered = 0
+  #offeredForWorkflows = 0
+  #named = ''
   #askedAt = 0
   #progressAt = 0
   #reportAt = 0
@@ -67,6 +69,14 @@ export class Session {
     else this.#wakeAsker.notify()
   }
 
+  /** Frees the slot of a workflow's function, whose task has ended or is to be released. */
+  leave(task: string, isReleased: boolean): void {
+    this.ledger.functions.delete(task)
+    if (isReleased && this.ledger.held.has(task)) this.ledger.released.add(task)
+    else this.ledger.forget(task)
+    if (isReleased || this.#hasNewOffer()) this.#wakeReporter.notify()
+  }
+
   /** Replaces the progress that waits to be sent for a task. */
   progress(task: string, item: string): void {
     if (!this.ledger.held.has(task)) return
@@ -77,6 +87,7 @@ export class Session {
   /** Offers no more slots. */
   drain(): void {
     this.ledger.slots = 0
+    this.ledger.workflowSlots &&= 0
     this.#wakeReporter.notify()
   }
 
@@ -119,7 +130,7 @@ export class Session {
       this.#isAsking = false
       // Only a question may slow the heartbeat: the response to a report can be older than the newest task.
       this.#heartbeatMs = response.heartbeat_ms ?? this.#heartbeatMs
-      const isEmpty = !(batch.results.size || response.tasks?.length || response.stop?.length)
+      const isEmpty = !(batch.results.size || response.tasks?.length || response.stop?.length || response.news?.length)
       // A node that shuts down responds at once, again and again.
       if (isEmpty && performance.now() < this.#askedAt + 20) await sleep(20)
       if (this.ledger.running.size && !this.ledger.results.size) await this.#wakeAsker.wait(QUICK_RESULT_MS)
@@ -130,7 +141,8 @@ export class Session {
     while (!this.#isClosed) {
       const now = performance.now()
       const due = Math.min(this.#reportAt, this.ledger.progress.size ? this.#progressAt : Infinity)
-      const hasNews = this.#isAsking && (this.ledger.results.size || this.ledger.free !== this.#offered)
+      const { results, released } = this.ledger
+      const hasNews = released.size || (this.#isAsking && (results.size || this.#hasNewOffer()))
       if (now < due && !hasNews) {
         await this.#wakeReporter.wait(due - now)
         continue
@@ -142,11 +154,19 @@ export class Session {
     }
   }
 
+  #hasNewOffer(): boolean {
+    const { free, freeForWorkflows = 0, workflowSlots } = this.ledger
+    if (free !== this.#offered) return true
+    // While the open question has plenty of slots, the end of a workflow is not worth a request.
+    return workflowSlots ? freeForWorkflows > 2 * this.#offeredForWorkflows : this.#offeredForWorkflows > 0
+  }
+
   #batch(members: object): Batch {
     const now = performance.now()
     if (this.ledger.progress.size) this.#progressAt = now + PROGRESS_MS
     this.#reportAt = now + 0.9 * this.#heartbeatMs
     this.#offered = this.ledger.free
+    this.#offeredForWorkflows = this.ledger.freeForWorkflows ?? 0
     return this.ledger.batch(members)
   }
 
@@ -182,6 +202,11 @@ export class Session {
     const tasks = received.filter((task) => 'input' in task)
     if (tasks.length) this.send({ type: 'tasks', tasks, receivedAt: Date.now() })
     for (const task of received) if (!('input' in task)) void this.#download(task)
+    if (response.news?.length) this.send({ type: 'news', tasks: response.news })
+    if (this.ledger.workflowSlots && response.nodes && String(response.nodes) !== this.#named) {
+      this.#named = String(response.nodes)
+      this.send({ type: 'nodes', urls: response.nodes })
+    }
     for (const stop of response.stop ?? []) this.send({ ...stop, type: 'stop' })
     for (const { task, reason } of response.refused ?? [])
       this.nodes.log(`${this.#ifLate.get(task) ?? 'a result no longer counts'}: ${explain(reason)}`)
@@ -193,8 +218,10 @@ export class Session {
     try {
       const input = decode(await this.#transfer(id, 'GET', 'input'))
       if (this.ledger.held.has(id)) this.send({ type: 'tasks', tasks: [{ ...task, input }], receivedAt })
+      else if (task.workflow) this.leave(id, false)
       else this.finish(id, {})
     } catch (error) {
+      if (task.workflow) return this.leave(id, true)
       this.finish(id, { failure: failure(id, 'transient', `cannot read the input: ${error}`) })
     }
   }

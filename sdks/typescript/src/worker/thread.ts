@@ -1,6 +1,5 @@
 // The program of the session's thread: it declares the tools, and then connects a session to the tools' thread.
 
-import { randomUUID } from 'node:crypto'
 import { parentPort, workerData } from 'node:worker_threads'
 import { ApiError } from '../errors.js'
 import { endpoints, path } from '../http.js'
@@ -19,6 +18,8 @@ function handle(session: Session, command: Command): void {
       return session.finish(command.task, command)
     case 'progress':
       return session.progress(command.task, command.item)
+    case 'leave':
+      return session.leave(command.task, command.isReleased)
     case 'drain':
       return session.drain()
     case 'close':
@@ -29,14 +30,15 @@ function handle(session: Session, command: Command): void {
 async function serve(setup: Setup): Promise<void> {
   const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }))
   const tools: { name: string; schema: string }[] = []
-  const ledger = new Ledger({ worker: setup.name, session: randomUUID(), tools }, setup.slots)
+  const identity = { worker: setup.name, session: setup.session, group: setup.group, tools }
+  const ledger = new Ledger(identity, setup.slots, setup.workflowSlots)
   const session = new Session(nodes, ledger, send)
   parentPort?.on('message', (command: Command) => handle(session, command))
   for (const [name, body] of setup.declarations) {
     const response = await nodes.request({ method: 'PUT', path: path('tools', name), body, timeoutMs: 10_000 })
     tools.push({ name, schema: JSON.parse(response).schema })
   }
-  nodes.log(`serving ${tools.map(({ name }) => name).join(', ')} for ${nodes.current.url}`)
+  if (!setup.isQuiet) nodes.log(`serving ${tools.map(({ name }) => name).join(', ')} for ${nodes.current.url}`)
   send({ type: 'ready' })
   await session.run()
 }

@@ -1,0 +1,375 @@
+// Connects a worker to its server: a configured one, the embedded node of the folder, or that of a test.
+// It serves there, and starts the runs of workflows.
+
+import { randomUUID } from 'node:crypto'
+import { hostname } from 'node:os'
+import { parse, relative } from 'node:path'
+import { inspect } from 'node:util'
+import { Client } from './client.js'
+import { ApiError, CraneError, recorded, RunFailed } from './errors.js'
+import { type Connection, endpoints, path } from './http.js'
+import { attach, type Embedded } from './link/embedded.js'
+import { Handle } from './link/handle.js'
+import { Questions, word } from './link/questions.js'
+import { Serving } from './link/serving.js'
+import type { Tool } from './tool.js'
+import { Transport } from './transport.js'
+import { isPayload, type Run } from './values.js'
+import type { WorkerOptions } from './worker.js'
+import { Instance } from './worker/instance.js'
+import type { Task } from './worker/protocol.js'
+import { isVerdict } from './worker/verdict.js'
+import type { Definition, RunOptions, Starter } from './workflow.js'
+import { canonical, hash } from './workflow/identity.js'
+import { rebuild } from './workflow/outputs.js'
+import { budgetOf } from './workflow/requests.js'
+import { inTool, isInTask, outside, serving } from './workflow/scope.js'
+
+// Each request names all held tasks, and must have room for a result beside them.
+const MAX_SLOTS = 1_000
+const MAX_WORKFLOW_SLOTS = 4_000
+// A short run ends within the request that starts it.
+const FIRST_WAIT_MS = 250
+// The next `run` of a script finds the worker still there.
+const LINGER_MS = 25
+const EXIT_MS = 1_000
+const KEPT_ERRORS = 100
+
+/** A server, and the ways to it. */
+interface Server {
+  connection: Connection
+  client: Client
+  questions: Questions
+  embedded?: Embedded
+  /** Whether it is that of a test. */
+  isTest?: boolean
+}
+
+/** A worker that serves only because runs are awaited. */
+interface Borrowed {
+  serving: Serving
+  /** Rejects each wait for a run. */
+  waiting: Set<(error: unknown) => void>
+  linger?: NodeJS.Timeout
+}
+
+/** The link of each worker, for the testing kit. */
+export const links = new WeakMap<object, Link>()
+
+/** The private part of a `Worker`. */
+export class Link implements Starter {
+  readonly workflows = new Map<string, Definition>()
+  #server: Promise<Server> | undefined
+  /** The test's server, with the worker that serves there. */
+  #test: { server: Server; serving: Serving } | undefined
+  /** The worker that the program has started itself. */
+  #own: Serving | undefined
+  #borrowed: Borrowed | undefined
+  #workOnly: Promise<never> | undefined
+  /** What the functions of the latest failed runs have thrown. */
+  readonly #thrown = new Map<string, unknown>()
+
+  constructor(
+    readonly options: WorkerOptions,
+    readonly tools: Map<string, Tool<never, unknown>>,
+  ) {}
+
+  readonly log = (message: string): void => {
+    if (this.options.log) this.options.log(message)
+    else console.error(`crane: ${message}`)
+  }
+
+  async client(): Promise<Client> {
+    return (await this.#connect()).client
+  }
+
+  /** Starts to serve, at the program's request. A worker without workflows gets no embedded node unless it `embeds`. */
+  serve(embeds = this.workflows.size > 0): Serving {
+    const own = this.#serve(embeds ? () => this.#connect() : async () => this.#at(this.options), this.options)
+    this.#own = own
+    this.#count(own)
+    const clear = () => this.#own === own && (this.#own = undefined)
+    own.done.then(clear, clear)
+    return own
+  }
+
+  /** Serves until SIGTERM or Ctrl-C. */
+  async serveUntilSignal(): Promise<void> {
+    const own = this.serve()
+    await own.untilSignal()
+    setTimeout(() => own.isIdle || process.exit(), EXIT_MS).unref()
+  }
+
+  stop(): void {
+    this.#own?.stop()
+  }
+
+  /** Serves for the server of a test, which gets the runs of the workflows meanwhile. */
+  serveTest(url: string, replays: boolean): Serving {
+    const server = this.#at({ server: url, token: this.options.token, proxy: '' }, undefined, true)
+    const serving = this.#serve(async () => server, { ...this.options, graceMs: 0, onReady: undefined }, { replays })
+    const test = (this.#test = { server, serving })
+    this.#count(serving)
+    const clear = () => this.#test === test && (this.#test = undefined)
+    serving.done.then(clear, clear)
+    return serving
+  }
+
+  async run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown> {
+    const isScript = !isInTask() && !this.#test
+    if (isScript && isWorkProcess() && (this.#workOnly || !this.#own)) {
+      // The code behind this call expects a result, and so it must not run.
+      return (this.#workOnly ??= this.serveUntilSignal().then(() => process.exit()))
+    }
+    const isNoted = isScript && !this.#own && options.key === undefined
+    const server = await this.#connect()
+    const { embedded } = server
+    const key = options.key ?? (embedded && isNoted ? note(embedded, definition, input, options) : randomUUID())
+    return this.#whileServing(definition, async () => {
+      const mayJoin = embedded?.resumed && isNoted
+      const more = { key, workerGroup: embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
+      const run = await server.client.submit({ ...submission(definition, input, options), ...more })
+      if (mayJoin && Date.parse(run.created_at) < embedded.attachedAt) {
+        this.log(`joining run ${run.run_id} of ${definition.name}, which this script had started before it was stopped`)
+      }
+      return this.#result(server, definition, run, true)
+    })
+  }
+
+  async start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
+    const server = await this.#connect()
+    const { client, connection, embedded } = server
+    const submit = () => client.submit({ ...submission(definition, input, options), key: options.key ?? randomUUID() })
+    const declare = () =>
+      new Transport(endpoints(connection), 15_000).request('PUT', path('tools', definition.name), {
+        data: definition.declaration,
+        repeat: true,
+      })
+    const served = this.#test?.serving ?? this.#own
+    await served?.ready
+    // The declarations on a shared server belong to its workers, which may run newer code than this process.
+    if (embedded && !served) await declare()
+    const run = await submit().catch(async (error: unknown) => {
+      if (!(error instanceof ApiError) || ![404, 422].includes(error.status)) throw error
+      if (await isDeclared(connection, definition.name)) throw error
+      await declare().catch(() => Promise.reject(error))
+      return submit()
+    })
+    return new Handle(run.run_id, client, (signal) => {
+      const result = () => this.#result(server, definition, run, false, signal)
+      // An embedded node may have no other worker.
+      return embedded ? this.#whileServing(definition, result) : result()
+    })
+  }
+
+  #connect(): Promise<Server> {
+    if (this.#test) return Promise.resolve(this.#test.server)
+    const { server, dataDir } = this.options
+    if (server || process.env.CRANE_SERVER) return (this.#server ??= (async () => this.#at(this.options))())
+    return (this.#server ??= outside(() => attach(dataDir, this.log)).then(
+      (embedded) => this.#at({ server: embedded.server, token: embedded.token, proxy: '' }, embedded),
+      (error: unknown) => {
+        this.#server = undefined
+        throw error
+      },
+    ))
+  }
+
+  #at({ server, token, proxy }: Connection, embedded?: Embedded, isTest = false): Server {
+    const connection = { server, token, proxy }
+    const client = new Client(connection)
+    const { dataDir } = this.options
+    const flag = embedded ? dataDir && ` --data-dir ${word(dataDir)}` : server && ` --server ${word(server)}`
+    const place = { client, flag: flag ?? '', isPrivate: !!embedded || isTest, isTest }
+    return { connection, client, embedded, isTest, questions: new Questions(place, this.log) }
+  }
+
+  /** Steps that need a workflow refuse to run without one for as long as this worker serves. */
+  #count({ done }: Serving): void {
+    if (!this.workflows.size) return
+    serving.count++
+    const end = () => serving.count--
+    done.then(end, end)
+  }
+
+  #serve(connect: () => Promise<Server>, options: WorkerOptions, { replays = false, isQuiet = false } = {}): Serving {
+    const { name = defaultName(), slots = 64, workflowSlots = 1_000, graceMs = 25_000 } = options
+    const { tools, workflows, log } = this
+    if (!tools.size && !workflows.size) {
+      throw new CraneError('missing tools; call worker.tool or worker.workflow before the worker starts')
+    }
+    checkSlots('slots', slots, MAX_SLOTS)
+    checkSlots('workflowSlots', workflowSlots, MAX_WORKFLOW_SLOTS)
+    const declarations = [...tools, ...workflows].map(([name, { declaration }]): [string, string] => [
+      name,
+      JSON.stringify(declaration, (_, value: unknown) => (typeof value === 'string' ? value.toWellFormed() : value)),
+    ])
+    const { errors = [], logger = console } = options
+    const hasWorkflows = workflows.size > 0
+    const start = async (onReady: () => void) => {
+      const { connection, embedded, isTest } = await connect()
+      const session = embedded ? embedded.session + (embedded.sessions++ ? `.${embedded.sessions}` : '') : randomUUID()
+      const group =
+        embedded?.group ?? (isWorkProcess() && !isTest ? process.env.CRANE_WORKER_GROUP || undefined : undefined)
+      const setup = { ...connection, name, slots, declarations, session, group, isQuiet }
+      return new Instance(hasWorkflows ? { ...setup, workflowSlots } : setup, {
+        call(task, context) {
+          const call = () => tools.get(task.tool)!(task.input as never, context)
+          // Tracking the context slows all promises down, so a worker without workflows does without.
+          return hasWorkflows ? inTool(call) : call()
+        },
+        isIdempotent: (tool) => tools.get(tool)?.declaration.idempotent !== false,
+        errors,
+        log,
+        onReady() {
+          onReady()
+          options.onReady?.()
+        },
+        workflows: {
+          ...{ slots: workflowSlots, errors, logger, replays, log },
+          code: (pass) => workflows.get(pass.task.tool)!.code(pass),
+          onThrow: (task, error) => this.#onThrow(task, error),
+        },
+      })
+    }
+    return outside(() => new Serving(new Set(declarations.map(([name]) => name)), graceMs, start))
+  }
+
+  /** Makes sure that this process serves while `work` is awaited. */
+  async #whileServing<T>({ name }: Definition, work: () => Promise<T>): Promise<T> {
+    const size = this.tools.size + this.workflows.size
+    const served = this.#test?.serving ?? this.#own
+    if (served) {
+      if (!served.names.has(name)) {
+        throw new CraneError(`workflow "${name}" was defined after the worker had started; define it before`)
+      }
+      await served.ready
+      return work()
+    }
+    if (!this.#borrowed || (this.#borrowed.serving.names.size !== size && !this.#borrowed.serving.signal)) {
+      this.#borrowed = this.#borrow()
+    }
+    const borrowed = this.#borrowed
+    clearTimeout(borrowed.linger)
+    serving.count++
+    let leave!: () => void
+    try {
+      // A race with a promise that lives as long as the worker would keep every result.
+      return await new Promise<T>((resolve, reject) => {
+        borrowed.waiting.add(reject)
+        leave = () => borrowed.waiting.delete(reject)
+        if (!borrowed.serving.signal) borrowed.serving.ready.then(work).then(resolve, reject)
+      })
+    } finally {
+      leave()
+      serving.count--
+      if (!borrowed.waiting.size) borrowed.linger = setTimeout(() => this.#giveBack(borrowed), LINGER_MS)
+    }
+  }
+
+  #borrow(): Borrowed {
+    const serving = this.#serve(() => this.#connect(), this.options, { isQuiet: true })
+    const borrowed: Borrowed = { serving, waiting: new Set() }
+    const end = (error: unknown) => {
+      if (this.#borrowed === borrowed) this.#borrowed = undefined
+      for (const reject of borrowed.waiting) reject(error)
+    }
+    serving.untilSignal().then(() => {
+      const { signal } = serving
+      // The steps have had their time, and the signal has its usual effect.
+      if (signal && !process.listenerCount(signal)) process.kill(process.pid, signal)
+      end(new CraneError(`${signal} has stopped the worker; the run continues when a worker serves its workflow again`))
+    }, end)
+    return borrowed
+  }
+
+  #giveBack(borrowed: Borrowed): void {
+    if (borrowed.serving.signal) return
+    if (this.#borrowed === borrowed) this.#borrowed = undefined
+    borrowed.serving.stop()
+  }
+
+  async #result(
+    server: Server,
+    { name, output }: Definition,
+    started: Run,
+    shows: boolean,
+    signal?: AbortSignal,
+  ): Promise<unknown> {
+    let run = started
+    if (run.status !== 'completed' || isPayload(run.result)) {
+      const held = new AbortController()
+      const abort = () => held.abort(signal?.reason)
+      signal?.throwIfAborted()
+      signal?.addEventListener('abort', abort)
+      const onHeld = (description: string) => server.isTest && held.abort(new CraneError(description))
+      const unwatch = shows || server.isTest ? outside(() => server.questions.watch(run.run_id, onHeld)) : undefined
+      try {
+        run = await server.client.wait(run, { signal: held.signal })
+      } finally {
+        signal?.removeEventListener('abort', abort)
+        unwatch?.()
+      }
+    }
+    if (run.status !== 'completed') {
+      const advice = server.embedded && !this.#own ? retryAdvice(run, server.questions.place.flag) : ''
+      throw new RunFailed(name, run, this.#thrown.get(run.run_id), advice)
+    }
+    return output
+      ? rebuild(output, run.result, `the result of run ${run.run_id} does not fit its schema: `)
+      : run.result
+  }
+
+  #onThrow({ run_id, tool }: Task, error: unknown): void {
+    this.#thrown.delete(run_id)
+    this.#thrown.set(run_id, error)
+    for (const old of this.#thrown.keys()) {
+      if (this.#thrown.size <= KEPT_ERRORS) break
+      this.#thrown.delete(old)
+    }
+    // `run` throws the error itself, and a failed call has been logged where it failed.
+    if (this.#borrowed || isVerdict(error) || recorded.has(error as object)) return
+    this.log(`workflow ${tool} of run ${run_id} has thrown ${inspect(error)}`)
+  }
+}
+
+function submission({ name }: Definition, input: unknown, { labels, budget, timeout }: RunOptions) {
+  return { workflow: name, input: input as object, labels, budget: budgetOf(budget), timeout }
+}
+
+/** The idempotency key by which the script's next process finds the run of this call. */
+function note(embedded: Embedded, { name }: Definition, input: unknown, options: RunOptions): string {
+  const call = `${name}/${hash(canonical([input, options]))}`
+  const occurrence = (embedded.occurrences.get(call) ?? 0) + 1
+  embedded.occurrences.set(call, occurrence)
+  return `${embedded.key}/${call}/${occurrence}`
+}
+
+function retryAdvice({ run_id }: Run, flag: string): string {
+  const script = relative('.', process.argv[1] ?? '')
+  const command = ['node', ...process.execArgv, script, ...process.argv.slice(2)].map(word).join(' ')
+  return `\nto continue it without repeating what has succeeded: crane runs retry ${run_id}${flag} --work ${word(command)}`
+}
+
+function isDeclared(connection: Connection, name: string): Promise<boolean> {
+  return new Transport(endpoints(connection), 15_000).request('GET', path('tools', name)).then(
+    () => true,
+    (error: unknown) => !(error instanceof ApiError && error.status === 404),
+  )
+}
+
+/** Whether Crane has started this process with `--work`. */
+function isWorkProcess(): boolean {
+  return process.env.CRANE_WORK === '1'
+}
+
+function checkSlots(name: string, slots: number, most: number): void {
+  if (Number.isInteger(slots) && slots >= 1 && slots <= most) return
+  throw new CraneError(`invalid ${name} ${slots}; use 1 to ${most}, and more processes for more`)
+}
+
+function defaultName(): string {
+  // A label has at most 128 bytes.
+  const script = Buffer.from(parse(process.argv[1] ?? 'node').name).toString('utf8', 0, 48)
+  return `${script}@${hostname().slice(0, 64)}:${process.pid}`
+}

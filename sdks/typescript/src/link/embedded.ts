@@ -1,0 +1,122 @@
+// The node of a folder, which `crane attach` keeps running for as long as this process lives.
+
+import { type ChildProcessByStdio, spawn } from 'node:child_process'
+import { readSync } from 'node:fs'
+import type { Socket } from 'node:net'
+import { resolve } from 'node:path'
+import { createInterface } from 'node:readline'
+import type { Readable, Writable } from 'node:stream'
+import { CraneError } from '../errors.js'
+import { program } from '../program.js'
+
+// How a program that handles SIGINT or SIGTERM itself says that one has ended it.
+const SIGNAL_CODES = [130, 143]
+const CLOSING_MS = 10_000
+const RESTART_MS = 200
+
+type Child = ChildProcessByStdio<Writable, Readable, null>
+
+/** The line that `crane attach` prints. */
+interface Greeting {
+  server: string
+  token: string
+  console: string
+  /** Stands for the script. */
+  group: string
+  session: string
+  /** Begins the idempotency keys of the script's runs. */
+  key: string
+  /** Whether the previous process of the script had this key, and was ended by a signal. */
+  resumed?: boolean
+}
+
+/** An embedded node, as this process sees it. */
+export interface Embedded extends Greeting {
+  /** On the clock of `Date.now()`. */
+  attachedAt: number
+  sessions: number
+  /** How often each workflow has been run with each input. */
+  occurrences: Map<string, number>
+}
+
+const attached = new Map<string, Promise<Embedded>>()
+let isInterrupted = false
+
+/** Notes that a signal ends this process, so that the script's next one joins its runs. */
+export function interrupted(): void {
+  isInterrupted = true
+}
+
+/** Returns the node that keeps its runs in this directory, or in the folder's own, and starts it if needed. */
+export function attach(dataDir: string | undefined, log: (message: string) => void): Promise<Embedded> {
+  const directory = dataDir === undefined ? '' : resolve(dataDir)
+  let node = attached.get(directory)
+  if (!node) {
+    attached.set(directory, (node = keep(directory, log)))
+    node.catch(() => attached.delete(directory))
+  }
+  return node
+}
+
+async function keep(directory: string, log: (message: string) => void): Promise<Embedded> {
+  const [script = 'node', ...args] = process.argv.slice(1)
+  const flags = ['--script', resolve(script), ...(directory ? ['--data-dir', directory] : [])]
+  const cwd = process.cwd()
+  let child: Child
+  const connect = async (...more: string[]): Promise<Greeting> => {
+    // In a group of its own, it outlives Ctrl-C for as long as the steps need it.
+    const command = ['attach', ...flags, ...more, '--', ...args]
+    child = spawn(program(), command, { cwd, detached: true, stdio: ['pipe', 'pipe', 'inherit'] })
+    const greeting = await greet(child)
+    const reconnect = () =>
+      connect('--session', greeting.session).then(
+        ({ server }) => server === greeting.server || log(`the node has moved to ${server}; start this program again`),
+        (error: Error) => log(error.message),
+      )
+    child.on('exit', () => setTimeout(reconnect, RESTART_MS).unref())
+    return greeting
+  }
+  const greeting = await connect()
+  process.on('exit', (code) => detach(child, !isInterrupted && !SIGNAL_CODES.includes(code)))
+  log(`the console is at ${greeting.console}`)
+  return { ...greeting, attachedAt: Date.now(), sessions: 0, occurrences: new Map() }
+}
+
+async function greet(child: Child): Promise<Greeting> {
+  child.stdin.on('error', () => {})
+  const line = await new Promise<string>((done, fail) => {
+    const advice = 'set CRANE_BIN, add crane to the PATH, or set CRANE_SERVER to the address of a server'
+    child.on('error', (error) => fail(new CraneError(`cannot start the program crane: ${error.message}; ${advice}`)))
+    child.on('close', (code) => fail(new CraneError(`${program()} attach has ended with status ${code}; ${advice}`)))
+    createInterface(child.stdout).once('line', done)
+  })
+  child.unref()
+  for (const pipe of [child.stdin, child.stdout]) (pipe as Socket).unref()
+  const greeting = parse(line)
+  if (!('error' in greeting)) return greeting
+  child.stdin.end()
+  throw new CraneError(`cannot start the embedded node: ${greeting.error}`)
+}
+
+/** Waits until the folder is free for the next command. The event loop has ended, so nothing here may need it. */
+function detach({ stdin, stdout }: Child, isDone: boolean): void {
+  if (isDone) stdin.write('done\n')
+  stdin.destroy()
+  const fd = (stdout as { _handle?: { fd?: number } })._handle?.fd ?? -1
+  const [buffer, clock] = [Buffer.alloc(256), new Int32Array(new SharedArrayBuffer(4))]
+  for (const end = Date.now() + CLOSING_MS; fd >= 0 && Date.now() < end; Atomics.wait(clock, 0, 0, 5)) {
+    try {
+      if (!readSync(fd, buffer)) return
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return
+    }
+  }
+}
+
+function parse(line: string): Greeting | { error: string } {
+  try {
+    return JSON.parse(line) as Greeting
+  } catch {
+    return { error: `${program()} has printed "${line.slice(0, 200)}"; check that it is Crane, in the SDK's version` }
+  }
+}

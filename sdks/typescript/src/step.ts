@@ -1,0 +1,135 @@
+// Any function as a recorded step, which runs in the process of the workflow that calls it.
+
+import type { z } from 'zod'
+import { CraneError } from './errors.js'
+import { decode } from './json/decode.js'
+import { encode } from './json/encode.js'
+import { milliseconds } from './values.js'
+import type { Request } from './workflow/call.js'
+import { canonical, type Ignored, inputOf, refuseInstance } from './workflow/identity.js'
+import { reader, type Recorded, writeOutput } from './workflow/outputs.js'
+import { checkOptions, COMMON_OPTIONS, type CommonOptions, make, members, undoOf } from './workflow/requests.js'
+import { currentScope, serving } from './workflow/scope.js'
+
+/** The settings of a step. `A` are its arguments. */
+export interface StepSettings<A extends unknown[]> extends Omit<CommonOptions<A>, 'name' | 'signal'> {
+  /** Whether a repeat with the same key has no further effect (the default). If not, the step runs at most once. */
+  idempotent?: boolean
+  /** Whether a repeat changes nothing and costs nothing. Default: false. */
+  pure?: boolean
+  /** The arguments that are not recorded, such as a client: positions from 0, or names of their fields. */
+  ignore?: Ignored[]
+}
+
+/** A function whose calls in a workflow are recorded. Anywhere else it just runs. */
+export interface StepFunction<A extends unknown[], R, This = unknown> {
+  (this: This, ...args: A): Promise<R>
+  /** Returns the step with other options, such as a `name` for one call. */
+  options(options: CommonOptions<A>): StepFunction<A, R, This>
+  /** The function itself, which is never recorded. */
+  readonly function: (this: This, ...args: A) => unknown
+}
+
+type AnyFunction = (...args: unknown[]) => unknown
+type Settings = StepSettings<unknown[]> & CommonOptions<unknown[]> & { output?: z.ZodType }
+
+const SETTINGS = ['idempotent', 'pure', 'approve', 'retry', 'timeout', 'undo', 'ifChanged', 'ignore', 'output']
+const ARGUMENTS = {
+  refuse: refuseInstance,
+  remedy: "pass plain data, or leave it out of the record with the step's option `ignore`, such as [0] or ['db']",
+}
+
+/** Makes a function a step, whose result is rebuilt from the record by the schema `output`. */
+export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
+  name: string,
+  fn: (this: This, ...args: A) => z.input<S> | Promise<z.input<S>>,
+  settings: StepSettings<NoInfer<A>> & { output: S },
+): StepFunction<A, z.output<S>, This>
+/**
+ * Makes a function a step. Once a call has ended, every replay of the workflow gets its result from the record.
+ *
+ * The arguments and the result must be plain JSON; for other results, pass the option `output`.
+ */
+export function step<A extends unknown[], R, This = unknown>(
+  name: string,
+  fn: (this: This, ...args: A) => R,
+  settings?: StepSettings<NoInfer<A>>,
+): StepFunction<A, Recorded<Awaited<R>>, This>
+export function step(name: string, fn: AnyFunction, settings: Settings = {}): StepFunction<unknown[], unknown> {
+  if (typeof name !== 'string' || !name || typeof fn !== 'function') {
+    throw new TypeError("invalid arguments of step; use a name and a function, as in step('greet', (name) => ...)")
+  }
+  checkOptions(settings, SETTINGS, `step "${name}"`)
+  if (settings.pure && settings.idempotent === false) {
+    throw new TypeError(`step "${name}" is pure but not idempotent; leave out one of the two options`)
+  }
+  return define(name, fn, settings)
+}
+
+function define(name: string, fn: AnyFunction, settings: Settings): StepFunction<unknown[], unknown> {
+  const { output, ignore, undo } = settings
+  const place = `step "${name}"`
+  const timeoutMs = milliseconds(settings.timeout, `timeout of ${place}`)
+  const isIdempotent = settings.idempotent !== false
+  const read = reader(output, place)
+  const write = (value: unknown) => writeOutput(value, output)
+  const options = { ...settings, idempotent: isIdempotent }
+  // Without an undo, the members differ only by the input.
+  const fixed = members('step', name, undefined, options)
+  let usesThis: boolean | undefined
+
+  function request(self: unknown, args: unknown[]): Request {
+    const input = inputOf(fn, args, ignore)
+    const json = encodeArguments(input, place)
+    if (self !== undefined) usesThis ??= /\bthis\b/.test(String(fn))
+    return {
+      kind: 'step',
+      target: name,
+      name: settings.name,
+      identity: canonical(input),
+      members: undo
+        ? members('step', name, json, options, undoOf(undo, input, args, place))
+        : `${fixed},"input":${json}`,
+      keeps: settings.ifChanged === 'keep',
+      isGuarded: !settings.pure,
+      signal: settings.signal,
+      read,
+      body: { run: () => fn.apply(self, args), write, isIdempotent, timeoutMs, fn, self: usesThis ? self : undefined },
+    }
+  }
+
+  async function plain(self: unknown, args: unknown[]): Promise<unknown> {
+    if (serving.count && (settings.approve || !isIdempotent)) {
+      throw new CraneError(
+        `${place} ${settings.approve ? 'needs an approval' : 'is not idempotent'}, and is called without the context ` +
+          'of a workflow; if a callback has lost it, wrap that in AsyncResource.bind, or call .function on purpose',
+      )
+    }
+    const value = await fn.apply(self, args)
+    return output ? read(decode(await write(value))) : (value ?? null)
+  }
+
+  function call(this: unknown, ...args: unknown[]): Promise<unknown> {
+    const scope = currentScope()
+    return scope ? make(scope, () => request(this, args)) : plain(this, args)
+  }
+
+  Object.defineProperties(call, { name: { value: name }, length: { value: fn.length } })
+  return Object.assign(call, {
+    function: fn,
+    options(more: CommonOptions<unknown[]>) {
+      checkOptions(more, COMMON_OPTIONS, `a call of ${place}`)
+      return define(name, fn, { ...settings, ...more })
+    },
+  })
+}
+
+function encodeArguments(input: object, place: string): string {
+  try {
+    return encode(input, 'input', ARGUMENTS)!
+  } catch (error) {
+    const { message } = error as Error
+    const advice = message.endsWith(ARGUMENTS.remedy) ? '' : ", or leave it out with the step's option `ignore`"
+    throw new TypeError(`cannot call ${place}: ${message}${advice}`, { cause: error })
+  }
+}

@@ -1,0 +1,174 @@
+// A function as a workflow: its declaration, and the ways to call and to start it.
+
+import { z } from 'zod'
+import { CraneError, Permanent } from './errors.js'
+import type { Handle } from './link/handle.js'
+import { type Duration, duration } from './values.js'
+import type { Code } from './workflow/call.js'
+import { Flow } from './workflow/context.js'
+import { rebuild, writeOutput } from './workflow/outputs.js'
+import type { Pass } from './workflow/pass.js'
+import { type Budget, budgetOf, CALL_OPTIONS, type CallOptions, checkOptions } from './workflow/requests.js'
+import { make, register, remote, type Target } from './workflow/requests.js'
+import { currentScope } from './workflow/scope.js'
+
+/** When the runs of a workflow start, with the fields that stored plans have. */
+export interface WorkflowSchedule {
+  cron?: string
+  every?: Duration
+  timezone?: string
+  overlap?: 'skip' | 'queue' | 'allow' | 'cancel'
+  catch_up?: 'last' | 'all' | 'none'
+  catch_up_window?: Duration
+  jitter?: Duration
+  labels?: Record<string, string>
+}
+
+/** The function and the settings of a workflow. `R` is what the function returns. */
+export interface WorkflowOptions<S extends z.ZodType, R> {
+  /** What people and planners read. */
+  description?: string
+  /** A z.object. Default: one without fields. */
+  input?: S
+  /** Whether a replay is held at any new call while a recorded one has not been made. Default: false. */
+  strict?: boolean
+  schedule?: WorkflowSchedule
+  /** How many runs may be active for one key, such as '${input.customer}'. */
+  concurrency?: { key: string; limit?: number; overflow?: 'queue' | 'cancel_running' | 'refuse' }
+  budget?: Budget
+  /** How long the whole workflow may take, with all its waits. Default: for ever. */
+  timeout?: Duration
+  /** How long the worker may be silent before another one takes over. Default: 15 s; at least 3 s. */
+  lease?: Duration
+  run: (input: z.output<S>, ctx: Flow) => R | Promise<R>
+}
+
+/** The options of a new run. */
+export interface RunOptions {
+  /** The same key again returns the same run. */
+  key?: string
+  labels?: Record<string, string>
+  budget?: Budget
+  timeout?: Duration
+}
+
+/** The input may be left out if it has no required field. */
+type Arguments<I> = Record<string, never> extends I ? [input?: I] : [input: I]
+
+/** A durable function. */
+export interface Workflow<I, O> {
+  /** Calls it from another workflow, as part of the same run. */
+  (...input: Arguments<I>): Promise<O>
+  /** Starts a run and returns its result, or throws `RunFailed`. Meanwhile this process serves its workflows. */
+  run(...input: Arguments<I>): Promise<O>
+  /** Starts a run, which is on disk when the promise resolves. */
+  start(...input: Arguments<I>): Promise<Handle<O>>
+  /** Returns the workflow with options for a run, or for a call from another workflow. */
+  options(options: RunOptions & CallOptions<I>): Workflow<I, O>
+  /** The body of `PUT /tools/{name}`. */
+  readonly declaration: Record<string, unknown>
+}
+
+/** A workflow as its worker sees it. */
+export interface Definition {
+  name: string
+  output: z.ZodType | undefined
+  declaration: Record<string, unknown>
+  code(pass: Pass): Code
+}
+
+/** Starts the runs of a worker's workflows. */
+export interface Starter {
+  run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown>
+  start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>>
+}
+
+type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
+
+const SETTINGS = 'run input output description strict schedule concurrency budget timeout lease'.split(' ')
+const RUN_OPTIONS = ['key', 'labels', 'budget', 'timeout']
+
+/** Checks the settings of a workflow. */
+export function defineWorkflow(name: string, settings: Settings): Definition {
+  if (typeof name !== 'string' || typeof settings?.run !== 'function') {
+    throw new TypeError("invalid arguments of worker.workflow; use a name and options, as in ('hello', { input, run })")
+  }
+  checkOptions(settings, SETTINGS, `workflow "${name}"`)
+  const { input = z.object({}), output, run, description = name, strict, schedule, concurrency } = settings
+  const schema = input instanceof z.core.$ZodType && z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
+  if (!schema || (schema.type && schema.type !== 'object')) {
+    throw new CraneError(`invalid input schema of workflow "${name}"; use z.object({ ... }) of zod 4`)
+  }
+  const parse = (json: unknown) =>
+    rebuild(input, json ?? {}, 'invalid input: ').catch((error: Error) => Promise.reject(new Permanent(error.message)))
+  const write = (value: unknown) => writeOutput(value, output)
+  return {
+    name,
+    output,
+    declaration: {
+      description,
+      input_schema: schema,
+      output_schema: output && z.toJSONSchema(output, { io: 'input', unrepresentable: 'any' }),
+      lease: duration(settings.lease),
+      workflow: {
+        strict,
+        schedule: schedule && {
+          ...schedule,
+          every: duration(schedule.every),
+          catch_up_window: duration(schedule.catch_up_window),
+          jitter: duration(schedule.jitter),
+        },
+        concurrency,
+        budget: budgetOf(settings.budget),
+        timeout: duration(settings.timeout),
+      },
+    },
+    code: (pass) => ({ run: async () => run(await parse(pass.input), Flow.of(pass)), write }),
+  }
+}
+
+/** Returns the function that stands for a workflow in programs. */
+export function callable(
+  definition: Definition,
+  starter: Starter,
+  options: RunOptions & CallOptions = {},
+): Workflow<unknown, unknown> {
+  const { name, output, declaration } = definition
+  const place = `workflow "${name}"`
+  const call = (input?: unknown): Promise<unknown> => {
+    const scope = currentScope()
+    if (scope) return make(scope, () => remote(target, input, options))
+    return Promise.reject(new CraneError(`${place} is called outside of a workflow; use .run(input) or .start(input)`))
+  }
+  const check = (method: string) => {
+    checkOptions(options, RUN_OPTIONS, `a run of ${place}`)
+    const scope = currentScope()
+    if (!scope || scope.start) return
+    throw new CraneError(
+      `.${method}() of ${place} inside a workflow would start another run at each replay; ` +
+        'call the workflow itself, with .options({ child: true }) for a run of its own, or start it in a step',
+    )
+  }
+  const target = register(call, {
+    kind: 'workflow',
+    name,
+    output,
+    schema: declaration.input_schema as Target['schema'],
+  })
+  Object.defineProperty(call, 'name', { value: name })
+  return Object.assign(call, {
+    declaration,
+    async run(input: unknown = {}) {
+      check('run')
+      return starter.run(definition, input, options)
+    },
+    async start(input: unknown = {}) {
+      check('start')
+      return starter.start(definition, input, options)
+    },
+    options(more: RunOptions & CallOptions) {
+      checkOptions(more, [...new Set([...RUN_OPTIONS, ...CALL_OPTIONS])], place)
+      return callable(definition, starter, { ...options, ...more })
+    },
+  })
+}

@@ -1,0 +1,169 @@
+// Runs the user's code of one pass: the function itself, and the bodies of its steps.
+
+import { inspect } from 'node:util'
+import { Transient } from '../errors.js'
+import { InvalidOutput } from '../tool/output.js'
+import { describe } from '../worker/causes.js'
+import { type Failure, invalid, shortened } from '../worker/protocol.js'
+import { isVerdict, verdict } from '../worker/verdict.js'
+import { LONGEST_TIMER_MS } from '../worker/wakeup.js'
+import type { Call, Code } from './call.js'
+import { details, passedOn } from './failures.js'
+import { forgotten, type Pass } from './pass.js'
+import type { Start } from './protocol.js'
+import { Scope } from './scope.js'
+
+/** How code has ended: with the JSON of its output, or with a failure. */
+export type Outcome = { output: string } | { failure: Failure }
+
+/** An attempt of a step, until its result is in the outbox. */
+interface Attempt {
+  call: Call
+  start: Start
+  scope: Scope
+  timer?: NodeJS.Timeout
+  outcome?: Outcome
+  returned?: Promise<void>
+}
+
+/** The code that a pass runs. */
+export class Bodies {
+  readonly #attempts = new Map<string, Attempt>()
+  #finished: Attempt[] = []
+
+  constructor(readonly pass: Pass) {}
+
+  get size(): number {
+    return this.#attempts.size
+  }
+
+  /** Whether a step must not be left now: it does work of its own, or is not idempotent. */
+  get isWorking(): boolean {
+    for (const { scope } of this.#attempts.values()) {
+      if (scope.isAtMostOnce || !(scope.open.size || scope.bodies)) return true
+    }
+    return false
+  }
+
+  /** Whether a step that is not idempotent can still end, although the guard refuses some calls. */
+  get isAtMostOnceWorking(): boolean {
+    for (const { scope } of this.#attempts.values()) {
+      if (scope.isAtMostOnce && !scope.bodies && ![...scope.open].some((call) => call.isRefused)) return true
+    }
+    return false
+  }
+
+  /** Resolves when the steps that do work of their own have returned. */
+  get returned(): Promise<unknown> {
+    return Promise.all([...this.#attempts.values()].map(({ scope, returned }) => scope.open.size || returned))
+  }
+
+  has(id: string): boolean {
+    return this.#attempts.has(id)
+  }
+
+  runFunction(code: Code): void {
+    void this.#run(this.pass.root, code)
+  }
+
+  runStep(call: Call, start: Start): void {
+    const { body } = call.request
+    if (!body || this.#attempts.has(start.id)) return
+    const attempt: Attempt = { call, start, scope: new Scope(this.pass, call, start) }
+    this.#attempts.set(start.id, attempt)
+    call.scope.bodies++
+    const { timeoutMs } = body
+    if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
+      attempt.timer = setTimeout(() => {
+        this.#finish(attempt.scope, { failure: { kind: 'timeout', message: `timed out after ${timeoutMs}ms` } })
+        attempt.scope.abort('timeout')
+      }, timeoutMs)
+    }
+    attempt.returned = this.#run(attempt.scope, body)
+  }
+
+  /** Ends a scope as if its code had thrown. */
+  fail(scope: Scope, error: unknown): void {
+    if (scope.isOver || this.pass.isClosed) return
+    this.#finish(scope, { failure: shortened(scope.start ? this.#stepFailure(scope, error) : this.#failure(error)) })
+  }
+
+  /** Removes the steps that have ended. One waits for the steps inside it, whose results must come first. */
+  takeFinished(): Required<Pick<Attempt, 'call' | 'start' | 'outcome'>>[] {
+    const taken: Attempt[] = []
+    // The loop also visits the parents that are added meanwhile.
+    for (const attempt of this.#finished) {
+      const parent = attempt.call.scope
+      if (attempt.scope.bodies || !this.#attempts.delete(attempt.start.id)) continue
+      taken.push(attempt)
+      if (!--parent.bodies && parent.isOver && parent.id) this.#finished.push(this.#attempts.get(parent.id)!)
+    }
+    this.#finished = []
+    return taken as Required<Attempt>[]
+  }
+
+  /** Tells all code that nothing it does will be recorded. */
+  abandon(reason: string): void {
+    for (const { scope, timer } of this.#attempts.values()) {
+      clearTimeout(timer)
+      // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
+      if (reason !== 'suspended') scope.abort(reason)
+    }
+    if (reason !== 'suspended') this.pass.root.abort(reason)
+  }
+
+  async #run(scope: Scope, code: Code): Promise<void> {
+    try {
+      const value = await scope.run(code.run)
+      const ignored = scope.waits.find((call) => call.isForgotten)
+      if (ignored) throw forgotten(ignored)
+      const written = code.write(value)
+      const output = typeof written === 'string' ? written : await written
+      if (!scope.isOver && !this.pass.isClosed) this.#finish(scope, { output })
+      else if (scope.call?.request.body?.isIdempotent === false) {
+        this.#log(scope, 'has succeeded, but its result no longer counts', 'warning: ')
+      }
+    } catch (error) {
+      this.fail(scope, error)
+    }
+  }
+
+  #finish(scope: Scope, outcome: Outcome): void {
+    const attempt = scope.id ? this.#attempts.get(scope.id) : undefined
+    if (attempt) {
+      clearTimeout(attempt.timer)
+      attempt.outcome = outcome
+      this.#finished.push(attempt)
+    } else this.pass.outcome = outcome
+    const dropped =
+      'output' in outcome && [...scope.open].find((call) => call.isNew && !call.isSent && call.request.kind !== 'wait')
+    if (dropped)
+      this.#log(scope, `has returned before its call of ${dropped.request.target} started; await it`, 'warning: ')
+    this.pass.leave(scope)
+  }
+
+  #stepFailure(scope: Scope, error: unknown): Failure {
+    const isIdempotent = scope.call?.request.body?.isIdempotent !== false
+    const more = details(error, this.pass.surroundings.errors)
+    if (error instanceof InvalidOutput) return { ...invalid(error.reason, !isIdempotent), ...more }
+    const known = passedOn(error)
+    if (!known && !isVerdict(error)) this.#log(scope, `failed: ${inspect(error)}`)
+    return known ?? { ...verdict(error, isIdempotent), ...more }
+  }
+
+  #failure(error: unknown): Failure {
+    const { surroundings, task } = this.pass
+    surroundings.onThrow(task, error)
+    const known = passedOn(error)
+    if (known) return known
+    const failure: Failure =
+      error instanceof Transient ? verdict(error, true) : { kind: 'permanent', message: describe(error) }
+    return { ...failure, ...details(error, surroundings.errors) }
+  }
+
+  #log(scope: Scope, what: string, level = ''): void {
+    const { task, surroundings } = this.pass
+    const who = scope.start ? `step ${scope.start.step}` : `workflow ${task.tool}`
+    surroundings.log(`${level}${who} of run ${task.run_id} ${what}`)
+  }
+}

@@ -1,0 +1,117 @@
+// One call of a workflow's function, from the moment it is made until its promise is settled.
+
+import type { Item } from './protocol.js'
+import type { Equals, Scope } from './scope.js'
+
+const CALL = Symbol('call')
+
+/** The code of a step, or of a workflow. */
+export interface Code {
+  run(): unknown
+  /** Returns the JSON of what `run` has returned. Throws `InvalidOutput`. */
+  write(value: unknown): string | Promise<string>
+}
+
+/** A step's code with its arguments. */
+export interface Body extends Code {
+  isIdempotent: boolean
+  timeoutMs: number | undefined
+  /** What the record cannot tell apart: the closure, and `this` if the function uses it. */
+  fn: unknown
+  self: unknown
+}
+
+/** What the function asks for. */
+export interface Request {
+  kind: 'step' | 'tool' | 'workflow' | 'plan' | 'wait'
+  target: string
+  name: string | undefined
+  /** The canonical input. */
+  identity: string
+  /** The members of its JSON, but for `id` and `parent`. */
+  members: string
+  /** Whether it takes the place of a recorded call with another input. */
+  keeps: boolean
+  isGuarded: boolean
+  /** Whether going on without awaiting it is a mistake. */
+  mustBeAwaited?: boolean
+  signal: AbortSignal | undefined
+  /** Turns the recorded output into what the function gets. */
+  read(output: unknown): unknown
+  body?: Body
+}
+
+/** A promise that knows whether anybody waits for it. `await` calls `then` only for a subclass. */
+class Watched extends Promise<unknown> {
+  isAwaited = false
+
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise
+  }
+
+  override then<A, B>(
+    onValue?: ((value: unknown) => A | PromiseLike<A>) | null,
+    onError?: ((reason: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.isAwaited = true
+    return super.then(onValue, onError)
+  }
+}
+
+/** A call and its promise. */
+export class Call {
+  readonly promise: Promise<unknown>
+  /** Whether the record lacks it. */
+  isNew = true
+  /** Whether the node may be working on it. */
+  isSent = false
+  isCancelled = false
+  /** Whether the guard has refused it since the last recorded call was claimed. */
+  isRefused = false
+  /** Its item, once it has ended. */
+  end: Item | undefined
+  #resolve!: (value: unknown) => void
+  #reject!: (error: unknown) => void
+
+  constructor(
+    readonly scope: Scope,
+    readonly request: Request,
+    readonly equals: Equals,
+    public id: string,
+  ) {
+    this.promise = new (request.mustBeAwaited ? Watched : Promise)((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+    ;(this.promise as { [CALL]?: Call })[CALL] = this
+  }
+
+  /** Returns the call that has this promise, if any. */
+  static of(promise: unknown): Call | undefined {
+    return promise instanceof Promise ? (promise as { [CALL]?: Call })[CALL] : undefined
+  }
+
+  /** Whether it is a wait that the function has made and then ignored. */
+  get isForgotten(): boolean {
+    return this.promise instanceof Watched && !this.promise.isAwaited && !this.isCancelled
+  }
+
+  get json(): string {
+    const parent = this.scope.id
+    return `{"id":"${this.id}",${parent ? `"parent":"${parent}",` : ''}${this.request.members}}`
+  }
+
+  succeed(output: unknown): void {
+    try {
+      this.#resolve(this.request.read(output))
+    } catch (error) {
+      this.fail(error)
+    }
+  }
+
+  fail(error: unknown): void {
+    // The function may still be awaiting an earlier call, and come to this one later.
+    void Promise.prototype.then.call(this.promise, undefined, () => {})
+    this.#reject(error)
+  }
+}

@@ -1,0 +1,193 @@
+// `ctx`: what the function of a workflow can do besides calling steps and tools.
+
+import { randomUUID } from 'node:crypto'
+import { z } from 'zod'
+import { CraneError } from '../errors.js'
+import { step, type StepSettings } from '../step.js'
+import type { Tool } from '../tool.js'
+import type { Duration } from '../values.js'
+import type { Workflow } from '../workflow.js'
+import { Call, type Request } from './call.js'
+import { type Logger, muted } from './logger.js'
+import { type AgentOptions, ask, type LlmOptions } from './models.js'
+import type { Recorded } from './outputs.js'
+import type { Pass } from './pass.js'
+import { type CallOptions, make, remote, type Target, targetOf } from './requests.js'
+import { currentScope, type Scope } from './scope.js'
+import { type Approval, question, sleep, type SleepOptions, type WaitOptions } from './waits.js'
+
+/** The options of a call by name. `output` parses the result, and gives it a type. */
+export interface NamedCallOptions<O> extends CallOptions<object> {
+  output?: z.ZodType<O>
+}
+
+/** The running workflow. Inside a step, its calls are recorded under that step. */
+export class Flow {
+  readonly #pass: Pass
+  #logger: Logger | undefined
+
+  private constructor(pass: Pass) {
+    this.#pass = pass
+  }
+
+  /** @internal */
+  static of(pass: Pass): Flow {
+    return (pass.context ??= new Flow(pass)) as Flow
+  }
+
+  get runId(): string {
+    return this.#pass.task.run_id
+  }
+
+  /** The labels of the run. */
+  get labels(): Readonly<Record<string, string>> {
+    return this.#pass.task.workflow?.labels ?? {}
+  }
+
+  /** Inside a step: the same for all its attempts. Pass it to other services as an idempotency key. */
+  get key(): string {
+    return (this.#scope.start ?? this.#pass.task).key
+  }
+
+  /** Inside a step: the number of its attempt, from 1. */
+  get attempt(): number {
+    return (this.#scope.start ?? this.#pass.task).attempt
+  }
+
+  /** Aborted when the step or the function should stop. `reason.message` is such as 'timeout' or 'run_cancelled'. */
+  get abortSignal(): AbortSignal {
+    return this.#scope.signal
+  }
+
+  /** Logs like `console`, but is silent while the function is replayed. */
+  get logger(): Logger {
+    const pass = this.#pass
+    return (this.#logger ??= muted(pass.surroundings.logger, () => this.#scope === pass.root && pass.isReplaying))
+  }
+
+  /** The time. A replay gets the same one. */
+  now(): Date {
+    return new Date(this.#pass.value(this.#scope, 'now', () => new Date().toISOString()))
+  }
+
+  /** A random UUID. A replay gets the same one. */
+  uuid(): string {
+    return this.#pass.value(this.#scope, 'uuid', randomUUID)
+  }
+
+  /** A random number from 0 up to 1. A replay gets the same one. */
+  random(): number {
+    // Digits, since a parser of JSON may change the last bit of a fraction.
+    return Number(this.#pass.value(this.#scope, 'random', () => String(Math.random())))
+  }
+
+  /** Runs a function as a step. The record sees only the name, so put into it what tells this call from others. */
+  run<S extends z.ZodType>(
+    name: string,
+    fn: () => z.input<S> | Promise<z.input<S>>,
+    options: StepSettings<[]> & { output: S },
+  ): Promise<z.output<S>>
+  run<R>(name: string, fn: () => R, options?: StepSettings<[]>): Promise<Recorded<Awaited<R>>>
+  run(name: string, fn: () => unknown, options?: StepSettings<[]>): Promise<unknown> {
+    return this.#scope.run(step(name, fn, options))
+  }
+
+  /** Calls a tool or another workflow. A name may be that of any tool: built in, of an MCP server or of another worker. */
+  call<I, O>(target: Tool<I, O> | Workflow<I, O>, input: NoInfer<I>, options?: CallOptions<I>): Promise<O>
+  call<O = unknown>(tool: string, input?: object, options?: NamedCallOptions<O>): Promise<O>
+  call(target: unknown, input?: unknown, options?: NamedCallOptions<unknown>): Promise<unknown> {
+    return this.#call(typeof target === 'string' ? { kind: 'tool', name: target } : targetOf(target), input, options)
+  }
+
+  /** Calls a workflow by its name, such as one that is written in Python. */
+  workflow<O = unknown>(name: string, input?: object, options?: NamedCallOptions<O>): Promise<O> {
+    return this.#call({ kind: 'workflow', name }, input, options)
+  }
+
+  /** Runs a stored plan. */
+  plan<O = unknown>(name: string, input?: object, options?: NamedCallOptions<O>): Promise<O> {
+    return this.#call({ kind: 'plan', name }, input, options)
+  }
+
+  /** Asks a model. Returns its text, or a value that fits `output`. */
+  llm<O = string>(name: string, options: LlmOptions & { output?: z.ZodType<O> }): Promise<NoInfer<O>> {
+    return this.#make(() => ask('llm', name, options))
+  }
+
+  /** Lets a model call tools until it has an answer. Returns its text, or a value that fits `output`. */
+  agent<O = string>(name: string, options: AgentOptions & { output?: z.ZodType<O> }): Promise<NoInfer<O>> {
+    return this.#make(() => ask('agent', name, options))
+  }
+
+  /** Waits for a duration or until a date. A long wait holds nothing in the worker, and survives restarts. */
+  sleep(time: Duration | Date, options: SleepOptions = {}): Promise<void> {
+    return this.#make(() => sleep(time, options))
+  }
+
+  /** Waits for a person's yes. A no throws `Rejected`. A replay asks again if the text differs. */
+  approve<const D = never>(text: string, options: WaitOptions<D> = {}): Promise<Approval | NoInfer<D>> {
+    return this.#make(() => question('approval', text, undefined, options))
+  }
+
+  /** Waits for a person's answer, which must fit the schema. */
+  ask<T, const D = never>(text: string, schema: z.ZodType<T>, options?: WaitOptions<D>): Promise<NoInfer<T | D>>
+  ask(text: string, options?: WaitOptions<unknown>): Promise<unknown>
+  ask(text: string, second?: z.ZodType | WaitOptions<unknown>, third?: WaitOptions<unknown>): Promise<unknown> {
+    return this.#question('ask', text, second, third)
+  }
+
+  /** Waits for a signal with this name, and returns its data. A signal that has come earlier counts. */
+  signal<T, const D = never>(name: string, schema: z.ZodType<T>, options?: WaitOptions<D>): Promise<NoInfer<T | D>>
+  signal(name: string, options?: WaitOptions<unknown>): Promise<unknown>
+  signal(name: string, second?: z.ZodType | WaitOptions<unknown>, third?: WaitOptions<unknown>): Promise<unknown> {
+    return this.#question('signal', name, second, third)
+  }
+
+  /** Like `Promise.race`, but it cancels the calls that lose, so that a losing wait takes no later signal. */
+  async race<T extends readonly unknown[] | []>(calls: T): Promise<Awaited<T[number]>> {
+    try {
+      return await Promise.race(calls)
+    } finally {
+      const reason = Object.assign(new Error('the call has lost a race'), { name: 'AbortError' })
+      for (const call of calls.map(Call.of)) call?.scope.pass.cancel(call, reason)
+    }
+  }
+
+  /** A library that queues callbacks can lose the caller's context, or bring that of another workflow. */
+  get #scope(): Scope {
+    const scope = currentScope()
+    return scope?.pass === this.#pass ? scope : this.#pass.root
+  }
+
+  #make<T>(build: () => Request): Promise<T> {
+    return make(this.#scope, build)
+  }
+
+  #call<O>(
+    target: Target | undefined,
+    input: unknown,
+    { output, ...options }: NamedCallOptions<unknown> = {},
+  ): Promise<O> {
+    return this.#make(() => {
+      if (target) return remote(output ? { ...target, output } : target, input, options)
+      throw new TypeError(
+        'invalid first argument of ctx.call; use a tool, a workflow or a name, and call a step directly',
+      )
+    })
+  }
+
+  #question(kind: 'ask' | 'signal', text: string, second?: object, third?: object): Promise<unknown> {
+    const [schema, options] =
+      second instanceof z.core.$ZodType ? [second as z.ZodType, third] : [undefined, second ?? third]
+    return this.#make(() => question(kind, text, schema, options ?? {}))
+  }
+}
+
+/** Returns the `ctx` of the running workflow, from any depth. Throws outside of a workflow. */
+export function current(): Flow {
+  const scope = currentScope()
+  if (scope) return Flow.of(scope.pass)
+  throw new CraneError(
+    'current() is called outside of a workflow; call it in the function of worker.workflow, or in one of its steps',
+  )
+}

@@ -1,0 +1,301 @@
+// The task of one workflow's function: its entries, the wait for the guard, and suspension.
+//
+// Whenever the function is idle, the first of these that applies happens:
+//   1. the awaited call that ended first is handed over
+//   2. the results of steps are collected, and a step that is alone is handed over ahead of the record
+//   3. changed calls take the place of recorded ones, where they may
+//   4. an entry is sent, if none is on its way
+//   5. a timer is set, for the guard or for suspension
+
+import { ApiError } from '../errors.js'
+import { encode } from '../json/encode.js'
+import { invalid, type Task } from '../worker/protocol.js'
+import type { Call, Code } from './call.js'
+import type { Channel, Sender } from './channel.js'
+import { Entry, type Piece, type Result } from './outbox.js'
+import { Pass, type Surroundings } from './pass.js'
+import type { Answer } from './protocol.js'
+
+// Branches that do I/O of their own get this long to reach their recorded calls.
+const GUARD_MS = 1_000
+const IDLE_MS = { waits: 5_000, calls: 600_000 }
+
+/** What an execution needs from its worker. */
+export interface Host extends Surroundings {
+  readonly channel: Channel
+  /** Whether the worker stops. */
+  readonly isDraining: boolean
+  /** Whether another workflow could use the slot. */
+  readonly isFull: boolean
+  code(pass: Pass): Code
+  /** The task has ended, or has to be released. */
+  onOver(execution: Execution, isReleased: boolean): void
+}
+
+/** Runs the function of one task until it ends, is suspended or is held. */
+export class Execution implements Sender {
+  isOver = false
+  #pass!: Pass
+  readonly #taskJson: string
+  #n = 0
+  #after = 0
+  #entry: Entry | undefined
+  #hasBegun = false
+  /** Whether the node has more of the record. */
+  #isReading = false
+  #hasNews = false
+  #isScheduled = false
+  #timer: NodeJS.Timeout | undefined
+  #idleSince: number | undefined
+  /** While the guard refuses what the function wants: how many calls were claimed when it did. */
+  #refusedAt: number | undefined
+  #mostPieces = Infinity
+  #wantsReplay = false
+
+  constructor(
+    readonly task: Task,
+    readonly host: Host,
+  ) {
+    this.#taskJson = JSON.stringify(task.task)
+    this.#restart(!!task.workflow?.recorded)
+  }
+
+  /** Resolves when the steps that are working have returned. */
+  get returned(): Promise<unknown> {
+    return this.#pass.bodies.returned
+  }
+
+  /** Whether it only holds its slot for calls elsewhere. */
+  get isIdle(): boolean {
+    return this.#idleSince !== undefined
+  }
+
+  /** Looks at the function when it is idle. */
+  readonly wake = (): void => {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    setImmediate(this.#advance)
+  }
+
+  /** The record has changed at the node. */
+  news(): void {
+    this.#hasNews = true
+    this.wake()
+  }
+
+  /** Abandons the function. */
+  stop(reason: string, isReleased = false): void {
+    if (this.isOver) return
+    this.isOver = true
+    clearTimeout(this.#timer)
+    this.#pass.close(reason)
+    this.host.onOver(this, isReleased)
+  }
+
+  answered(answer: Answer): void {
+    const entry = this.#entry!
+    this.#entry = undefined
+    if (this.isOver) return
+    if (answer.status === 'over') return this.#end(answer.reason ?? 'ended')
+    if (answer.status === 'replay') return this.#restart(true)
+    this.#after = answer.after ?? this.#after
+    this.#isReading = !!answer.more
+    if (this.#hasBegun) this.#apply(entry, answer)
+    else for (const item of answer.record ?? []) this.#pass.record.load(item)
+    this.wake()
+  }
+
+  refused(error: Error): void {
+    const { pieces } = this.#entry!
+    this.#entry = undefined
+    if (this.isOver) return
+    const [piece] = pieces
+    const isContent = error instanceof ApiError && [400, 413, 422].includes(error.status)
+    if (!isContent || !piece || (pieces.length === 1 && !this.#replace(piece, error.message))) {
+      this.host.log(`workflow ${this.task.tool} of run ${this.task.run_id} cannot go on here: ${error.message}`)
+      // Without a release, the attempt counts as lost, and so this cannot repeat for ever.
+      return this.stop('stale')
+    }
+    // Halving finds the piece that the node refuses.
+    this.#mostPieces = pieces.length > 1 ? pieces.length >> 1 : Infinity
+    if (pieces.length > 1) this.#putBack(pieces)
+    this.wake()
+  }
+
+  #restart(isRecorded: boolean): void {
+    if (this.#hasBegun) this.#pass.close('suspended')
+    this.#pass = new Pass(this.task, this.host, this.wake)
+    this.#after = 0
+    this.#isReading = isRecorded
+    this.#hasBegun = this.#wantsReplay = false
+    this.#refusedAt = undefined
+    this.wake()
+  }
+
+  #end(reason: string): void {
+    if (reason === 'diverged') {
+      const { tool, run_id } = this.task
+      this.host.log(
+        `workflow ${tool} of run ${run_id} is held, since it differs from its record; see crane runs show ${run_id}`,
+      )
+    }
+    // A held function goes on later, like a suspended one.
+    this.stop(reason === 'diverged' ? 'suspended' : reason)
+  }
+
+  readonly #advance = (): void => {
+    this.#isScheduled = false
+    if (this.isOver) return
+    clearTimeout(this.#timer)
+    const [pass, idleSince] = [this.#pass, this.#idleSince]
+    this.#idleSince = undefined
+    if (this.#isReading) return this.#entry ? undefined : this.#send(new Entry())
+    if (!this.#hasBegun) {
+      this.#hasBegun = true
+      pass.record.claimedAt = performance.now()
+      return pass.begin(this.host.code(pass))
+    }
+    if (this.#wantsReplay && this.#canReplay()) return this.#restart(true)
+    if (this.#entry?.suspends) return
+    if (pass.handOver()) return this.wake()
+    if (this.#entry) return
+    if (pass.collect() || pass.substitute()) return this.wake()
+    const entry = this.#fill()
+    if (entry.pieces.length || this.#hasNews) this.#send(entry)
+    else this.#rest(idleSince ?? performance.now())
+  }
+
+  #canReplay(): boolean {
+    const { bodies, outbox } = this.#pass
+    return !this.#entry && !bodies.size && !outbox.some(({ list }) => list === 'results')
+  }
+
+  #fill(): Entry {
+    const pass = this.#pass
+    const entry = new Entry(this.#mostPieces, pass.record.claims)
+    let count = 0
+    while (count < pass.outbox.length && entry.add(pass.outbox[count]!)) count++
+    pass.outbox.splice(0, count)
+    // What the function does after an output that was never stored must not count.
+    if (pass.outbox.length || (this.#wantsReplay && !this.host.replays)) return entry
+    let calls = [...pass.unsent]
+    // A worker that stops begins nothing new, but lets its steps end.
+    if (this.host.isDraining) calls = calls.filter(({ scope }) => scope !== pass.root)
+    const { outcome } = pass
+    const ends = !!outcome && !calls.length && pass.activity !== 'steps' && pass.activity !== 'calls'
+    if (this.#refusedAt !== undefined && (this.#refusedAt !== pass.record.claims || !(calls.length || ends))) {
+      this.#refusedAt = undefined
+      for (const call of calls) call.isRefused = false
+    }
+    entry.isTentative = true
+    if (this.#refusedAt !== undefined) {
+      // A step that is not idempotent must end before the run is held, and may need calls for that.
+      const urgent = calls.filter(({ scope, isRefused }) => scope.isAtMostOnce && !isRefused)
+      if (urgent.length) calls = urgent
+      else if (this.#guardMs() > 0 || pass.bodies.isAtMostOnceWorking) return entry
+      else entry.isTentative = false
+    }
+    if (ends) {
+      const json =
+        'output' in outcome ? `{"output":${outcome.output}}` : `{"error":${encode(outcome.failure, 'error')}}`
+      if (entry.add({ list: 'end', json })) entry.unreached = pass.record.unreached
+    }
+    for (const call of calls) {
+      if (!entry.add({ list: 'calls', json: call.json, call })) break
+      call.isSent = true
+      pass.unsent.delete(call)
+      entry.unreached = pass.record.guarded
+    }
+    return entry
+  }
+
+  /** How long the unreached calls may still be claimed. */
+  #guardMs(): number {
+    const { record } = this.#pass
+    return record.unreached.size ? record.claimedAt + GUARD_MS - performance.now() : 0
+  }
+
+  /** Nothing is to be sent now. */
+  #rest(since: number): void {
+    const { activity, unsent, record } = this.#pass
+    if (this.host.isDraining && activity !== 'steps') {
+      const onlyWaits = activity !== 'none' && !unsent.size && !record.unreached.size
+      return onlyWaits ? this.#suspend() : this.stop('suspended', true)
+    }
+    if (this.#refusedAt !== undefined) {
+      // The time may have run out since `#fill` looked.
+      if (!this.#pass.bodies.isAtMostOnceWorking) this.#timer = setTimeout(this.wake, Math.max(this.#guardMs(), 0) + 1)
+      return
+    }
+    if (activity === 'steps' || activity === 'none') return
+    this.#idleSince = since
+    const left = this.host.isFull ? this.#guardMs() : since + IDLE_MS[activity] - performance.now()
+    if (left > 0) this.#timer = setTimeout(this.wake, left + 1)
+    else this.#suspend()
+  }
+
+  #suspend(): void {
+    const entry = new Entry()
+    entry.suspends = true
+    entry.unreached = this.#pass.record.unreached
+    this.#idleSince = undefined
+    this.#send(entry)
+  }
+
+  #send(entry: Entry): void {
+    this.#entry = entry
+    this.#hasNews = false
+    this.host.channel.send(entry.encode(this.#taskJson, ++this.#n, this.#after), this)
+  }
+
+  #apply(entry: Entry, { status, record = [], start = [], ready = [] }: Answer): void {
+    const pass = this.#pass
+    const calls = new Map<string, Call>()
+    const results = new Map<string, Result>()
+    for (const piece of entry.pieces) {
+      if (piece.list === 'calls') calls.set(piece.call.id, piece.call)
+      else if (piece.list === 'results') results.set(piece.id, piece)
+    }
+    if (status === 'diverges') {
+      const isUrgent = [...calls.values()].every(({ scope }) => scope.isAtMostOnce)
+      for (const call of calls.values()) {
+        call.isRefused = isUrgent
+        pass.returned(call)
+      }
+      this.#refusedAt = entry.claims
+    } else {
+      for (const call of calls.values()) pass.added(call)
+      if (calls.size && !entry.isTentative) this.#refusedAt = undefined
+    }
+    const sentOutput = (id: string) => results.get(id)?.output ?? 'null'
+    for (const item of record) {
+      if (pass.update(item, sentOutput) && this.host.replays) this.#wantsReplay = true
+    }
+    for (const one of start) {
+      const call = calls.get(one.id)
+      if (call) pass.start(call, one)
+    }
+    for (const id of ready) pass.ready(id)
+  }
+
+  #putBack(pieces: Piece[]): void {
+    const pass = this.#pass
+    for (const piece of pieces) if (piece.list === 'calls') pass.returned(piece.call)
+    pass.outbox = [...pieces.filter(({ list }) => list !== 'calls' && list !== 'end'), ...pass.outbox]
+  }
+
+  /** Puts a failure in the place of a piece that the node refuses. Returns whether there is one. */
+  #replace(piece: Piece, reason: string): boolean {
+    const pass = this.#pass
+    if (piece.list === 'calls') pass.refuse(piece.call, `cannot send the call: ${reason}`)
+    else if (piece.list === 'end' && 'output' in pass.outcome!) {
+      pass.outcome = { failure: invalid(`cannot send it: ${reason}`, false) }
+    } else if (piece.list === 'results' && piece.output !== undefined) {
+      const { id, attempt, isUnique } = piece
+      const json = encode({ id, attempt, error: invalid(`cannot send it: ${reason}`, isUnique) }, 'result')!
+      if (piece.isAhead) [pass.outbox, this.#wantsReplay] = [[], true]
+      pass.outbox.unshift({ list: 'results', json, id, attempt, isUnique })
+    } else return false
+    return true
+  }
+}

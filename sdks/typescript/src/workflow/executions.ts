@@ -1,0 +1,119 @@
+// The workflows that one start of a worker runs.
+
+import { inspect } from 'node:util'
+import type { ErrorClass } from '../errors.js'
+import type { Command, Task } from '../worker/protocol.js'
+import type { Code } from './call.js'
+import type { Channel } from './channel.js'
+import { Execution, type Host } from './execution.js'
+import type { Logger } from './logger.js'
+import type { Pass, Surroundings } from './pass.js'
+import { currentScope } from './scope.js'
+
+/** What the workflows of a worker are, and how they run. */
+export interface Workflows extends Surroundings {
+  slots: number
+  code(pass: Pass): Code
+}
+
+let isWatchingRejections = false
+
+/** Runs the tasks of workflows. */
+export class Executions implements Host {
+  isDraining = false
+  readonly errors: ErrorClass[]
+  readonly logger: Logger
+  readonly replays: boolean
+  readonly log: Surroundings['log']
+  readonly onThrow: Surroundings['onThrow']
+  readonly code: Workflows['code']
+  readonly #all = new Map<string, Execution>()
+  readonly #slots: number
+  /** How many abandoned functions have a step that has not returned. */
+  #leftovers = 0
+  #isClosed = false
+
+  constructor(
+    workflows: Workflows,
+    readonly channel: Channel,
+    readonly send: (command: Command) => void,
+    readonly onIdle: () => void,
+  ) {
+    this.errors = workflows.errors
+    this.logger = workflows.logger
+    this.replays = workflows.replays
+    this.log = workflows.log
+    this.onThrow = workflows.onThrow
+    this.code = workflows.code
+    this.#slots = workflows.slots
+    if (!isWatchingRejections) process.on('unhandledRejection', onUnhandledRejection)
+    isWatchingRejections = true
+  }
+
+  /** Whether no code of a workflow runs. */
+  get isIdle(): boolean {
+    return !this.#all.size && !this.#leftovers
+  }
+
+  get isFull(): boolean {
+    return this.#all.size >= this.#slots
+  }
+
+  start(tasks: Task[]): void {
+    if (this.#isClosed) return
+    for (const task of tasks) {
+      if (this.isDraining) this.send({ type: 'leave', task: task.task, isReleased: true })
+      else this.#all.set(task.task, new Execution(task, this))
+    }
+    if (!tasks.length || !this.isFull) return
+    for (const execution of this.#all.values()) if (execution.isIdle) execution.wake()
+  }
+
+  news(tasks: string[]): void {
+    for (const task of tasks) this.#all.get(task)?.news()
+  }
+
+  /** Abandons a function that the server has stopped. */
+  stop(task: string, reason: string): void {
+    this.#all.get(task)?.stop(reason)
+  }
+
+  /** Lets steps end, and gives up each function as soon as none of its steps works. */
+  drain(): void {
+    this.isDraining = true
+    for (const execution of this.#all.values()) execution.wake()
+  }
+
+  /** Abandons all functions. */
+  close(): void {
+    this.#isClosed = true
+    for (const execution of this.#all.values()) {
+      this.#leftovers++
+      execution.stop('shutdown', true)
+      void execution.returned.then(() => --this.#leftovers || this.onIdle())
+    }
+    this.channel.close()
+  }
+
+  onOver({ task }: Execution, isReleased: boolean): void {
+    this.#all.delete(task.task)
+    this.send({ type: 'leave', task: task.task, isReleased })
+    if (this.isIdle) this.onIdle()
+  }
+}
+
+/**
+ * A branch of a workflow can fail while the function awaits another one. Node would end the process for that, and
+ * with it all other workflows, again at each replay. The rejections of other code have their usual effect.
+ */
+function onUnhandledRejection(error: unknown): void {
+  const pass = currentScope()?.pass
+  if (!pass) {
+    if (process.listenerCount('unhandledRejection') === 1) throw error
+  } else if (!pass.isClosed && !pass.isReplaying) {
+    const { tool, run_id } = pass.task
+    pass.surroundings.log(
+      `warning: nothing awaits a failed promise in workflow ${tool} of run ${run_id}: ${inspect(error)}`,
+    )
+  }
+}

@@ -1,0 +1,114 @@
+// Where code runs: in the function of a workflow, in the body of a step, in a tool, or elsewhere.
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { hash } from './identity.js'
+import type { Call } from './call.js'
+import type { Pass } from './pass.js'
+import type { Start } from './protocol.js'
+
+const storage = new AsyncLocalStorage<Scope | 'tool' | undefined>()
+
+/** The calls of a scope that have the same content. */
+export interface Equals {
+  hash: string
+  count: number
+  /** How many of them are open. */
+  open: number
+  /** The function and the `this` of the latest one, if it is a step. */
+  fn?: unknown
+  self?: unknown
+}
+
+/** The function of a workflow, or one attempt of a step. Occurrences count within it. */
+export class Scope {
+  /** Its calls that have not been handed over or cancelled. */
+  readonly open = new Set<Call>()
+  /** Its waits since its last other call, which somebody must await. */
+  waits: Call[] = []
+  /** How many of its steps have a body that runs. */
+  bodies = 0
+  isOver = false
+  /** Whether it is, or runs inside, a step that is not idempotent. */
+  readonly isAtMostOnce: boolean
+  readonly #equals = new Map<string, Equals>()
+  #taken: Set<string> | undefined
+  #controller: AbortController | undefined
+  #abortReason: Error | undefined
+
+  constructor(
+    readonly pass: Pass,
+    readonly call?: Call,
+    readonly start?: Start,
+  ) {
+    this.isAtMostOnce = !!call && (call.scope.isAtMostOnce || call.request.body?.isIdempotent === false)
+  }
+
+  /** The id of the step, which is the parent of the scope's calls. */
+  get id(): string | undefined {
+    return this.start?.id
+  }
+
+  /** Made on first use, since that costs more than a quick step. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    if (this.#abortReason) this.#controller.abort(this.#abortReason)
+    return this.#controller.signal
+  }
+
+  /** Tells the scope's code to stop. */
+  abort(reason: string): void {
+    this.#abortReason ??= Object.assign(new Error(reason), { name: 'AbortError' })
+    this.#controller?.abort(this.#abortReason)
+  }
+
+  /** Returns the calls so far with this target, label and canonical input. */
+  equals(target: string, name: string | undefined, identity: string): Equals {
+    const key = hash(`${JSON.stringify([this.id, target, name])}${identity}`)
+    let equals = this.#equals.get(key)
+    if (!equals) this.#equals.set(key, (equals = { hash: key, count: 0, open: 0 }))
+    return equals
+  }
+
+  /** Returns the id of the next occurrence. */
+  next(equals: Equals): string {
+    for (;;) {
+      const id = `${equals.hash}.${++equals.count}`
+      if (!this.#taken?.has(id)) return id
+    }
+  }
+
+  /** Notes that a call with other content has taken this id. */
+  take(id: string): void {
+    this.#taken ??= new Set()
+    this.#taken.add(id)
+  }
+
+  /** Calls a function, whose calls belong to this scope. */
+  run<T>(fn: () => T): T {
+    return storage.run(this, fn)
+  }
+}
+
+/** The scope of the calling code, if that belongs to a workflow. */
+export function currentScope(): Scope | undefined {
+  const store = storage.getStore()
+  return store === 'tool' ? undefined : store
+}
+
+/** Whether the calling code belongs to a workflow or to a tool that is served beside workflows. */
+export function isInTask(): boolean {
+  return storage.getStore() !== undefined
+}
+
+/** Calls the function of a tool. */
+export function inTool<T>(fn: () => T): T {
+  return storage.run('tool', fn)
+}
+
+/** Calls a function that starts something which outlives the calling workflow. */
+export function outside<T>(fn: () => T): T {
+  return isInTask() ? storage.run(undefined, fn) : fn()
+}
+
+/** How many reasons this process has to serve workflows now. */
+export const serving = { count: 0 }

@@ -1,0 +1,101 @@
+// The requests for timers, approvals, questions and signals.
+
+import { z } from 'zod'
+import { type Duration, duration } from '../values.js'
+import type { Request } from './call.js'
+import { canonical } from './identity.js'
+import { reader } from './outputs.js'
+import { checkOptions, members } from './requests.js'
+
+/** The options of `ctx.sleep`. */
+export interface SleepOptions {
+  /** A label, which becomes part of the wait's address. */
+  name?: string
+  /** Ends the wait. The function gets the signal's reason. */
+  signal?: AbortSignal
+  /** Lets the function make other calls before it awaits this one. Without it, that counts as a forgotten `await`. */
+  background?: boolean
+}
+
+/** The options of a wait for a person or a signal. */
+export interface WaitOptions<D = never> extends SleepOptions {
+  /** How long to wait. Default: for ever. */
+  timeout?: Duration
+  /** The result when the timeout has passed. Without it, the wait throws `CallFailed` with the kind 'timeout'. */
+  default?: D
+}
+
+/** A person's yes. */
+export interface Approval {
+  approved: true
+  /** The name of the token that approved. */
+  by?: string | null
+  comment?: string | null
+  at: string
+}
+
+const SLEEP_OPTIONS = ['name', 'signal', 'background']
+const WAIT_OPTIONS = [...SLEEP_OPTIONS, 'timeout', 'default']
+const METHODS = { approval: 'ctx.approve', ask: 'ctx.ask', signal: 'ctx.signal' }
+
+/** The request for a timer. It keeps its recorded end when its time is edited. */
+export function sleep(time: Duration | Date, options: SleepOptions): Request {
+  checkOptions(options, SLEEP_OPTIONS, 'ctx.sleep')
+  if (typeof time !== 'string' && !Number.isFinite(Number(time ?? NaN))) {
+    throw new TypeError(`invalid time ${String(time)} of ctx.sleep; use milliseconds, a string such as '3d', or a Date`)
+  }
+  const wait = time instanceof Date ? { until: time.toISOString() } : { for: duration(time) }
+  return { ...request('sleep', wait, wait, options), keeps: true, read: () => undefined }
+}
+
+/** The request for an approval, a question or a signal. */
+export function question(
+  kind: keyof typeof METHODS,
+  text: string,
+  schema: z.ZodType | undefined,
+  options: WaitOptions<unknown>,
+): Request {
+  const method = METHODS[kind]
+  checkOptions(options, WAIT_OPTIONS, method)
+  if (typeof text !== 'string') throw new TypeError(`invalid first argument of ${method}; use a string`)
+  const fallback = 'default' in options ? canonical(options.default) : undefined
+  if (fallback && options.timeout === undefined) {
+    throw new TypeError(`${method} has a default but no timeout, so it would never be used; add timeout`)
+  }
+  const wait = { [kind]: text, schema: schema && jsonSchema(schema), default: fallback && (options.default ?? null) }
+  const read = reader(schema, method)
+  return {
+    ...request(kind === 'signal' ? `signal:${text}` : kind, wait, text, options),
+    // The default need not fit the schema.
+    read: (output) => (fallback && canonical(output) === fallback ? options.default : read(output)),
+  }
+}
+
+/** What a person, a service or a model must send for a schema. */
+export function jsonSchema(schema: z.ZodType): object {
+  if (!(schema instanceof z.core.$ZodType)) throw new TypeError('invalid schema; use one of zod 4, such as z.string()')
+  const json = z.toJSONSchema(schema, {
+    io: 'input',
+    unrepresentable: 'any',
+    override({ zodSchema, jsonSchema }) {
+      if (zodSchema._zod.def.type === 'date') Object.assign(jsonSchema, { type: 'string', format: 'date-time' })
+    },
+  })
+  return { ...json, $schema: undefined }
+}
+
+function request(target: string, wait: object, content: unknown, options: WaitOptions<unknown>): Request {
+  const { name, timeout, signal, background } = options
+  return {
+    kind: 'wait',
+    target,
+    name,
+    identity: canonical(content),
+    members: members('wait', wait, undefined, { name, timeout }),
+    keeps: false,
+    isGuarded: false,
+    mustBeAwaited: !background,
+    signal,
+    read: (output) => output,
+  }
+}
