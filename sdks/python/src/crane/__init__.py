@@ -1,35 +1,49 @@
-"""Crane for Python: `Worker` serves your functions as tools, `Client` starts and follows runs."""
+"""Crane for Python: `Worker` serves your functions as workflows and tools, `Client` starts and follows runs."""
 
 from . import models, sync, testing
 from ._client import Client, Progress
 from ._context import Context
-from ._errors import ApiError, Error, OutcomeUnknown, Permanent, Transient, Unreachable
+from ._errors import ApiError, CallFailed, Error, OutcomeUnknown, Permanent, Rejected, Transient, Unreachable
 from ._text import Delta, Message
 from ._tool import Step, Tool
 from ._worker import Worker
+from ._workflows.flow import Flow, current
+from ._workflows.handles import RunHandle
+from ._workflows.steps import StepFunction, step
+from ._workflows.waits import Approval
+from ._workflows.workflow import Workflow
 from .models import Event, OpenWait, Run, RunSummary, Schedule
 
 __all__ = [
     "ApiError",
+    "Approval",
+    "CallFailed",
     "Client",
     "Context",
     "Delta",
     "Error",
     "Event",
+    "Flow",
     "Message",
     "OpenWait",
     "OutcomeUnknown",
     "Permanent",
     "Progress",
+    "Rejected",
     "Run",
+    "RunHandle",
     "RunSummary",
     "Schedule",
     "Step",
+    "StepFunction",
     "Tool",
     "Transient",
     "Unreachable",
     "Worker",
+    "Workflow",
+    "current",
     "models",
+    "step",
     "sync",
     "testing",
 ]

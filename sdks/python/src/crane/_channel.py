@@ -65,6 +65,15 @@ class BlockingChannel(Channel):
         time.sleep(seconds)
 
 
+def finish(operation: Awaitable[T]) -> T:
+    """Runs a coroutine that uses only blocking channels."""
+    try:
+        next(operation.__await__())
+    except StopIteration as end:
+        return end.value
+    raise AssertionError("a blocking channel never suspends")
+
+
 class AsyncChannel(Channel):
     """A channel on asyncio's streams, so that following a thousand runs needs no thread."""
 

@@ -9,7 +9,7 @@ import uuid
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing
 from datetime import datetime
-from typing import Any, ClassVar, Literal
+from typing import Any, ClassVar, Literal, Protocol, runtime_checkable
 from urllib.parse import urlencode
 
 from pydantic import BaseModel
@@ -22,7 +22,14 @@ from ._transport import Transport
 from ._values import Duration, duration, encode, present
 from .models import BulkPreview, Event, ForkPreview, OpenWait, Run, RunSummary, Schedule
 
-RunRef = str | uuid.UUID | Run | RunSummary | OpenWait | Event
+
+@runtime_checkable
+class _HasRun(Protocol):
+    @property
+    def run_id(self) -> str: ...
+
+
+RunRef = str | uuid.UUID | Run | RunSummary | OpenWait | Event | _HasRun
 """A run's id, or anything that has one."""
 
 BulkAction = Literal["cancel", "retry", "pause", "resume"]
@@ -69,19 +76,23 @@ class Client:
         *,
         plan_name: str | None = None,
         prompt: str | None = None,
+        workflow: str | None = None,
         input: Mapping[str, Any] | BaseModel | None = None,
         labels: Mapping[str, str] | None = None,
+        budget: Mapping[str, float | str] | None = None,
+        timeout: Duration | None = None,
         key: str | None = None,
         wait: Duration | None = None,
     ) -> Run:
-        """Starts a run of a list of steps, a whole plan, a stored plan or a prompt. It is on disk on return.
+        """Starts a run of a list of steps, a whole plan, a stored plan, a prompt or a workflow, and saves it.
 
         The same `key` again returns the same run. With `wait` (up to 60 s) the call returns when the run has
         ended or that time is over. A plan may also be YAML, as a string or a `Path`, but then without `input` and
-        `labels`: for those, use `put_plan` and `plan_name`.
+        `labels`: for those, use `put_plan` and `plan_name`. `budget` and `timeout` are for a workflow.
         """
         target = "/runs" + _query(None, wait=duration(wait) if wait else None)
         others = present(plan_name=plan_name, prompt=prompt, input=input, labels=labels)
+        others |= present(workflow=workflow, budget=budget, timeout=None if timeout is None else duration(timeout))
         if not isinstance(plan, str | os.PathLike):
             body = encode(present(plan=document(plan), **others))
             return Run.model_validate(await self._json("POST", target, body, key))
@@ -222,6 +233,10 @@ class Client:
         """Starts the next attempt of a step before its time. Raises `ApiError` (409) unless it waits for one."""
         return Run.model_validate(await self._json("POST", _path(run, "steps", step, "try-now")))
 
+    async def skip_timer(self, run: RunRef) -> Run:
+        """Ends the run's next timer now. Raises `ApiError` (409) if it has none."""
+        return Run.model_validate(await self._json("POST", _path(run, "skip-timer")))
+
     async def fork(
         self,
         run: RunRef,
@@ -308,11 +323,11 @@ class Client:
     async def waits(
         self,
         *,
-        kind: Literal["approval", "ask", "signal"] | None = None,
+        kind: Literal["approval", "ask", "signal", "diverged"] | None = None,
         labels: Mapping[str, str] | None = None,
         limit: int = 100,
     ) -> builtins.list[OpenWait]:
-        """Returns up to `limit` steps that wait for an approval, an answer or a signal."""
+        """Returns up to `limit` steps that wait for an approval, an answer or a signal, and held workflows."""
         waits: builtins.list[OpenWait] = []
         before = None
         while len(waits) < limit:

@@ -10,8 +10,37 @@ class Permanent(Exception):
     """Raised by a tool to fail its step without another attempt."""
 
 
-class OutcomeUnknown(Exception):
-    """Raised by a tool that may have had its effect. Its step fails with `outcome_unknown` and is not repeated."""
+class CallFailed(Exception):
+    """Raised in a workflow for a call that has failed, unless its own exception can be built again.
+
+    `kind` is the kind of the error, such as "timeout"; `type` names the class of the exception, if there was one; and
+    `step` is the address of the call.
+    """
+
+    kind: str = "permanent"
+
+    def __init__(
+        self, *args: object, kind: str | None = None, type: str | None = None, step: str | None = None
+    ) -> None:
+        super().__init__(*args)
+        self.kind = kind or self.kind
+        self.type = type
+        self.step = step
+
+
+class Rejected(CallFailed):
+    """Raised in a workflow when a person has said no."""
+
+    kind = "rejected"
+
+
+class OutcomeUnknown(CallFailed):
+    """Raised by a tool that may have had its effect. Its step fails with `outcome_unknown` and is not repeated.
+
+    A workflow gets it for such a call.
+    """
+
+    kind = "outcome_unknown"
 
 
 class Transient(Exception):

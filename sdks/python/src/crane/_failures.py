@@ -8,8 +8,11 @@ import subprocess
 from collections.abc import Iterator
 from typing import cast
 
-from ._errors import OutcomeUnknown, Permanent, Transient
+from ._errors import CallFailed, OutcomeUnknown, Permanent, Transient
 from ._ledger import UNKNOWN, failure
+
+RECORDED = "__crane_recorded__"
+"""The attribute of an exception that was built from the record."""
 
 # Before Python 3.11, the three timeouts are different classes.
 _TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
@@ -32,21 +35,31 @@ _PART_CHARACTERS = 1_000
 _MOST_PARTS = 50
 
 
-def report(task: str, error: BaseException, is_once: bool) -> bytes:
+def report(task: str, error: BaseException, is_once: bool, **details: object) -> bytes:
     """Encodes the result of a call that has raised the error. `is_once` is for a tool that is not idempotent."""
+    return failure(task, *judge(error, is_once), **details)
+
+
+def judge(error: BaseException, is_once: bool) -> tuple[str, str, str | None]:
+    """The kind of the error, its message, and the least pause before another attempt."""
     message, inside = describe(error), _leaves(error)
-    if any(isinstance(one, OutcomeUnknown) for one in inside):
-        return failure(task, "permanent", UNKNOWN + message)
-    if all(isinstance(one, Permanent) for one in inside):
-        return failure(task, "permanent", message)
+    if any(isinstance(one, OutcomeUnknown) and not is_recorded(one) for one in inside):
+        return "permanent", UNKNOWN + message, None
+    if all(isinstance(one, Permanent) or is_recorded(one) for one in inside):
+        return "permanent", message, None
     pause = next((one.retry_after for one in inside if isinstance(one, Transient) and one.retry_after), None)
     is_unknown = is_once and not isinstance(error, Transient) and _is_unanswered(error)
-    return failure(task, "transient", UNKNOWN + message if is_unknown else message, pause)
+    return "transient", UNKNOWN + message if is_unknown else message, pause
 
 
 def is_deliberate(error: BaseException) -> bool:
     """Whether the tool has chosen what the error means for its step, so that its message needs no traceback."""
     return all(isinstance(one, Permanent | Transient | OutcomeUnknown) for one in _leaves(error))
+
+
+def is_recorded(error: BaseException) -> bool:
+    """Whether it is the error of a call in a workflow, which another attempt would get from the record again."""
+    return RECORDED in vars(error)
 
 
 def describe(error: BaseException) -> str:
@@ -64,9 +77,11 @@ def _describe(error: BaseException, seen: set[int]) -> str:
         name, text = type(one).__name__, _text(one)
         # An error that a tool has worded itself is not followed by whatever it was handling then.
         cause = one.__cause__ or (None if is_own or one.__suppress_context__ else one.__context__)
+        # What is behind a recorded error depends on the attempt that has met it.
+        cause = None if is_recorded(one) else cause
         if cause or _members(one) or chain or not is_outermost:
             text = text[:_PART_CHARACTERS]
-        if is_own and is_outermost and not chain:
+        if (is_own or isinstance(one, CallFailed)) and is_outermost and not chain:
             line = text or name
         else:
             line = f"{name}: {text}" if text else name

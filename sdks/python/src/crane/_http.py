@@ -73,8 +73,16 @@ class Endpoint:
         return error
 
 
+class Embedded:
+    """The address and the token of the node that this process has started or joined for its workflows."""
+
+    node: tuple[str, str] | None = None
+
+
 def endpoints(server: str | None, token: str | None, proxy: str | None = None) -> list[Endpoint]:
-    """Returns the nodes in `server`, which commas separate. CRANE_SERVER is the default."""
+    """Returns the nodes in `server`, which commas separate. CRANE_SERVER is the default, then the embedded node."""
+    if Embedded.node and not (server or os.environ.get("CRANE_SERVER")):
+        return [Endpoint(*Embedded.node)]
     urls = server or os.environ.get("CRANE_SERVER") or "http://127.0.0.1:8080"
     return [Endpoint(url, token, configured(proxy)) for url in urls.split(",")]
 

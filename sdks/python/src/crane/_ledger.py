@@ -9,7 +9,7 @@ INLINE_BYTES = 512 * 1024
 """A larger output gets a request of its own."""
 UNKNOWN = "outcome unknown: "
 """How a message begins that tells the server that the call may have had its effect."""
-_INVALID_OUTPUT = f"{UNKNOWN}the tool has returned an invalid output: "
+INVALID_OUTPUT = f"{UNKNOWN}the tool has returned an invalid output: "
 _REQUEST_BYTES = 999_000
 _MESSAGE_CHARACTERS = 4_000
 
@@ -19,15 +19,15 @@ def success(task: str, output: bytes) -> bytes:
     return b'{"task":%b,"output":%b}' % (encode(task), output)
 
 
-def failure(task: str, kind: str, message: str, retry_after: str | None = None) -> bytes:
-    """Encodes the result of a failed attempt."""
+def failure(task: str, kind: str, message: str, retry_after: str | None = None, **details: object) -> bytes:
+    """Encodes the result of a failed attempt. `details` are for a workflow that has called the tool."""
     message = message[:_MESSAGE_CHARACTERS]
-    return encode({"task": task, "error": present(kind=kind, message=message, retry_after=retry_after)})
+    return encode({"task": task, "error": present(kind=kind, message=message, retry_after=retry_after, **details)})
 
 
 def invalid_output(task: str, reason: str) -> bytes:
     """Encodes the result of a tool that has returned, and so has had its effect, but whose output cannot be used."""
-    return failure(task, "permanent", _INVALID_OUTPUT + reason)
+    return failure(task, "permanent", INVALID_OUTPUT + reason)
 
 
 @dataclass(slots=True)
@@ -36,6 +36,7 @@ class Batch:
 
     body: bytes
     results: dict[str, bytes]
+    released: frozenset[str]
 
 
 class Ledger:
@@ -45,9 +46,14 @@ class Ledger:
     that a question does not name, so forgetting one too early would run it twice.
     """
 
-    def __init__(self, identity: dict[str, object], slots: int) -> None:
+    def __init__(self, identity: dict[str, object], slots: int, workflow_slots: int | None = None) -> None:
         self.identity = identity
         self.slots = slots
+        self.workflow_slots = workflow_slots
+        """`None` in a worker without workflows, which older nodes accept only without that member."""
+        self.workflows: set[str] = set()
+        """The held tasks that are functions of workflows."""
+        self.released: set[str] = set()
         self.held: set[str] = set()
         self.running: set[str] = set()
         self.results: dict[str, bytes] = {}
@@ -59,9 +65,18 @@ class Ledger:
         """How many more tasks the worker can take. A stopped task keeps its slot until its function returns."""
         return max(0, self.slots - len(self.running))
 
+    @property
+    def free_for_workflows(self) -> int:
+        """How many more functions the worker can take."""
+        return max(0, (self.workflow_slots or 0) - len(self.workflows))
+
     def batch(self, **members: object) -> Batch:
         """Builds the next request, with as many results and as much progress as fit."""
         members = {**self.identity, "slots": self.free, **members}
+        if self.workflow_slots is not None:
+            members["workflow_slots"] = self.free_for_workflows
+        if self.released:
+            members.setdefault("release", self.released)
         room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, self.held)) - 3 * len(self.held)
         suspect = next((task for task in self._suspects if task in self.results), None)
         if suspect:
@@ -71,15 +86,18 @@ class Ledger:
             progress, _ = _take(self.progress, room)
         members["holding"] = self.held.difference(results)
         parts = (encode(members)[:-1], b",".join(results.values()), b",".join(progress.values()))
-        return Batch(b'%b,"results":[%b],"progress":[%b]}' % parts, results)
+        return Batch(b'%b,"results":[%b],"progress":[%b]}' % parts, results, frozenset(self.released))
 
     def acknowledge(self, batch: Batch, response: dict[str, Any]) -> list[dict[str, Any]]:
         """Applies a response, and returns its tasks that are new."""
         tasks = [t for t in response.get("tasks", ()) if t["task"] not in self.held and t["task"] not in self.running]
         for task in tasks:
             self.held.add(task["task"])
-            self.running.add(task["task"])
-        self.held.difference_update(batch.results, (stop["task"] for stop in response.get("stop", ())))
+            (self.workflows if "workflow" in task else self.running).add(task["task"])
+        stopped = [stop["task"] for stop in response.get("stop", ())]
+        self.held.difference_update(batch.results, batch.released, stopped)
+        self.workflows.difference_update(stopped)
+        self.released.difference_update(batch.released)
         self._suspects.difference_update(batch.results)
         return tasks
 

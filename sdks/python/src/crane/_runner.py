@@ -13,7 +13,7 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
-from . import _failures, _losses
+from . import _exceptions, _failures, _losses
 from ._context import Context
 from ._errors import ApiError
 from ._http import path
@@ -24,6 +24,7 @@ from ._outputs import Unwritable
 from ._session import Session
 from ._threads import Threads
 from ._tool import Tool
+from ._workflows.host import Host, Hosting
 
 log = logging.getLogger("crane")
 
@@ -53,7 +54,14 @@ class _Written:
 class Runner:
     """Runs the tasks of one session. `receive` and `fail` are called by the session's threads."""
 
-    def __init__(self, tools: Mapping[str, Tool[..., Any]], nodes: Nodes, ledger: Ledger, threads: Threads) -> None:
+    def __init__(
+        self,
+        tools: Mapping[str, Tool[..., Any]],
+        nodes: Nodes,
+        ledger: Ledger,
+        threads: Threads,
+        hosting: Hosting | None,
+    ) -> None:
         self._tools = tools
         self._nodes = nodes
         self._threads = threads
@@ -65,8 +73,11 @@ class Runner:
         self._running: dict[str, asyncio.Task[None]] = {}
         self._is_closing = False
         self._failure: asyncio.Future[Exception] = self._loop.create_future()
+        self._host = Host(hosting, nodes, str(ledger.identity["session"]), self) if hosting else None
 
-    async def serve(self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float) -> None:
+    async def serve(
+        self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float, is_quiet: bool
+    ) -> None:
         """Runs tasks until `stop`. Running ones then get `grace` seconds, or the time until `hurry`."""
         self._session.start()
         deadline = 0.0
@@ -74,18 +85,36 @@ class Runner:
             await _first([stop, self._failure], None)
             self._session.drain()
             deadline = self._loop.time() + grace
-            if self._running and not self._failure.done():
+            functions = [asyncio.wrap_future(self._host.drain())] if self._host else []
+
+            def unfinished() -> list[asyncio.Future[None]]:
+                return [*self._running.values(), *(one for one in functions if not one.done())]
+
+            if not (is_quiet or self._failure.done()) and (self._running or (self._host and self._host.functions)):
                 log.info("waiting up to %gs for running tasks; press Ctrl-C again to stop now", grace)
-            while self._running and self._loop.time() < deadline and not (hurry.done() or self._failure.done()):
-                await _first([*self._running.values(), hurry, self._failure], deadline - self._loop.time())
+            while unfinished() and self._loop.time() < deadline and not (hurry.done() or self._failure.done()):
+                await _first([*unfinished(), hurry, self._failure], deadline - self._loop.time())
         finally:
             await self._close(0 if hurry.done() else deadline)
         if self._failure.done():
             raise self._failure.result()
 
-    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]]) -> None:
-        """Starts and stops tasks."""
-        self._loop.call_soon_threadsafe(self._apply, tasks, stops, time.monotonic())
+    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
+        """Starts and stops tasks. Workflows get theirs without the event loop, which one of their steps may block."""
+        if self._host:
+            self._host.receive([task for task in tasks if "workflow" in task], stops, news)
+            tasks = [task for task in tasks if "workflow" not in task]
+        if tasks or stops:
+            self._loop.call_soon_threadsafe(self._apply, tasks, stops, time.monotonic())
+
+    def dismiss(self, ended: list[str], released: list[str]) -> None:
+        """Frees the slots of functions."""
+        self._session.dismiss(ended, released)
+
+    def has_effect_under_way(self) -> bool:
+        """Whether a call runs that must not be repeated. Any thread may ask."""
+        is_calling = any(_is_once(self._tools.get(job.task["tool"])) for job in list(self._jobs.values()))
+        return is_calling or bool(self._host and self._host.has_effect_under_way())
 
     def fail(self, error: Exception) -> None:
         """Makes `serve` raise the error."""
@@ -95,6 +124,8 @@ class Runner:
     async def _close(self, deadline: float) -> None:
         self._is_closing = True
         self._session.drain()
+        if self._host:
+            self._host.close()
         for job in self._jobs.values():
             _cancel(job, "shutdown")
         if self._running:
@@ -258,7 +289,8 @@ def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> by
         job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
     if job.has_succeeded:
         return invalid_output(job.id, _failures.describe(error))
-    return _failures.report(job.id, error, _is_once(tool))
+    recorded = _exceptions.details(error) if "called_by" in job.task else {}
+    return _failures.report(job.id, error, _is_once(tool), **recorded)
 
 
 def _tool_traceback(error: BaseException) -> TracebackType | None:

@@ -36,8 +36,8 @@ _OVERTAKING_SECONDS = 0.05
 class Listener(Protocol):
     """Receives what the server sends, in the session's threads. It must not block."""
 
-    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]]) -> None:
-        """Starts and stops tasks."""
+    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
+        """Starts and stops tasks, and has the functions in `news` read their record."""
 
     def fail(self, error: Exception) -> None:
         """Ends the worker: the session cannot continue."""
@@ -63,6 +63,7 @@ class Session:
         self._unacknowledged: dict[str, Callable[[str], None]] = {}
         self._heartbeat = 1.0
         self._offered = ledger.free
+        self._offered_workflows = ledger.free_for_workflows
         self._asked_at = self._progress_at = 0.0
         self._report_at = time.monotonic() + self._heartbeat
 
@@ -88,6 +89,15 @@ class Session:
         with self._lock:
             self._ledger.held.discard(task)
 
+    def dismiss(self, ended: list[str], released: list[str]) -> None:
+        """Frees the slots of functions. The released ones are held until the server has taken them back."""
+        with self._lock:
+            self._ledger.held.difference_update(ended)
+            self._ledger.workflows.difference_update(ended, released)
+            self._ledger.released.update(released)
+            if self._has_workflow_report():
+                self._wake_reporter.notify()
+
     def progress(self, task: str, data: object) -> None:
         """Replaces the progress that waits to be sent for a task."""
         item = encode({"task": task, "data": data})
@@ -104,6 +114,7 @@ class Session:
         """Offers no more slots."""
         with self._lock:
             self._ledger.slots = 0
+            self._ledger.workflow_slots = self._ledger.workflow_slots and 0
             self._wake_reporter.notify()
 
     def close(self, timeout: float) -> None:
@@ -154,7 +165,7 @@ class Session:
                     self._wake_reporter.notify()
             self._questions = self._to_current_node(self._questions)
             response = self._exchange(self._questions, batch, _WAIT_SECONDS + _MARGIN_SECONDS)
-            if response is not None and not (batch.results or response.get("tasks") or response.get("stop")):
+            if response is not None and not (batch.results or _has_work(response)):
                 # A node that shuts down responds at once, again and again.
                 time.sleep(max(0, self._asked_at + 0.02 - time.monotonic()))
         self._questions.close()
@@ -175,7 +186,8 @@ class Session:
                 now, due = time.monotonic(), self._report_at
                 if self._ledger.progress:
                     due = min(due, self._progress_at)
-                if now >= due or (self._is_asking and (self._ledger.results or self._ledger.free != self._offered)):
+                has_report = self._ledger.results or self._ledger.free != self._offered or self._has_workflow_report()
+                if now >= due or (self._is_asking and has_report):
                     batch = self._batch()
                     # This report may overtake the question, whose older number of slots would then count.
                     if now < self._asked_at + _OVERTAKING_SECONDS:
@@ -184,12 +196,17 @@ class Session:
                 self._wake_reporter.wait(due - now)
         return None
 
+    def _has_workflow_report(self) -> bool:
+        """Each question names the free slots, so one that is open needs an update only if it offers far too few."""
+        free, offered = self._ledger.free_for_workflows, self._offered_workflows
+        return free > 2 * offered or (offered > 0 and not self._ledger.workflow_slots) or bool(self._ledger.released)
+
     def _batch(self, **members: object) -> Batch:
         now = time.monotonic()
         if self._ledger.progress:
             self._progress_at = now + _PROGRESS_SECONDS
         self._report_at = now + 0.9 * self._heartbeat
-        self._offered = self._ledger.free
+        self._offered, self._offered_workflows = self._ledger.free, self._ledger.free_for_workflows
         return self._ledger.batch(**members)
 
     def _to_current_node(self, connection: Connection) -> Connection:
@@ -225,8 +242,8 @@ class Session:
             if connection is self._questions:
                 self._is_asking, self._heartbeat = False, heartbeat
             # Under the lock, so that a stop never overtakes its task.
-            if (tasks or response.get("stop")) and not self._is_closed:
-                self._listener.receive(tasks, response.get("stop", []))
+            if _has_work(response) and not self._is_closed:
+                self._listener.receive(tasks, response.get("stop", []), response.get("news", []))
         return response
 
     def _recover(self, connection: Connection, batch: Batch, error: Error) -> None:
@@ -241,3 +258,7 @@ class Session:
             else:
                 self._ledger.restore(batch)
         time.sleep(self._nodes.failed(connection.endpoint, error))
+
+
+def _has_work(response: dict[str, Any]) -> bool:
+    return bool(response.get("tasks") or response.get("stop") or response.get("news"))

@@ -6,7 +6,7 @@ import inspect
 import warnings
 from collections.abc import Callable, Mapping
 from types import MethodType
-from typing import Annotated, Any, Generic, ParamSpec, TypeVar, get_args
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, ParamSpec, TypeVar, get_args
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
 from pydantic_core import from_json
@@ -19,6 +19,13 @@ from ._inputs import InputSchema, Misnamed, masks, with_accepted_names
 from ._outputs import Output
 from ._shapes import Layout, dotted
 from ._values import duration, encode, present
+from ._workflows.identity import Parameters
+from ._workflows.options import CallOptions, Kind, check
+from ._workflows.remote import Remote
+from ._workflows.scope import current
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 P = ParamSpec("P")
 R = TypeVar("R", covariant=True)
@@ -39,10 +46,15 @@ class Step(dict[str, Any]):
 
 
 class Tool(Generic[P, R]):
-    """A function that plans can call. Calling it directly calls the function and nothing else."""
+    """A function that plans can call. In a workflow, calling it makes a step; elsewhere that calls the function."""
+
+    kind: ClassVar[Kind] = "tool"
 
     def __init__(self, function: Callable[P, R], name: str | None, settings: Mapping[str, object]) -> None:
         functools.update_wrapper(self, function, updated=("__dict__",) if inspect.isroutine(function) else ())
+        # A step has these as attributes, which would hide the methods.
+        for taken in ("options", "__crane_step__"):
+            vars(self).pop(taken, None)
         described = Described(function)
         self.function = function
         self.name = name or described.name
@@ -53,6 +65,9 @@ class Tool(Generic[P, R]):
         self._contexts: list[str] = []
         self._parameters: dict[str, str] = {}
         self._input = self._input_model(described)
+        skipped = [*self._contexts, *(["self", "cls"] if self.is_unbound_method else [])]
+        inputs = [one for one in described.parameters if one.name not in skipped]
+        self.parameters: Parameters = Parameters(f'{self.kind} "{self.name}"', inputs)
         self._layout = Layout(self._input.__pydantic_core_schema__, is_output=False)
         try:
             self.output = Output(described.hint("return"))
@@ -63,6 +78,7 @@ class Tool(Generic[P, R]):
             input_schema=self._input.model_json_schema(schema_generator=InputSchema),
             output_schema=self.output.schema(),
         ) | dict(settings)
+        self.remote: Remote = Remote(self.kind, self, {})
         _losses.expect(self._layout)
         for problem in self._problems():
             warnings.warn(problem, stacklevel=4)
@@ -75,7 +91,16 @@ class Tool(Generic[P, R]):
         return bound
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
+        if scope := current.get():
+            return self.remote.call(scope, args, kwargs)
         return self.function(*args, **kwargs)
+
+    def options(self, **options: "Unpack[CallOptions]") -> "Tool[P, R]":
+        """Returns the same tool with options for the calls that a workflow makes of it."""
+        check(options, CallOptions, f'the call of tool "{self.name}"')
+        changed = copy.copy(self)
+        changed.remote = self.remote.with_options(options)
+        return changed
 
     def step(self, id: str, /, **input: object) -> Step:
         """Returns a step that calls this tool. Values may be expressions such as "${input.email}"."""
@@ -130,14 +155,16 @@ class Tool(Generic[P, R]):
         config = ConfigDict(extra="forbid")
         for parameter in described.parameters:
             if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
-                raise TypeError(f'invalid parameter "{parameter}" of tool "{self.name}"; steps pass input by name')
+                raise TypeError(
+                    f'invalid parameter "{parameter}" of {self.kind} "{self.name}"; steps pass input by name'
+                )
             if parameter.kind is parameter.VAR_KEYWORD:
                 config["extra"] = "allow"
                 continue
             # A required `self` would have plans refused without a word about the cause.
             is_self = self.is_unbound_method and parameter is described.parameters[0]
             hint = Any if is_self else self._hint(described, parameter.name)
-            if hint is Context or Context in get_args(hint):
+            if self._is_context(parameter, hint):
                 self._contexts.append(parameter.name)
                 continue
             # The prefix allows parameters with names that pydantic reserves, such as `json` and `schema`.
@@ -147,12 +174,15 @@ class Tool(Generic[P, R]):
             self._parameters[field] = parameter.name
         return create_model(self.name, __config__=config, **fields)
 
+    def _is_context(self, parameter: inspect.Parameter, hint: Any) -> bool:
+        return hint is Context or Context in get_args(hint)
+
     def _hint(self, described: Described, parameter: str) -> Any:
         try:
             return described.hint(parameter)
         except NameError as error:
             raise _UnknownType(
-                f'cannot read the type of parameter "{parameter}" of tool "{self.name}": {error}; '
+                f'cannot read the type of parameter "{parameter}" of {self.kind} "{self.name}": {error}; '
                 "define or import it at the top level of the module, and not under TYPE_CHECKING"
             ) from None
 

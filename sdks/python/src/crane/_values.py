@@ -3,6 +3,7 @@
 import copy
 import dataclasses
 import math
+import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
@@ -18,6 +19,8 @@ Duration = float | timedelta | str
 MASK = "**********"
 """What pydantic writes in place of a secret."""
 
+_PART = r"([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)"
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 _SEQUENCES = (list, tuple, set, frozenset, deque)
 
 
@@ -27,6 +30,15 @@ def duration(value: Duration) -> str:
         return value
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
     return f"{max(0, math.ceil(seconds * 1000))}ms"
+
+
+def seconds(value: Duration) -> float:
+    """The length of a duration. Raises `ValueError` for a string that is none."""
+    if not isinstance(value, str):
+        return max(0.0, value.total_seconds() if isinstance(value, timedelta) else value)
+    if not re.fullmatch(f"(?:{_PART})+", value):
+        raise ValueError(f'invalid duration "{value}"; use 500ms, 5s, 1m30s, 2h or 3d, or a number of seconds')
+    return sum(float(number) * _UNITS[unit] for number, unit in re.findall(_PART, value))
 
 
 def encode(value: object, serializer: Any = None) -> bytes:

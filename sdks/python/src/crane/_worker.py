@@ -1,29 +1,25 @@
-"""The worker as its users see it: tools, start and stop."""
+"""The worker as its users see it: tools, workflows, start and stop."""
 
 import asyncio
-import json
 import logging
 import os
 import signal
 import socket
 import sys
 import threading
-import uuid
-from collections.abc import Callable, Mapping
-from concurrent.futures import Future, InvalidStateError
-from contextlib import closing, suppress
+from collections.abc import AsyncGenerator, Callable, Mapping
+from concurrent.futures import Future
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, overload
 
-from ._errors import Error
-from ._http import endpoints, path
-from ._isolation import isolated
-from ._ledger import Ledger
-from ._nodes import Nodes
-from ._runner import Runner
-from ._threads import Threads
+from ._place import place_of
+from ._service import Service, request_stop
 from ._tool import Tool
-from ._values import Duration, duration, encode
+from ._values import Duration, duration
+from ._workflows import flow, sync_flow
+from ._workflows.options import check
+from ._workflows.workflow import Decorator, Definition, Workflow, WorkflowSettings
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -60,11 +56,14 @@ class ToolOptions(TypedDict, total=False):
 
 
 class Worker:
-    """Serves functions as tools. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN at the start.
+    """Serves tools and workflows. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN at the start.
 
     `server` may name several nodes, separated by commas. `name` is a label for people, by default `SCRIPT@HOST:PID`.
     `slots` is the number of tasks at the same time, and `grace` the seconds that running tasks get when the worker
     stops. `proxy` is the URL of an HTTP proxy, by default CRANE_PROXY; "" means none.
+
+    `workflow_slots` is the number of workflows whose functions it keeps in memory. Without a server, a worker with
+    workflows starts a node of its own, which keeps its runs in `data_dir`.
     """
 
     def __init__(
@@ -76,7 +75,13 @@ class Worker:
         slots: int = 64,
         grace: float = 25,
         proxy: str | None = None,
+        workflow_slots: int = _MAX_SLOTS,
+        data_dir: str | os.PathLike[str] = "crane-data",
     ) -> None:
+        if not 1 <= workflow_slots <= _MAX_SLOTS:
+            raise ValueError(
+                f"invalid workflow_slots {workflow_slots}; use 1 to {_MAX_SLOTS}, and more processes for more"
+            )
         if not 1 <= slots <= _MAX_SLOTS:
             raise ValueError(f"invalid slots {slots}; use 1 to {_MAX_SLOTS}, and more processes for more")
         self.server = server
@@ -86,7 +91,10 @@ class Worker:
         self._is_named = bool(name)
         self.slots = slots
         self.grace = grace
+        self.workflow_slots = workflow_slots
+        self.data_dir = Path(data_dir).absolute()
         self.tools: dict[str, Tool[..., Any]] = {}
+        self.workflows: dict[str, Definition] = {}
         self._stops = (Future[None](), Future[None]())
 
     @property
@@ -124,10 +132,45 @@ class Worker:
                 tool = Tool(given, name, options)
             earlier = self.tools.get(tool.name)
             # The method of an object takes the place of the one that was decorated in its class.
-            if earlier and earlier.function is not getattr(tool.function, "__func__", None):
-                raise ValueError(f'duplicate tool "{tool.name}"; choose another name with name=')
+            if not earlier or earlier.function is not getattr(tool.function, "__func__", None):
+                self._check_name(tool.name)
             self.tools[tool.name] = tool
             return tool
+
+        return add if function is None else add(function)
+
+    @overload
+    def workflow(
+        self, function: Callable[Concatenate[flow.Flow, P], R], /, **settings: "Unpack[WorkflowSettings]"
+    ) -> Workflow[P, R]: ...
+
+    @overload
+    def workflow(
+        self, function: Callable[Concatenate[sync_flow.Flow, P], R], /, **settings: "Unpack[WorkflowSettings]"
+    ) -> Workflow[P, R]: ...
+
+    @overload
+    def workflow(self, function: Callable[P, R], /, **settings: "Unpack[WorkflowSettings]") -> Workflow[P, R]: ...
+
+    @overload
+    def workflow(self, /, **settings: "Unpack[WorkflowSettings]") -> Decorator: ...
+
+    def workflow(self, function: Callable[..., Any] | None = None, /, **settings: Any) -> Any:
+        """Makes a function a workflow: its calls are recorded, and after a crash it continues behind the last one.
+
+        Its first parameter may be `ctx: crane.Flow`. Without `async` it runs in a thread, with `crane.sync.Flow`.
+        """
+        if isinstance(function, str):
+            raise TypeError(
+                f'invalid argument "{function}"; to name a workflow, use @worker.workflow(name="{function}")'
+            )
+        check(settings, WorkflowSettings, "@worker.workflow")
+
+        def add(function: Callable[..., Any]) -> Workflow[..., Any]:
+            definition = Definition(function, settings)
+            self._check_name(definition.name)
+            self.workflows[definition.name] = definition
+            return Workflow(self, definition.remote, definition, {})
 
         return add if function is None else add(function)
 
@@ -146,23 +189,23 @@ class Worker:
         Waits for a server that is unreachable, and calls `on_ready` when plans can name the tools. Raises
         `ApiError` if the server refuses the token or a declaration.
         """
-        if not self.tools:
-            raise ValueError("missing tools; decorate a function with @worker.tool before the worker starts")
-        nodes = Nodes(endpoints(self.server, self.token, self.proxy))
-        stop, hurry = map(asyncio.wrap_future, self._stops)
+        service = Service(self, stops=self._stops)
         try:
-            with isolated(), closing(Threads()) as threads:
-                tools = await threads.run(lambda: self._declare(nodes, stop.done))
-                if stop.done():
-                    return
-                log.info("serving %s for %s", ", ".join(self.tools), nodes.current.url)
-                if on_ready:
-                    on_ready()
-                ledger = Ledger({"worker": self.label, "session": uuid.uuid4().hex, "tools": tools}, self.slots)
-                await Runner(self.tools, nodes, ledger, threads).serve(stop, hurry, self.grace)
+            await service.serve(on_ready)
         finally:
-            stop.cancel()
-            hurry.cancel()
+            self._stops = (Future[None](), Future[None]())
+
+    @asynccontextmanager
+    async def running(self) -> AsyncGenerator[None, None]:
+        """Serves on the current event loop for the time of a block, such as the lifespan of a web application.
+
+        Without a server it uses the embedded node. Runs can be started as soon as the block begins.
+        """
+        place = await asyncio.to_thread(place_of, self, embeds=True)
+        try:
+            async with Service(self, place, stops=self._stops).running():
+                yield
+        finally:
             self._stops = (Future[None](), Future[None]())
 
     def stop(self) -> None:
@@ -170,10 +213,7 @@ class Worker:
 
         A second call releases them now.
         """
-        for request in self._stops:
-            with suppress(InvalidStateError):
-                request.set_result(None)
-                return
+        request_stop(self._stops)
 
     async def _serve_with_signals(self) -> None:
         is_main = threading.current_thread() is threading.main_thread()
@@ -183,16 +223,10 @@ class Worker:
                 asyncio.get_running_loop().add_signal_handler(number, self.stop)
         await self.serve()
 
-    def _declare(self, nodes: Nodes, is_stopped: Callable[[], bool]) -> list[dict[str, str]]:
-        declared: list[dict[str, str]] = []
-        try:
-            for name, tool in self.tools.items():
-                response = nodes.request("PUT", path("tools", name), encode(tool.declaration), is_stopped, timeout=10)
-                declared.append({"name": name, "schema": json.loads(response)["schema"]})
-        except Error:
-            if not is_stopped():
-                raise
-        return declared
+    def _check_name(self, name: str) -> None:
+        if name in self.tools or name in self.workflows:
+            kind = "tool" if name in self.tools else "workflow"
+            raise ValueError(f'duplicate {kind} "{name}"; choose another name with name=')
 
 
 def _is_loop_running() -> bool:

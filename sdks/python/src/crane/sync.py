@@ -1,16 +1,18 @@
-"""The client for code without asyncio. It needs no event loop, and threads may share it."""
+"""For code without asyncio: `ctx` of workflows, and a client that needs no event loop and that threads may share."""
 
 import functools
 from collections.abc import Awaitable, Callable, Generator
 from typing import Concatenate, ParamSpec, TypeVar
 
-from ._channel import BlockingChannel
+from ._channel import BlockingChannel, finish
 from ._client import Client as _AsyncClient
 from ._client import Progress, RunRef
 from ._text import Delta
+from ._workflows.handles import SyncRunHandle as RunHandle
+from ._workflows.sync_flow import CallHandle, Flow, current
 from .models import Event
 
-__all__ = ["Client"]
+__all__ = ["CallHandle", "Client", "Flow", "RunHandle", "current"]
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -20,19 +22,11 @@ class _BlockingClient(_AsyncClient):
     _channel = BlockingChannel
 
 
-def _finish(operation: Awaitable[_T]) -> _T:
-    try:
-        next(operation.__await__())
-    except StopIteration as end:
-        return end.value
-    raise AssertionError("a blocking channel never suspends")
-
-
 def _blocking(
     method: Callable[Concatenate[_AsyncClient, _P], Awaitable[_T]],
 ) -> Callable[Concatenate["Client", _P], _T]:
     def call(self: "Client", /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
-        return _finish(method(self._client, *args, **kwargs))  # pyright: ignore[reportPrivateUsage]
+        return finish(method(self._client, *args, **kwargs))  # pyright: ignore[reportPrivateUsage]
 
     functools.update_wrapper(call, method)
     return call
@@ -64,6 +58,7 @@ class Client:
     undo = _blocking(_AsyncClient.undo)
     retry = _blocking(_AsyncClient.retry)
     try_now = _blocking(_AsyncClient.try_now)
+    skip_timer = _blocking(_AsyncClient.skip_timer)
     fork = _blocking(_AsyncClient.fork)
     preview_fork = _blocking(_AsyncClient.preview_fork)
     bulk = _blocking(_AsyncClient.bulk)
@@ -95,8 +90,8 @@ class Client:
         events = self._client.events(run, after=after, on_progress=on_progress, on_text=on_text)
         try:
             while True:
-                yield _finish(anext(events))
+                yield finish(anext(events))
         except StopAsyncIteration:
             return
         finally:
-            _finish(events.aclose())
+            finish(events.aclose())

@@ -3,20 +3,23 @@
 import asyncio
 import os
 import re
-import shutil
 import subprocess
 import tempfile
 import threading
+import time
 from collections.abc import Generator
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
-from contextlib import ExitStack, contextmanager, suppress
-from importlib import metadata
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TypeVar
 
 from . import sync
+from ._binary import binary
+from ._client import RunRef
 from ._context import Context
-from ._errors import Error
+from ._errors import ApiError, Error
+from ._place import Place
+from ._service import Service
 from ._tool import Tool
 from ._worker import Worker
 
@@ -31,21 +34,6 @@ def call(tool: Tool[..., _R], context: Context | None = None, /, **input: object
     return tool.invoke(input, context or Context(step=tool.name, key=f"test/{tool.name}/1"))
 
 
-def binary() -> str:
-    """Finds the program `crane`: by CRANE_BIN, then in the package crane-runtime, then on the PATH."""
-    if named := os.environ.get("CRANE_BIN"):
-        if found := shutil.which(named):
-            return os.path.abspath(found)
-        raise Error(f'invalid CRANE_BIN "{named}"; set it to the path of the program crane')
-    with suppress(metadata.PackageNotFoundError):
-        for file in metadata.files("crane-runtime") or ():
-            if file.match("bin/crane") and os.path.isfile(file.locate()):
-                return os.path.abspath(file.locate())
-    if found := shutil.which("crane-runtime") or shutil.which("crane"):
-        return os.path.abspath(found)
-    raise Error("cannot find the program crane; install a wheel that has it, set CRANE_BIN or add it to the PATH")
-
-
 class Server:
     """A `crane serve` on loopback, at `url`. Its settings, data and log are in `directory`."""
 
@@ -57,6 +45,29 @@ class Server:
     def client(self) -> sync.Client:
         """Returns a synchronous client of this server."""
         return sync.Client(self.url, proxy="")
+
+    def skip(self, run: RunRef, *, timeout: float = 10) -> None:
+        """Ends the run's next timer: a sleep, the timeout of a wait, or the pause before an attempt. No clock moves.
+
+        Waits up to `timeout` seconds for the run to have a timer, and then raises `TimeoutError`.
+        """
+        deadline = time.monotonic() + timeout
+        with self.client() as client:
+            while True:
+                try:
+                    client.skip_timer(run)
+                    return
+                except ApiError as error:
+                    if error.status != 409:
+                        raise
+                state = client.get(run)
+                if state.status in ("completed", "failed", "cancelled"):
+                    raise Error(
+                        f"cannot skip a timer of run {state.run_id}, which is {state.status}: {state.error or ''}"
+                    )
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"run {state.run_id} has had no timer to skip for {timeout:g}s")
+                time.sleep(0.02)
 
     def start(self) -> None:
         """Starts the server. After `kill` it has the same address and data as before."""
@@ -89,11 +100,12 @@ class Server:
 
 
 @contextmanager
-def server(*workers: Worker, config: str = "") -> Generator[Server, None, None]:
+def server(*workers: Worker, config: str = "", replay: bool = False) -> Generator[Server, None, None]:
     """Runs a server on a free port with temporary data, and each of `workers` in a thread.
 
     Within the block CRANE_SERVER names this server, and CRANE_PROXY is not set. `config` is the content of
-    the server's crane.toml.
+    the server's crane.toml. With `replay`, each workflow starts over whenever one of its calls has ended, and waiting
+    for a run that the guard holds raises `CallFailed`.
     """
     with ExitStack() as stack:
         node = Server(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-"))))
@@ -104,7 +116,7 @@ def server(*workers: Worker, config: str = "") -> Generator[Server, None, None]:
             stack.callback(_set_variable, name, os.environ.get(name))
             _set_variable(name, value)
         for worker in workers:
-            stack.enter_context(_serving(worker, node.url))
+            stack.enter_context(_serving(worker, node.url, replay))
         yield node
 
 
@@ -116,17 +128,14 @@ def _set_variable(name: str, value: str | None) -> None:
 
 
 @contextmanager
-def _serving(original: Worker, url: str) -> Generator[None, None, None]:
-    worker = Worker(url, original.token, name=original.label, slots=original.slots, grace=0, proxy="")
-    worker.tools = original.tools
-    ready = Future[None]()
+def _serving(worker: Worker, url: str, replays: bool) -> Generator[None, None, None]:
+    service = Service(worker, Place(url, worker.token, ""))
+    service.grace, service.replays = 0, replays
     with ThreadPoolExecutor(1) as thread:
-        ended = thread.submit(lambda: asyncio.run(worker.serve(on_ready=lambda: ready.set_result(None))))
+        ended = thread.submit(lambda: asyncio.run(service.serve()))
         try:
-            wait([ready, ended], return_when=FIRST_COMPLETED)
-            if ended.done():
-                ended.result()
+            service.ready.result()
             yield
         finally:
-            worker.stop()
+            service.stop()
         ended.result()

@@ -1,0 +1,142 @@
+"""Exceptions on their way into the record of a workflow, and back. Nothing is imported or unpickled for that."""
+
+import builtins
+import sys
+import traceback
+from collections.abc import Iterator
+from contextlib import suppress
+from types import TracebackType
+from typing import Any, TypeVar, cast
+
+from pydantic_core import from_json
+
+from ._errors import CallFailed, OutcomeUnknown, Permanent, Rejected
+from ._failures import RECORDED
+from ._values import encode
+from ._workflows.returns import not_plain
+
+E = TypeVar("E", bound=BaseException)
+
+_DATA_BYTES = 4000
+_TEXT_CHARACTERS = 600
+_MESSAGE_CHARACTERS = 4000
+_BY_KIND: dict[str, type[CallFailed]] = {"outcome_unknown": OutcomeUnknown, "rejected": Rejected}
+
+
+class RecordedTraceback(Exception):
+    """The cause of an exception that was raised in another attempt or process. Its text is the traceback there."""
+
+
+def recorded(error: BaseException, kind: str, message: str) -> dict[str, Any]:
+    """An error of the protocol, with what `rebuilt` needs."""
+    return {"kind": kind, "message": message[:_MESSAGE_CHARACTERS], **details(error)}
+
+
+def details(error: BaseException) -> dict[str, Any]:
+    """The members `type` and `data` of an error."""
+    data = _state(error) or {}
+    text = "".join(traceback.format_exception(type(error), error, own_traceback(error)))[-_DATA_BYTES:]
+    while text and len(encode(data | {"traceback": text})) > _DATA_BYTES:
+        text = text[len(text) // 4 + 1 :].partition("\n")[2]
+    return {"type": _name(type(error)), "data": data | {"traceback": text}}
+
+
+def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | None = None) -> Exception:
+    """The exception for a recorded error. The `original`, if this process has raised it, only lends its traceback."""
+    kind, name, message = error.get("kind", "permanent"), error.get("type"), error.get("message", "")
+    data = cast(dict[str, Any], error["data"]) if isinstance(error.get("data"), dict) else {}
+    if original and _name(type(original)) != name:
+        original = None
+    built = _build(name, data, message, original) if name and kind not in _BY_KIND else None
+    if built is not None and original:
+        built.__cause__ = original.__cause__ or (None if original.__suppress_context__ else original.__context__)
+        return without_retry(built.with_traceback(own_traceback(original)))
+    if built is None:
+        built = _BY_KIND.get(kind, CallFailed)(message, kind=kind, type=name, step=step)
+    if original:
+        built.__cause__ = original.with_traceback(own_traceback(original))
+    elif text := data.get("traceback"):
+        built.__cause__ = RecordedTraceback(f"in step {step}\n{text}".rstrip())
+    return without_retry(built)
+
+
+def without_retry(error: E) -> E:
+    """Marks an error that another attempt of the code around it would only meet again."""
+    vars(error)[RECORDED] = True
+    return error
+
+
+def own_traceback(error: BaseException) -> TracebackType | None:
+    """The traceback without the frames of the SDK. An error of the SDK itself keeps all of them."""
+    kept: list[TracebackType] = []
+    entry = error.__traceback__
+    while entry:
+        if str(entry.tb_frame.f_globals.get("__package__")).partition(".")[0] != __package__:
+            kept.append(entry)
+        entry = entry.tb_next
+    for one in reversed(kept):
+        entry = TracebackType(entry, one.tb_frame, one.tb_lasti, one.tb_lineno)
+    return entry or error.__traceback__
+
+
+def _name(cls: type) -> str:
+    module = __package__ if cls.__module__ == CallFailed.__module__ else cls.__module__
+    return f"{module}.{cls.__qualname__}"
+
+
+def _state(error: BaseException) -> dict[str, Any] | None:
+    """The arguments and attributes of an exception, if they are all that it consists of, and are plain JSON."""
+    # An `OSError` keeps its file names beside its arguments.
+    args = list(cast(Any, OSError.__reduce__(error))[1] if isinstance(error, OSError) else error.args)
+    attributes = {name: value for name, value in vars(error).items() if name != RECORDED}
+    state: dict[str, Any] = {"args": args, "attributes": attributes}
+    if not_plain(state, ()):
+        return None
+    with suppress(Exception):
+        if str(_instance(type(error), state)) != str(error):
+            return None
+        if len(encode(state)) > _DATA_BYTES - 100:
+            state["args"] = [one[:_TEXT_CHARACTERS] if isinstance(one, str) else one for one in args]
+        return state if len(encode(state)) <= _DATA_BYTES - 100 else None
+    return None
+
+
+def _build(name: str, data: dict[str, Any], message: str, original: BaseException | None) -> Exception | None:
+    cls = type(original) if original else _find(name)
+    if cls is None or not issubclass(cls, Exception):
+        return None
+    with suppress(Exception):
+        if "args" in data:
+            return _instance(cls, from_json(encode(data)))
+        if issubclass(cls, Permanent):
+            return _instance(cls, {"args": [message]})
+    return None
+
+
+def _instance(cls: type[E], state: dict[str, Any]) -> E:
+    """Leaves out the constructors of the class, whose parameters need not be its arguments."""
+    error = cls.__new__(cls, *state["args"])
+    base: Any = next(base for base in cls.__mro__ if base.__module__ == builtins.__name__)
+    base.__init__(error, *state["args"])
+    vars(error).update(state.get("attributes", {}))
+    return error
+
+
+def _find(name: str) -> type[BaseException] | None:
+    """A class that the program has loaded."""
+    module, _, last = name.rpartition(".")
+    found = getattr(sys.modules.get(module), "__dict__", {}).get(last)
+    if isinstance(found, type) and issubclass(found, BaseException):
+        return found
+    # A class inside a function exists once for each call of that; the newest belongs to the running attempt.
+    if same := [cls for cls in _subclasses(Exception) if cls.__name__ == last and _name(cls) == name]:
+        return same[-1]
+    # The module of a script has another name when it is imported, and a worker in another language has none.
+    alike = {cls for cls in _subclasses(Exception if module == "__main__" else Permanent) if cls.__name__ == last}
+    return alike.pop() if len(alike) == 1 else None
+
+
+def _subclasses(cls: type[BaseException]) -> Iterator[type[BaseException]]:
+    yield cls
+    for subclass in type.__subclasses__(cls):
+        yield from _subclasses(subclass)

@@ -1,0 +1,166 @@
+"""One period in which a worker serves: it declares its tools and workflows, and then runs a session."""
+
+import asyncio
+import json
+import logging
+import os
+import weakref
+from collections import OrderedDict
+from collections.abc import AsyncGenerator, Callable
+from concurrent.futures import Future, InvalidStateError
+from contextlib import asynccontextmanager, closing, suppress
+from typing import TYPE_CHECKING, Any
+
+from ._errors import Error
+from ._http import endpoints, path
+from ._isolation import isolated
+from ._ledger import Ledger
+from ._nodes import Nodes
+from ._place import Place, place_of
+from ._runner import Runner
+from ._threads import Threads
+from ._values import encode, present
+from ._workflows.host import Hosting
+
+if TYPE_CHECKING:
+    from ._worker import Worker
+
+log = logging.getLogger("crane")
+
+Stops = tuple[Future[None], Future[None]]
+"""The first request to stop, and the second."""
+
+_KEPT_FAILURES = 64
+
+_services: "weakref.WeakKeyDictionary[Worker, list[Service]]" = weakref.WeakKeyDictionary()
+
+
+def service_of(worker: "Worker") -> "Service | None":
+    """What serves a worker because the program has asked for that."""
+    services = _services.get(worker)
+    return services[-1] if services else None
+
+
+def request_stop(stops: Stops) -> None:
+    """Makes the next request to stop."""
+    for request in stops:
+        with suppress(InvalidStateError):
+            request.set_result(None)
+            return
+
+
+class Service:
+    """Serves a worker once. With `is_implicit` it does so for calls of `run`, which show errors themselves."""
+
+    def __init__(
+        self, worker: "Worker", place: Place | None = None, *, stops: Stops | None = None, is_implicit: bool = False
+    ) -> None:
+        if not worker.tools and not worker.workflows:
+            raise ValueError(
+                "missing tools; decorate a function with @worker.tool or @worker.workflow before the worker starts"
+            )
+        self.worker = worker
+        self.workflows = dict(worker.workflows)
+        self.grace = worker.grace
+        self.replays = False
+        self.is_implicit = is_implicit
+        self.stops = stops or (Future[None](), Future[None]())
+        self.ready = Future[Place]()
+        """Done when runs can name the workflows, or with the error that has prevented that."""
+        self.ready.set_running_or_notify_cancel()
+        self.error: Exception | None = None
+        self.loop: asyncio.AbstractEventLoop | None = None
+        self.awaited: set[object] = set()
+        """Not empty while code of this process waits for the result of a run."""
+        self.failures = OrderedDict[tuple[str, str], BaseException]()
+        """What functions have raised here lately, by run and address."""
+        self._place = place
+        self._runner: Runner | None = None
+
+    async def serve(self, on_ready: Callable[[], object] | None = None) -> None:
+        """Serves on the running loop until it is stopped or cancelled."""
+        self.loop = asyncio.get_running_loop()
+        stop, hurry = map(asyncio.wrap_future, self.stops)
+        listed = [] if self.is_implicit else _services.setdefault(self.worker, [])
+        listed.append(self)
+        try:
+            with isolated(), closing(Threads()) as threads:
+                await self._serve(threads, stop, hurry, on_ready)
+        except Exception as error:
+            self.error = error
+            raise
+        finally:
+            listed.remove(self)
+            stop.cancel()
+            hurry.cancel()
+            if not self.ready.done():
+                self.ready.set_exception(self.error or Error("the worker has stopped before it was ready"))
+
+    @asynccontextmanager
+    async def running(self) -> AsyncGenerator[None, None]:
+        """Serves in a task of the running loop for the time of a block, and raises what has ended it early."""
+        task = asyncio.ensure_future(self.serve())
+        try:
+            await asyncio.wrap_future(self.ready)
+            task.add_done_callback(self._log_early_end)
+            yield
+        finally:
+            self.stop()
+            await task
+
+    def stop(self) -> None:
+        """Lets running tasks end. A second call releases them."""
+        request_stop(self.stops)
+
+    def has_effect_under_way(self) -> bool:
+        """Whether stopping now would leave a call with an unknown outcome. Any thread may ask."""
+        return bool(self._runner and self._runner.has_effect_under_way())
+
+    async def _serve(
+        self,
+        threads: Threads,
+        stop: "asyncio.Future[None]",
+        hurry: "asyncio.Future[None]",
+        on_ready: Callable[[], object] | None,
+    ) -> None:
+        worker = self.worker
+        place = self._place or await threads.run(lambda: place_of(worker, embeds=bool(self.workflows)))
+        nodes = Nodes(endpoints(place.server, place.token, place.proxy))
+        tools = await threads.run(lambda: self._declare(nodes, stop.done))
+        if stop.done():
+            return
+        names = ", ".join([*worker.tools, *self.workflows])
+        log.log(logging.DEBUG if self.is_implicit else logging.INFO, "serving %s for %s", names, nodes.current.url)
+        if on_ready:
+            on_ready()
+        # A worker that Crane has started for a run of the embedded node stands in for the script of that run.
+        group = place.group or (os.environ.get("CRANE_WORKER_GROUP") if os.environ.get("CRANE_WORK") == "1" else None)
+        identity = present(worker=worker.label, session=place.new_session(), tools=tools, group=group or None)
+        hosting = Hosting(self.workflows, worker.workflow_slots, self.replays, self._note) if self.workflows else None
+        ledger = Ledger(identity, worker.slots, worker.workflow_slots if hosting else None)
+        self._runner = Runner(worker.tools, nodes, ledger, threads, hosting)
+        self.ready.set_result(place)
+        await self._runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit)
+
+    def _declare(self, nodes: Nodes, is_stopped: Callable[[], bool]) -> list[dict[str, str]]:
+        declared: list[dict[str, str]] = []
+        try:
+            for name, tool in {**self.worker.tools, **self.workflows}.items():
+                response = nodes.request("PUT", path("tools", name), encode(tool.declaration), is_stopped, timeout=10)
+                declared.append({"name": name, "schema": json.loads(response)["schema"]})
+        except Error:
+            if not is_stopped():
+                raise
+        return declared
+
+    def _note(self, run_id: str, address: str, error: BaseException) -> bool:
+        if not self.awaited:
+            return False
+        self.failures[run_id, address] = error
+        if len(self.failures) > _KEPT_FAILURES:
+            self.failures.popitem(last=False)
+        return self.is_implicit
+
+    def _log_early_end(self, _: "asyncio.Future[Any]") -> None:
+        if self.error and not self.stops[0].done():
+            log.error("the worker has ended, and serves nothing until the program starts again: %s", self.error)

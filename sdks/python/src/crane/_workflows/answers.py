@@ -1,0 +1,112 @@
+"""What the node's answer to an entry means for an attempt. The caller holds the host's lock."""
+
+from typing import TYPE_CHECKING, Any
+
+from .._ledger import INVALID_OUTPUT
+from .._values import encode
+from .attempt import Attempt
+from .outbox import Entry
+
+if TYPE_CHECKING:
+    from .host import Function
+
+
+def apply(function: "Function", entry: Entry, answer: dict[str, Any]) -> None:
+    """Applies an answer with any status but `later`."""
+    attempt, status = function.attempt, answer["status"]
+    outbox = attempt.outbox
+    attempt.entry = None
+    if status == "over":
+        attempt.host.dismiss(function, answer.get("reason", "stale"))
+        return
+    if status == "replay":
+        function.restart()
+        return
+    outbox.after = answer.get("after", 0)
+    if status == "diverges":
+        outbox.restore_calls(entry)
+        outbox.doubted, outbox.insists = entry.claims, False
+    elif entry.calls:
+        outbox.doubted, outbox.insists = None, False
+        for call in entry.calls:
+            if call.scope.id:
+                attempt.record.add(call)
+    if answer.get("more") or attempt.is_reading:
+        function.pages.append(answer)
+        attempt.is_reading = outbox.wants_news = bool(answer.get("more"))
+        if attempt.is_reading:
+            attempt.push()
+            return
+        pages, function.pages = function.pages, []
+        answer = {part: [one for page in pages for one in page.get(part, ())] for part in ("record", "start", "ready")}
+    _read(function, answer)
+
+
+def _read(function: "Function", answer: dict[str, Any]) -> None:
+    attempt = function.attempt
+    items = answer.get("record", ())
+    if not function.has_begun:
+        for item in items:
+            attempt.record.update(item)
+        function.begin()
+    elif _starts_over(function, answer):
+        function.restart()
+        return
+    else:
+        for item in items:
+            attempt.observe(item)
+    for start in answer.get("start", ()):
+        if (call := attempt.calls.get(start["id"])) and call.body and call not in attempt.bodies:
+            attempt.start(call, start)
+    for id in answer.get("ready", ()):
+        call = attempt.calls.get(id)
+        # The node has not seen the result that is in the outbox.
+        if call and not any(result.call is call for result in attempt.outbox.results):
+            attempt.resend(call)
+    if attempt.ended:
+        attempt.host.watch(attempt)
+    outbox = attempt.outbox
+    if attempt.is_urgent or outbox.calls or outbox.end or outbox.results or outbox.wants_news:
+        attempt.is_urgent = False
+        attempt.push()
+
+
+def _starts_over(function: "Function", answer: dict[str, Any]) -> bool:
+    """Whether the function has an output that does not count, or the testing kit wants a replay."""
+    attempt = function.attempt
+    ends = attempt.ends
+    for item in answer.get("record", ()):
+        if "seq" in item and (call := attempt.calls.get(item["id"])):
+            if call.is_ahead and "error" in item:
+                return True
+            ends += not call.scope.id
+    # Counting keeps a function whose pure calls differ in each attempt from being replayed for ever.
+    if not attempt.host.replays or ends <= max(attempt.ends, function.replayed_ends) or attempt.root.is_closed:
+        return False
+    if attempt.bodies or attempt.outbox.results or answer.get("start"):
+        return False
+    function.replayed_ends = ends
+    return True
+
+
+def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
+    """Finds and replaces the part of an entry that the node cannot take. Returns false if it has no such part."""
+    outbox = attempt.outbox
+    attempt.entry = None
+    if len(entry.results) + len(entry.values) + len(entry.calls) + entry.ends > 1:
+        outbox.is_careful = True
+        outbox.restore(entry)
+    elif entry.results and not (result := entry.results[0]).is_replaced:
+        prefix = INVALID_OUTPUT if result.call.form.is_once else ""
+        result.outcome = {"kind": "permanent", "message": f"{prefix}cannot send the result: {reason}"}
+        result.is_replaced, result.call.written = True, None
+        outbox.restore(entry)
+    elif entry.calls:
+        attempt.refuse(entry.calls[0], "invalid_input", f"cannot send the call of {entry.calls[0].form.what}: {reason}")
+    elif entry.ends and outbox.end and outbox.end.startswith(b'{"output"'):
+        error = {"kind": "permanent", "message": f"cannot send the output of the workflow: {reason}"}
+        outbox.end = encode({"error": error})
+    else:
+        return False
+    attempt.push()
+    return True

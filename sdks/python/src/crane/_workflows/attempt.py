@@ -1,0 +1,356 @@
+"""One run of a function from the top: which calls it makes, in which order it gets their results, and when it ends.
+
+    made ──> fresh ──(idle)──> outbox ──> sent ──> body ──> ended ──(idle, lowest seq)──> settled
+      └── the record has its end ─────────────────────────────^
+
+Only calls that are awaited on the worker's loop wait for idleness; all others go straight on. Unless a method says
+that it takes the host's lock, its caller holds it.
+"""
+
+import heapq
+import threading
+import time
+from typing import TYPE_CHECKING, Any
+
+from pydantic_core import to_json
+
+from .._values import encode
+from .outbox import Entry, Outbox, Result
+from .record import Item, Record
+from .scope import Abandoned, Call, Scope
+
+if TYPE_CHECKING:
+    from .calls import Wait
+    from .host import Host
+
+# A larger output is more likely to be stored in another form, which would start the function over.
+_AHEAD_BYTES = 256 * 1024
+
+
+class Attempt:
+    """The state of one function. A task has another attempt after the status `replay`, and in the testing kit."""
+
+    def __init__(self, host: "Host", task: dict[str, Any], n: int = 0) -> None:
+        self.host = host
+        self.task = task
+        self.record = Record()
+        self.outbox = Outbox(task["task"], self.record, n)
+        self.root = Scope(self, None, task)
+        self.entry: Entry | None = None
+        """The entry that is on its way."""
+        self.is_urgent = False
+        """Whether the next entry should follow as soon as that one is answered."""
+        self.is_reading = False
+        self.is_over = False
+        self.calls: dict[str, Call] = {}
+        """The calls that have not ended at the node, even if nothing awaits them any more."""
+        self.open: dict[Call, None] = {}
+        """The calls that are not settled."""
+        self.fresh: list[Call] = []
+        self.ended: list[tuple[float, str, int, Call]] = []
+        self.bodies: dict[Call, Scope] = {}
+        self.unawaited: dict[int, Wait.Note] = {}
+        self.stirred = 0
+        """The clock of `Turns` when a callback of the function was last scheduled."""
+        self.ends = 0
+        """How many calls of the function itself have ended."""
+        self.is_live = False
+        """Whether it has gone beyond its record."""
+        self.has_withheld = False
+        """Whether a worker that stops has kept a call from being sent."""
+        self._end: bytes | None = None
+        self._woken: threading.Condition | None = None
+
+    @property
+    def is_replaying(self) -> bool:
+        """Whether the function is passing code that an earlier attempt has passed."""
+        return not self.is_live and bool(self.record.unreached or self.ended)
+
+    def make(self, call: Call) -> None:
+        """Gives a call its id, and answers it from the record or has it sent. Raises `Abandoned`."""
+        scope = call.scope
+        if self.is_over or (scope.is_closed and scope.call):
+            raise Abandoned
+        id = scope.next_id(call.digest)
+        # A call with `keep` may have taken the place of this one.
+        while id in self.record.reached:
+            id = scope.next_id(call.digest)
+        self.open[call] = scope.open[call] = None
+        if not self._claim(call, id):
+            self._send_later(call)
+
+    def value(self, scope: Scope, digest: str, drawn: object) -> Any:
+        """Returns the recorded value, or records the one that was drawn. Takes the lock."""
+        with self.host.lock:
+            id = scope.next_id(digest)
+            if id in self.record.values:
+                return self.record.values[id]
+            if not self.is_over and not scope.is_closed:
+                value: dict[str, object] = {"id": id, "value": drawn}
+                if scope.id:
+                    value["parent"], self.record.values[id] = scope.id, drawn
+                self.outbox.values.append(to_json(value))
+            return drawn
+
+    def advance(self) -> bool:
+        """Moves an idle function on, on the loop's thread. Returns whether it has work again. Takes the lock."""
+        with self.host.lock:
+            call = self._next_ended()
+            if not call:
+                self.release()
+                call = self._next_ended()
+            if not call:
+                return False
+            self._forget(call)
+        if call.future and not call.future.done():
+            call.future.set_result(None)
+        return True
+
+    def release(self) -> None:
+        """Sends the fresh calls, unless one of them can keep a recorded result that the function has to see first."""
+        fresh, self.fresh = [call for call in self.fresh if not call.is_settled and call.seq is None], []
+        if self.record.unreached:
+            fresh = [call for call in fresh if not self._keep(call)]
+        if self.ended:
+            self.fresh = fresh
+            return
+        if self.unawaited and any(not call.form.is_wait for call in fresh):
+            self.fail(next(iter(self.unawaited.values())).error())
+        for call in fresh:
+            self._send(call)
+        self.push()
+
+    def release_started(self) -> None:
+        """Sends what `ctx.start` has made in a replay. That waits until its thread blocks, or a moment has passed."""
+        if self.fresh and not any(call.is_ordered for call in self.fresh):
+            self.release()
+
+    def block(self) -> None:
+        """Blocks this thread until any call of a thread is settled or has a body to run."""
+        self._woken = self._woken or threading.Condition(self.host.lock)
+        self._woken.wait()
+
+    def withdraw(self, call: Call) -> None:
+        """Ends a call that nothing awaits any more, unless it has started."""
+        if call.is_settled:
+            return
+        call.output = call.error = None
+        self._settle(call)
+        if call in self.outbox.calls:
+            del self.outbox.calls[call]
+            self.outbox.doubted = None
+        if call.is_sent and call.seq is None and call not in self.bodies:
+            self.outbox.cancels[call.id] = None
+
+    def push(self) -> None:
+        """Has the next entry sent, if there is anything to send."""
+        if self.entry:
+            self.is_urgent = True
+        elif not self.outbox.is_empty and not self.is_over:
+            self.host.link.push(self)
+
+    def observe(self, item: Item) -> None:
+        """Applies an item of an answer."""
+        call = self.calls.get(item["id"])
+        if not item.get("same"):
+            self.record.update(item)
+        elif call and call.scope.id:
+            self.record.add(call, seq=item["seq"], written=call.written)
+        if not call:
+            return
+        if "seq" in item:
+            self._ended(call, item)
+        elif item.get("again") and not call.form.is_local:
+            self.resend(call)
+
+    def resend(self, call: Call) -> None:
+        """Sends a call again that the node does not work on, if it is still awaited."""
+        if not call.is_settled and call not in self.bodies and call not in self.outbox.calls:
+            self._send_later(call)
+            if call.is_ordered:
+                self.host.watch(self)
+
+    def start(self, call: Call, start: dict[str, Any]) -> None:
+        """Has the body of a step run, whose start the node has recorded."""
+        scope = self.bodies[call] = Scope(self, call, start)
+        call.step = scope.step
+        call.scope.running += 1
+        self.outbox.end = None
+        self.outbox.calls.pop(call, None)
+        self.outbox.cancels.pop(call.id, None)
+        self.record.reopen(call.id)
+        if call.form.timeout is not None:
+            scope.deadline = time.monotonic() + call.form.timeout
+        if call.is_inline and not call.is_settled:
+            call.turn = scope
+            self._wake_threads()
+        else:
+            self.host.run_body(call, scope)
+
+    def finish(self, scope: Scope, outcome: bytes | dict[str, Any], is_with_caller: bool = False) -> bool:
+        """Reports the end of a body. Returns whether its caller, which runs in this thread, can go on with it."""
+        call = scope.call
+        if scope.is_closed or not call:
+            return False
+        scope.outcome = outcome
+        call.written = outcome if isinstance(outcome, bytes) else None
+        if is_with_caller and self._may_run_ahead(call):
+            call.is_ahead, call.output = True, call.written
+            self._forget(call)
+        self._close(scope)
+        if not call.is_ahead:
+            self.push()
+        return call.is_ahead
+
+    def conclude(self, end: bytes) -> None:
+        """Ends the workflow with an encoded output or error, once its running bodies have ended."""
+        if not self.root.is_closed:
+            self._end = end
+            self._close(self.root)
+            self.push()
+
+    def fail(self, error: Exception) -> None:
+        """Ends the workflow with an error that its function cannot catch."""
+        if not self.root.is_closed:
+            self.conclude(b'{"error":%b}' % encode(self.host.failure(self, error)))
+
+    def refuse(self, call: Call, kind: str, message: str) -> None:
+        """Fails a call that the node will not record."""
+        if not call.is_settled:
+            call.error = {"kind": kind, "message": message}
+            self._settle(call)
+
+    def abandon(self) -> None:
+        """Unwinds the function and its bodies. Nothing that they do from here on is sent."""
+        self.is_over = True
+        for call in list(self.open):
+            call.output = call.error = None
+            self._settle(call)
+        for scope in (*self.bodies.values(), self.root):
+            if not scope.is_closed:
+                scope.is_closed = True
+                self.host.interrupt(scope)
+        # These would keep the attempt alive until the collector looks for cycles.
+        self.calls.clear()
+        self.fresh.clear()
+        self.ended.clear()
+        self.root.twins.clear()
+
+    def _claim(self, call: Call, id: str) -> bool:
+        """Gives the call this id. Returns whether the node has its end or works on it."""
+        call.id = id
+        self.calls[id] = call
+        item = self.record.claim(id)
+        if not item:
+            return False
+        call.step = item.get("step")
+        if "seq" in item:
+            self._ended(call, item)
+        else:
+            call.is_sent = True
+            if id in self.outbox.cancels:
+                del self.outbox.cancels[id]
+            if call.scope.is_closed:
+                self.withdraw(call)
+            elif item.get("again"):
+                return False
+        if self.outbox.doubted is not None and not call.is_ordered:
+            self.push()
+        return True
+
+    def _keep(self, call: Call) -> bool:
+        id = None if call.is_sent else self.record.substitute(call)
+        if not id:
+            return False
+        del self.calls[call.id]
+        return self._claim(call, id)
+
+    def _send_later(self, call: Call) -> None:
+        if call.scope.is_closed:
+            self.withdraw(call)
+        elif call.is_ordered or (not call.is_watched and self.record.unreached):
+            self.fresh.append(call)
+        elif not (self.record.unreached and self._keep(call)):
+            self._send(call)
+            self.push()
+
+    def _send(self, call: Call) -> None:
+        if call.is_settled or call in self.bodies:
+            return
+        if self.host.is_draining and not call.scope.id:
+            self.has_withheld = True
+        else:
+            self.is_live = self.is_live or not call.is_sent
+            self.outbox.calls[call] = None
+
+    def _ended(self, call: Call, item: Item) -> None:
+        del self.calls[call.id]
+        self.outbox.calls.pop(call, None)
+        self.ends += not call.scope.id
+        call.seq = seq = item["seq"]
+        call.step = item.get("step") or call.step
+        if scope := self.bodies.get(call):
+            # The node has ended it, as when the budget of a step around it is used up.
+            self.host.interrupt(scope)
+            scope.outcome = None
+            self._close(scope)
+        self.record.finish(call)
+        if call.is_settled:
+            return
+        if "error" in item:
+            call.error = item["error"]
+        else:
+            call.output = call.written if item.get("same") else item.get("written") or to_json(item.get("output"))
+        if call.is_ordered:
+            heapq.heappush(self.ended, (seq, call.id, id(call), call))
+        else:
+            self._settle(call)
+
+    def _next_ended(self) -> Call | None:
+        while self.ended:
+            call = heapq.heappop(self.ended)[-1]
+            if not call.is_settled:
+                return call
+        return None
+
+    def _may_run_ahead(self, call: Call) -> bool:
+        # Inside a step, the status `replay` would have to abandon that step too.
+        if call.written is None or call.form.is_once or call.scope.id or self.host.replays:
+            return False
+        is_alone = len(self.open) == 1 and len(self.bodies) == 1 and call in self.open
+        # In a replay, it would get this output only when it is idle.
+        return (
+            is_alone and len(call.written) < _AHEAD_BYTES and not (call.is_ordered and self in self.host.turns.watched)
+        )
+
+    def _close(self, scope: Scope) -> None:
+        """Ends what is open in a scope whose code has returned, and reports each body that has nothing left inside."""
+        scope.is_closed = True
+        for call in list(scope.open):
+            if call.seq is None or scope.call:
+                self.withdraw(call)
+        while (call := scope.call) and scope.is_closed and not scope.running and self.bodies.get(call) is scope:
+            del self.bodies[call]
+            if scope.outcome is not None:
+                self.outbox.results.append(Result(call, scope.number, scope.outcome))
+                if call.is_settled and call.written is None:
+                    self.outbox.cancels[call.id] = None
+            scope = call.scope
+            scope.running -= 1
+        if not self.bodies:
+            self.outbox.end = self._end
+
+    def _forget(self, call: Call) -> None:
+        call.is_settled = True
+        del self.open[call], call.scope.open[call]
+
+    def _settle(self, call: Call) -> None:
+        self._forget(call)
+        if call.future:
+            self.host.resolve(call.future)
+        else:
+            self._wake_threads()
+
+    def _wake_threads(self) -> None:
+        if self._woken:
+            self._woken.notify_all()

@@ -1,0 +1,188 @@
+"""Runs the code of the user, functions and steps alike, and turns what it returns or raises into an outcome."""
+
+import asyncio
+import contextvars
+import logging
+from typing import Any
+
+from pydantic_core import from_json
+
+from .. import _exceptions, _failures
+from .._errors import Error, Transient
+from .._http import path
+from .._isolation import is_in_tool
+from .._ledger import INVALID_OUTPUT, UNKNOWN
+from .._outputs import Unwritable
+from .._values import encode
+from .attempt import Attempt
+from .scope import Abandoned, Call, Scope, current, running_loop
+
+log = logging.getLogger("crane")
+
+_Outcome = bytes | dict[str, Any]
+
+
+def begin(attempt: Attempt) -> None:
+    """Starts the function of a workflow. The caller holds the lock."""
+    host = attempt.host
+    if "input" not in attempt.task:
+        host.pool.submit(_fetch_input, attempt)
+    elif host.hosting.workflows[attempt.task["tool"]].is_async:
+        host.defer(_start_function, attempt)
+    else:
+        host.pool.submit(contextvars.Context().run, _run_function, attempt)
+
+
+def _fetch_input(attempt: Attempt) -> None:
+    host, task = attempt.host, attempt.task
+    try:
+        data = host.nodes.request("GET", path("work", task["task"], "input"), b"", lambda: attempt.is_over)
+    except Error as error:
+        _conclude(attempt, None, Transient(f"cannot fetch the input of the workflow: {error}"))
+        return
+    task["input"] = from_json(data)
+    with host.lock:
+        begin(attempt)
+
+
+def _start_function(attempt: Attempt) -> None:
+    if not attempt.is_over:
+        attempt.root.task = task = attempt.host.loop.create_task(_await_function(attempt))
+        # It may have ended in another thread before it had a task to cancel.
+        if attempt.is_over:
+            task.cancel()
+
+
+def _invoke(attempt: Attempt) -> Any:
+    current.set(attempt.root)
+    is_in_tool.set(True)
+    return attempt.host.hosting.workflows[attempt.task["tool"]].enter(attempt)
+
+
+async def _await_function(attempt: Attempt) -> None:
+    try:
+        value = await _invoke(attempt)
+    except (KeyboardInterrupt, GeneratorExit):
+        raise
+    except BaseException as error:
+        _conclude(attempt, None, error)
+    else:
+        _conclude(attempt, value, None)
+    finally:
+        attempt.root.task = None
+
+
+def _run_function(attempt: Attempt) -> None:
+    try:
+        value = _invoke(attempt)
+    except BaseException as error:
+        _conclude(attempt, None, error)
+    else:
+        _conclude(attempt, value, None)
+
+
+def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> None:
+    if attempt.is_over or attempt.root.is_closed:
+        return
+    end = b""
+    if not error and attempt.unawaited:
+        error = next(iter(attempt.unawaited.values())).error()
+    if not error:
+        definition = attempt.host.hosting.workflows[attempt.task["tool"]]
+        try:
+            end = b'{"output":%b}' % definition.output.write(definition.output.fitted(value))
+        except Exception as unwritable:
+            error = TypeError(f'cannot record the output of workflow "{definition.name}": {unwritable}')
+    if error:
+        end = b'{"error":%b}' % encode(function_failure(attempt, error))
+    with attempt.host.lock:
+        attempt.conclude(end)
+
+
+def function_failure(attempt: Attempt, error: BaseException) -> dict[str, Any]:
+    """The error of a function. Running it again helps only if it asks for that, or was cancelled from outside."""
+    run_id, address = attempt.task["run_id"], attempt.root.step.removesuffix(":code")
+    on_failure = attempt.host.hosting.on_failure
+    if not (on_failure and on_failure(run_id, address, error)) and not _failures.is_deliberate(error):
+        details = (type(error), error, _exceptions.own_traceback(error))
+        log.warning("workflow %s of run %s failed", address, run_id, exc_info=details)
+    is_transient = isinstance(error, Transient | asyncio.CancelledError) and not _failures.is_recorded(error)
+    failure = _exceptions.recorded(error, "transient" if is_transient else "permanent", _failures.describe(error))
+    if is_transient and (pause := getattr(error, "retry_after", None)):
+        failure["retry_after"] = pause
+    return failure
+
+
+def start_task(call: Call, scope: Scope) -> None:
+    """Starts an async body on the running loop. It has a task of its own, so that it outlives a cancelled caller."""
+    if not scope.is_closed and call.context:
+        scope.task = task = call.context.run(asyncio.Task, _await_body(call, scope))
+        if scope.is_closed:
+            task.cancel()
+
+
+async def _await_body(call: Call, scope: Scope) -> None:
+    current.set(scope)
+    attempt = scope.attempt
+    try:
+        assert call.body
+        outcome = _written(call, await call.body())
+    except (KeyboardInterrupt, GeneratorExit):
+        raise
+    except BaseException as error:
+        outcome = _failure(call, scope, error)
+    scope.task = None
+    with attempt.host.lock:
+        is_ahead = attempt.finish(scope, outcome, call.is_ordered)
+    if is_ahead and call.future and not call.future.done():
+        call.future.set_result(None)
+        attempt.host.turns.watch(attempt)
+
+
+def run_in_thread(call: Call, scope: Scope) -> None:
+    """Runs a body without `async` in a thread of the pool."""
+    (call.context or contextvars.Context()).copy().run(run, call, scope, False)
+
+
+def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
+    """Runs a body without `async` in this thread."""
+    if scope.is_closed:
+        return
+    scope.outer_loop = running_loop()
+    token = current.set(scope)
+    try:
+        assert call.body
+        outcome = _written(call, call.body())
+    except KeyboardInterrupt:
+        raise
+    except BaseException as error:
+        outcome = _failure(call, scope, error)
+    finally:
+        current.reset(token)
+    with scope.attempt.host.lock:
+        scope.attempt.finish(scope, outcome, is_with_caller)
+
+
+def _written(call: Call, value: object) -> _Outcome:
+    try:
+        return call.returns.write(value)
+    except Exception as problem:
+        reason = str(problem) if isinstance(problem, Unwritable) else _failures.describe(problem)
+    call.raised = error = TypeError(f"cannot record the output of {call.form.what}: {reason}")
+    if call.form.is_once:
+        return {"kind": "permanent", "message": INVALID_OUTPUT + reason}
+    return _exceptions.recorded(error, "permanent", str(error))
+
+
+def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
+    if scope.is_closed:
+        return {}
+    call.raised = error
+    kind, message, pause = _failures.judge(error, call.form.is_once)
+    if isinstance(error, asyncio.CancelledError) and call.form.is_once and not isinstance(error, Abandoned):
+        message = UNKNOWN + message
+    if not _failures.is_deliberate(error) and not _failures.is_recorded(error):
+        run_id = scope.attempt.task["run_id"]
+        log.warning("attempt %d of step %s in run %s failed: %s", scope.number, scope.step, run_id, message)
+    failure = _exceptions.recorded(error, kind, message)
+    return failure | {"retry_after": pause} if pause else failure

@@ -1,0 +1,299 @@
+"""Makes calls, and waits for them in the way that suits the calling code: by blocking, or as a coroutine."""
+
+import asyncio
+import contextvars
+import functools
+import sys
+from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, cast
+
+from .. import _exceptions
+from . import bodies
+from .identity import Parameters, digest
+from .options import Form
+from .returns import Returns
+from .scope import Abandoned, Call, Scope, running_loop
+
+_NO_ARGUMENTS: Mapping[str, Any] = {}
+_capture = contextvars.ContextVar[list[Call] | None]("crane_capture", default=None)
+
+
+def prepare(
+    scope: Scope, form: Form, parameters: Parameters, given: Mapping[str, Any], returns: Returns, advice: str
+) -> Call:
+    """A call of a function with bound arguments. `advice` is for an argument that has no JSON form."""
+    arguments = parameters.with_defaults(given) if form.undo or form.needs_approval else _NO_ARGUMENTS
+    # Who approves a call has to see the defaults too.
+    input, hashed = parameters.encode(arguments if form.needs_approval else given, advice)
+    return Call(scope, form, digest(scope.id, form.stem, hashed), form.members(b"input", input, arguments), returns)
+
+
+def is_async_code(scope: Scope) -> bool:
+    """Whether the caller can await. A step without `async` cannot, even on the thread of a loop."""
+    loop = running_loop()
+    return loop is not None and loop is not scope.outer_loop
+
+
+def perform(call: Call) -> Any:
+    """Returns the result of a call, or a coroutine for it if the caller can await."""
+    if (taken := _capture.get()) is not None:
+        return taken.append(call)
+    if not is_async_code(call.scope):
+        return block(call)
+    coroutine = wait(call)
+    return Wait(call, coroutine) if call.form.is_wait else coroutine
+
+
+def captured(method: Callable[[], object]) -> Call:
+    """The call that a method of `ctx` would make."""
+    taken: list[Call] = []
+    token = _capture.set(taken)
+    try:
+        method()
+    finally:
+        _capture.reset(token)
+    if not taken:
+        raise TypeError("ctx.start cannot start this method of ctx, which makes no call; use it directly")
+    return taken[0]
+
+
+async def wait(call: Call) -> Any:
+    """Makes a call, and awaits its result."""
+    attempt = call.scope.attempt
+    host = attempt.host
+    loop = asyncio.get_running_loop()
+    call.future = future = loop.create_future()
+    call.is_watched = True
+    call.is_ordered = loop is host.loop
+    if call.body:
+        call.context = contextvars.copy_context()
+    if call.scope.holds_loop and not call.body:
+        raise _would_block(call)
+    _make(call)
+    if call.is_ordered:
+        host.turns.watch(attempt)
+    try:
+        await future
+    except asyncio.CancelledError:
+        with host.lock:
+            attempt.withdraw(call)
+            if not call.is_ordered:
+                attempt.push()
+        if call.is_ordered:
+            host.turns.watch(attempt)
+        raise
+    return result(call)
+
+
+def block(call: Call) -> Any:
+    """Makes a call, and blocks this thread until it has its result. The body of a step runs in this thread."""
+    scope = call.scope
+    attempt = scope.attempt
+    is_on_loop = running_loop() is attempt.host.loop
+    call.is_watched = True
+    call.holds_loop = is_on_loop or scope.holds_loop
+    if call.holds_loop and (not call.body or call.is_async):
+        raise _would_block(call)
+    if call.body:
+        # A thread cannot be interrupted, so a body with a timeout gets one that its caller can leave behind.
+        call.is_inline = not call.is_async and call.form.timeout is None
+        call.context = None if call.is_inline else contextvars.copy_context()
+    if attempt.unawaited and not call.form.is_wait:
+        _check_waits(scope, is_on_loop)
+    _make(call)
+    if not call.is_settled:
+        _block_on(call)
+    if is_on_loop:
+        attempt.host.turns.watch(attempt)
+    return result(call)
+
+
+def start(call: Call) -> Call:
+    """Makes a call without waiting for it."""
+    if call.scope.holds_loop or running_loop() is call.scope.attempt.host.loop:
+        raise _would_block(call)
+    call.context = contextvars.copy_context()
+    _make(call)
+    return call
+
+
+def first(calls: Sequence[Call]) -> Call:
+    """Blocks until one of some started calls has ended, and returns the one that the record has first."""
+    attempt = calls[0].scope.attempt
+    with attempt.host.lock:
+        if not any(call.is_settled for call in calls):
+            attempt.release_started()
+        for call in calls:
+            call.is_watched = True
+        while not (settled := [call for call in calls if call.is_settled]):
+            attempt.push()
+            attempt.block()
+        for call in calls:
+            call.is_watched = False
+    if attempt.is_over:
+        raise Abandoned
+    return min(settled, key=lambda call: call.seq or 0)
+
+
+def result(call: Call) -> Any:
+    """What a settled call returns or raises."""
+    if call.output is not None:
+        return call.returns.read(call.output)
+    if call.error is None:
+        raise Abandoned
+    raise _exceptions.rebuilt(call.error, call.step, call.raised)
+
+
+def _block_on(call: Call) -> None:
+    attempt = call.scope.attempt
+    host = attempt.host
+    while True:
+        with host.lock:
+            attempt.release_started()
+            while not call.is_settled and not call.turn:
+                if call.holds_loop:
+                    host.blocking = call
+                attempt.block()
+            if host.blocking is call:
+                host.blocking = None
+            scope, call.turn = call.turn, None
+        if scope:
+            bodies.run(call, scope, True)
+        if call.is_settled:
+            return
+
+
+def _make(call: Call) -> None:
+    if call.owner is not None or call.function is not None:
+        _check_twins(call)
+    attempt = call.scope.attempt
+    with attempt.host.lock:
+        attempt.make(call)
+
+
+def _check_twins(call: Call) -> None:
+    """Refuses equal calls that differ in what the record cannot see: a replay could swap their results."""
+    if call.form.name is not None:
+        return
+    earlier, overlapping = call.scope.twins.setdefault(call.digest, (call.owner, []))
+    while overlapping and overlapping[-1].is_settled:
+        overlapping.pop()
+    if earlier is not call.owner and not _is_equal(earlier, call.owner):
+        difference = "on different objects"
+    elif overlapping and not _is_equal(_captured(overlapping[-1].function), _captured(call.function)):
+        difference = "at the same time, in closures with different variables"
+    else:
+        if call.function is not None:
+            overlapping.append(call)
+        return
+    raise TypeError(
+        f"{call.form.what} is called with equal arguments {difference}, so a replay could not tell the calls apart; "
+        f"pass what differs as an argument, or label each call: {call.form.target}.options(name=...)(...)"
+    )
+
+
+def _captured(function: Any) -> list[object]:
+    if isinstance(function, functools.partial):
+        partial = cast("functools.partial[Any]", function)
+        return [*partial.args, partial.keywords, *_captured(partial.func)]
+    if not hasattr(function, "__code__"):
+        return [function]
+    captured: list[object] = [function.__code__, function.__defaults__, function.__kwdefaults__]
+    for cell in function.__closure__ or ():
+        try:
+            captured.append(cell.cell_contents)
+        except ValueError:
+            captured.append(None)
+    return captured
+
+
+def _is_equal(one: object, other: object) -> bool:
+    try:
+        return bool(one == other)
+    except Exception:
+        return False
+
+
+def _would_block(call: Call) -> RuntimeError:
+    around = call.scope.call
+    if not around or not call.scope.holds_loop:
+        name = call.form.target
+        return RuntimeError(
+            f"waiting for {call.form.what} would block the event loop; use `await ctx.call({name}, ...)`"
+        )
+    return _exceptions.without_retry(
+        RuntimeError(
+            f"waiting for {call.form.what} would block the event loop, because {around.form.what} has no `async` and "
+            f"is called from async code; call it as `await ctx.call({around.form.target}, ...)`, which gives it a "
+            "thread, or define it with `async def`"
+        )
+    )
+
+
+def _check_waits(scope: Scope, is_on_loop: bool) -> None:
+    """Fails the workflow if it has made a wait that no task can be about to await."""
+    attempt = scope.attempt
+    for note in list(attempt.unawaited.values()):
+        if note.is_dropped or (is_on_loop and note.stirred == attempt.stirred):
+            with attempt.host.lock:
+                attempt.fail(note.error())
+            raise Abandoned
+
+
+class Wait(Coroutine[Any, Any, Any]):
+    """The coroutine of a timer, an approval, a question or a signal. Code must not get past one without `await`."""
+
+    @dataclass(slots=True)
+    class Note:
+        """A wait that has not been awaited so far."""
+
+        what: str
+        place: str
+        stirred: int
+        is_dropped: bool = False
+
+        def error(self) -> RuntimeError:
+            """What the workflow fails with."""
+            return RuntimeError(
+                f"the {self.what} at {self.place} is not awaited; put `await` before it, and `async` before the "
+                "function that it is in. To wait beside other calls, pass it to asyncio.create_task or asyncio.gather"
+            )
+
+    def __init__(self, call: Call, coroutine: Coroutine[Any, Any, Any]) -> None:
+        frame: Any = sys._getframe(1)  # pyright: ignore[reportPrivateUsage]
+        while frame.f_back and frame.f_globals.get("__package__") == __package__:
+            frame = frame.f_back
+        attempt = call.scope.attempt
+        self._coroutine = coroutine
+        self._notes = attempt.unawaited
+        self._note = Wait.Note(call.form.what, f"{frame.f_code.co_filename}:{frame.f_lineno}", attempt.stirred)
+        self._notes[id(self._note)] = self._note
+
+    def send(self, value: Any, /) -> Any:
+        return self._begin().send(value)
+
+    def throw(self, *error: Any) -> Any:  # pyright: ignore[reportIncompatibleMethodOverride]
+        return self._begin().throw(*error)
+
+    def close(self) -> None:
+        self._begin().close()
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        return self._begin().__await__()
+
+    def __bool__(self) -> bool:
+        raise self._note.error()
+
+    def __getattr__(self, name: str) -> Any:
+        # Debuggers and libraries such as anyio read the frame and the name.
+        return getattr(self._coroutine, name)
+
+    def __del__(self) -> None:
+        if id(self._note) in self._notes:
+            self._note.is_dropped = True
+            self._coroutine.close()
+
+    def _begin(self) -> Coroutine[Any, Any, Any]:
+        self._notes.pop(id(self._note), None)
+        return self._coroutine

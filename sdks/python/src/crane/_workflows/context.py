@@ -1,0 +1,125 @@
+"""The part of `ctx` that is the same with and without `async`: facts about the run, and recorded values."""
+
+import logging
+import random
+from collections.abc import Mapping
+from datetime import datetime, timezone
+from typing import Any, cast
+from uuid import UUID, uuid4
+
+from pydantic import BaseModel
+
+from .attempt import Attempt
+from .identity import Unlisted, digest
+from .remote import named
+from .scope import Call, Scope, current
+from .steps import step_of
+
+_random = random.SystemRandom()
+
+
+class Basics(Unlisted):
+    """A view of the running workflow. Inside a step, it describes that step."""
+
+    __slots__ = ("_attempt",)
+
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt = attempt
+
+    @property
+    def run_id(self) -> str:
+        """The id of the run."""
+        return self._attempt.task["run_id"]
+
+    @property
+    def labels(self) -> Mapping[str, str]:
+        """The labels of the run."""
+        return self._attempt.task["workflow"].get("labels", {})
+
+    @property
+    def key(self) -> str:
+        """The same in all attempts of the current step. Pass it to other services as an idempotency key."""
+        return self._scope.key
+
+    @property
+    def step(self) -> str:
+        """The address of the current step."""
+        return self._scope.step
+
+    @property
+    def attempt(self) -> int:
+        """The attempt of the current step, from 1."""
+        return self._scope.number
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether the current step should stop, because its result no longer counts."""
+        return self._scope.is_closed
+
+    @property
+    def traceparent(self) -> str | None:
+        """The span of the workflow's function, as W3C Trace Context, if the run has a trace."""
+        return self._attempt.task.get("traceparent")
+
+    @property
+    def logger(self) -> "logging.LoggerAdapter[logging.Logger]":
+        """A logger with the fields `run_id`, `step` and `attempt`. Outside of steps, it is silent in a replay."""
+        return _Logger(self._scope)
+
+    def now(self) -> datetime:
+        """The time in UTC. A replay gets the same."""
+        return datetime.fromisoformat(self._value(b"now", datetime.now(timezone.utc).isoformat()))
+
+    def uuid(self) -> UUID:
+        """A random UUID. A replay gets the same."""
+        return UUID(self._value(b"uuid", str(uuid4())))
+
+    def random(self) -> float:
+        """A random number from 0 up to 1. A replay gets the same."""
+        return float(self._value(b"random", _random.random()))
+
+    @property
+    def _scope(self) -> Scope:
+        # A thread that was given `ctx` but not the context variables makes its calls at the top.
+        scope = current.get()
+        return scope if scope and scope.attempt is self._attempt else self._attempt.root
+
+    def _value(self, kind: bytes, drawn: object) -> Any:
+        scope = self._scope
+        return self._attempt.value(scope, digest(scope.id, kind, b""), drawn)
+
+    def _prepare(self, target: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
+        if isinstance(target, str):
+            if len(args) > 1 or (args and not isinstance(args[0], Mapping | BaseModel)):
+                raise TypeError(f'the tool "{target}" takes its input by name: ctx.call("{target}", name=value)')
+            if not args:
+                return named(self._scope, "tool", target, kwargs, Any, {})
+            output = kwargs.pop("output", Any)
+            return named(self._scope, "tool", target, cast(object, args[0]), output, kwargs)
+        if callee := getattr(target, "remote", None) or step_of(target):
+            return callee.prepare(self._scope, args, kwargs)
+        name = getattr(target, "__name__", target)
+        raise TypeError(
+            f'cannot record a call of "{name}"; make @crane.step its outermost decorator, or pass crane.step({name})'
+        )
+
+
+class _Logger(logging.LoggerAdapter):  # pyright: ignore[reportMissingTypeArgument]
+    def __init__(self, scope: Scope) -> None:
+        fields = {"run_id": scope.attempt.task["run_id"], "step": scope.step, "attempt": scope.number}
+        super().__init__(logging.getLogger("crane.workflow"), fields)  # pyright: ignore[reportUnknownMemberType]
+        self._scope = scope
+
+    def isEnabledFor(self, level: int) -> bool:
+        is_repeated = not self._scope.call and self._scope.attempt.is_replaying
+        return not is_repeated and super().isEnabledFor(level)
+
+
+def running_attempt() -> Attempt:
+    """The attempt that the calling code belongs to."""
+    if scope := current.get():
+        return scope.attempt
+    raise RuntimeError(
+        "crane.current() is called outside of a workflow; start one with its `run` or `start`. A thread gets the "
+        "workflow's context from asyncio.to_thread or contextvars.copy_context().run"
+    )

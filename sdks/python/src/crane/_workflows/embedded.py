@@ -1,0 +1,125 @@
+"""The node of a program that has no server. `crane attach` starts it, and keeps it alive as long as this process."""
+
+import atexit
+import itertools
+import json
+import os
+import subprocess
+import sys
+import threading
+from collections import Counter
+from contextlib import suppress
+from datetime import datetime, timezone
+from pathlib import Path
+
+from .. import _http
+from .._binary import binary
+from .._errors import Error
+
+_START_SECONDS = 120
+
+_lock = threading.Lock()
+_attachments: dict[Path, "Attachment"] = {}
+# A program may change its directory later.
+_script = os.path.abspath(getattr(sys.modules.get("__main__"), "__file__", None) or "interactive")
+
+
+class Attachment:
+    """This process's hold on the node of one folder, and its notes of the runs that it has started there."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.program = binary()
+        self.since = datetime.now(timezone.utc)
+        self.is_interrupted = False
+        """Whether the last `run` was left before its end, so that the next process should join it."""
+        self._occurrences = Counter[str]()
+        self._sessions = itertools.count()
+        # In a session of its own, it does not get the Ctrl-C of the terminal.
+        command = [self.program, "attach", "--script", _script, "--data-dir", str(directory)]
+        pipe = subprocess.PIPE
+        self._process = subprocess.Popen(command, stdin=pipe, stdout=pipe, bufsize=0, start_new_session=True)
+        greeting = self._greeting()
+        self.server: str = greeting["server"]
+        self.token: str = greeting["token"]
+        self.console: str = greeting["console"]
+        self.group: str = greeting["group"]
+        self.is_resumed = bool(greeting.get("resumed"))
+        self._session: str = greeting["session"]
+        self._key: str = greeting["key"]
+
+    def new_session(self) -> str:
+        """A name that the next process of this script ends, if this one dies."""
+        number = next(self._sessions)
+        return f"{self._session}.{number}" if number else self._session
+
+    def note(self, workflow: str, digest: str) -> str:
+        """The idempotency key of a call of `run`, which is the same in a process that continues this one."""
+        stem = f"{self._key}/{workflow}/{digest}"
+        with _lock:
+            self._occurrences[stem] += 1
+            return f"{stem}/{self._occurrences[stem]}"
+
+    def close(self, is_done: bool) -> None:
+        """Lets go of the node. Unless the program `is_done`, the next process of this script continues its runs."""
+        if pipe := self._process.stdin:
+            with suppress(OSError, ValueError), pipe:
+                if is_done:
+                    pipe.write(b"done\n")
+
+    def wait(self) -> None:
+        """Waits until the notes are cleared, which a process that starts right after this one relies on."""
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(2)
+
+    def _greeting(self) -> dict[str, str]:
+        assert self._process.stdout
+        watchdog = threading.Timer(_START_SECONDS, self._process.kill)
+        watchdog.daemon = True
+        watchdog.start()
+        try:
+            with self._process.stdout as output:
+                line = output.readline()
+        finally:
+            watchdog.cancel()
+        greeting: dict[str, str] = {}
+        with suppress(ValueError):
+            greeting = json.loads(line)
+        if "server" in greeting:
+            return greeting
+        self.close(False)
+        self.wait()
+        reason = greeting.get("error") or f"{self.program} has no `attach`, or has failed; install a newer Crane"
+        raise Error(f"cannot start Crane in {self.directory}: {reason}. To use a server, set CRANE_SERVER")
+
+
+def attach(data_dir: "str | os.PathLike[str]") -> Attachment:
+    """Starts or joins the node of a folder, once for each process."""
+    directory = Path(data_dir).absolute()
+    with _lock:
+        if directory not in _attachments:
+            node = _attachments[directory] = Attachment(directory)
+            _http.Embedded.node = _http.Embedded.node or (node.server, node.token)
+            print(f"crane: the console is at {node.console}", file=sys.stderr, flush=True)
+        return _attachments[directory]
+
+
+@atexit.register
+def _leave() -> None:
+    is_interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
+    for node in _attachments.values():
+        node.close(not (is_interrupted or node.is_interrupted))
+        node.wait()
+
+
+def _forget() -> None:
+    """A child that was forked must neither keep its parent's node alive nor clear its parent's notes."""
+    global _lock
+    _lock = threading.Lock()
+    for node in _attachments.values():
+        node.close(False)
+    _attachments.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_forget)

@@ -1,0 +1,145 @@
+"""Handles of runs, with and without `await`. The coroutines behind them serve both kinds of connection."""
+
+import uuid
+from collections.abc import AsyncGenerator, Generator
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing, nullcontext
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from .._channel import finish
+from .._http import path
+from .._place import Place
+from .._service import Service, service_of
+from .._text import Delta, fresh
+from .._transport import Transport
+from .._values import encode
+from ..models import Event, Run
+from .outcomes import Outcome
+from .serving import serving, serving_async
+
+if TYPE_CHECKING:
+    from .runs import Launch
+
+R = TypeVar("R", covariant=True)
+
+
+class RunHandle(Generic[R]):
+    """A run of a workflow. Every method of `Client` takes it in place of the run's id."""
+
+    def __init__(self, launch: "Launch", run_id: str) -> None:
+        self.run_id = run_id
+        self._launch = launch
+
+    def __repr__(self) -> str:
+        return f"<run {self.run_id} of {self._launch.definition.name}>"
+
+    async def result(self, *, timeout: float | None = None) -> R:
+        """Waits for the end of the run, and returns its result or raises its error.
+
+        Raises `TimeoutError` after `timeout` seconds; the run continues.
+        """
+        launch = self._launch
+        place = await launch.place_async()
+        async with _served_async(launch, place) as service:
+            return await _result(launch, service, place, place.asynchronous, self.run_id, timeout)
+
+    async def stream(self) -> AsyncGenerator[Event | Delta, None]:
+        """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
+        launch = self._launch
+        place = await launch.place_async()
+        async with _served_async(launch, place), aclosing(_stream(place.asynchronous, self.run_id)) as items:
+            async for item in items:
+                yield item
+
+    async def get(self) -> Run:
+        """Returns the run as it is now."""
+        return await _get((await self._launch.place_async()).asynchronous, self.run_id)
+
+    async def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
+        """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        await _signal((await self._launch.place_async()).asynchronous, self.run_id, name, data, key)
+
+    async def cancel(self) -> None:
+        """Cancels the run. Raises `ApiError` (409) if it has ended."""
+        await (await self._launch.place_async()).asynchronous.request("DELETE", path("runs", self.run_id))
+
+
+class SyncRunHandle(Generic[R]):
+    """A run of a workflow, with the methods of `crane.RunHandle` without `await`."""
+
+    def __init__(self, launch: "Launch", run_id: str) -> None:
+        self.run_id = run_id
+        self._launch = launch
+
+    def __repr__(self) -> str:
+        return f"<run {self.run_id} of {self._launch.definition.name}>"
+
+    def result(self, *, timeout: float | None = None) -> R:
+        """Waits for the end of the run, and returns its result or raises its error."""
+        launch = self._launch
+        place = launch.place()
+        with _served(launch, place) as service:
+            return finish(_result(launch, service, place, place.blocking, self.run_id, timeout))
+
+    def stream(self) -> Generator[Event | Delta, None, None]:
+        """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
+        place = self._launch.place()
+        items = _stream(place.blocking, self.run_id)
+        with _served(self._launch, place):
+            try:
+                while True:
+                    yield finish(anext(items))
+            except StopAsyncIteration:
+                return
+            finally:
+                finish(items.aclose())
+
+    def get(self) -> Run:
+        """Returns the run as it is now."""
+        return finish(_get(self._launch.place().blocking, self.run_id))
+
+    def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
+        """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        finish(_signal(self._launch.place().blocking, self.run_id, name, data, key))
+
+    def cancel(self) -> None:
+        """Cancels the run. Raises `ApiError` (409) if it has ended."""
+        finish(self._launch.place().blocking.request("DELETE", path("runs", self.run_id)))
+
+
+def _served(launch: "Launch", place: Place) -> AbstractContextManager[Service | None]:
+    """A server has workers of its own, but the embedded node may have only this process."""
+    return serving(launch.worker) if place.node or service_of(launch.worker) else nullcontext()
+
+
+def _served_async(launch: "Launch", place: Place) -> AbstractAsyncContextManager[Service | None]:
+    return serving_async(launch.worker) if place.node or service_of(launch.worker) else nullcontext()
+
+
+async def _result(
+    launch: "Launch", service: Service | None, place: Place, transport: Transport, run_id: str, timeout: float | None
+) -> Any:
+    with Outcome(launch.definition, service, place, transport, timeout) as outcome:
+        return await outcome.of(await outcome.summary(run_id))
+
+
+async def _stream(transport: Transport, run_id: str) -> AsyncGenerator[Event | Delta, None]:
+    seen: dict[str, int] = {}
+    async with aclosing(transport.follow(path("runs", run_id, "events"), 0)) as frames:
+        async for frame in frames:
+            if b"id" in frame:
+                event = Event.model_validate_json(frame[b"data"])
+                if event.type == "step_started":
+                    seen.pop(event.step or "", None)
+                yield event
+            elif frame.get(b"event") == b"step_delta":
+                if fresh(delta := Delta.model_validate_json(frame[b"data"]), seen):
+                    yield delta
+
+
+async def _get(transport: Transport, run_id: str) -> Run:
+    return Run.model_validate_json((await transport.request("GET", path("runs", run_id)))[0])
+
+
+async def _signal(transport: Transport, run_id: str, name: str, data: object, key: str | None) -> None:
+    body = encode({} if data is None else data)
+    await transport.request("POST", path("runs", run_id, "signals", name), body, key=key or uuid.uuid4().hex)

@@ -1,0 +1,282 @@
+"""The workflows of one session: it starts and stops their functions, and connects them to the loop and to threads."""
+
+import asyncio
+import contextvars
+import logging
+import threading
+import time
+from collections.abc import Callable, Generator, Mapping
+from concurrent.futures import Future
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Protocol
+
+from .._nodes import Nodes
+from . import bodies, upkeep
+from .attempt import Attempt
+from .link import Link
+from .pool import Pool
+from .scope import Call, Scope, hosts
+from .turns import Turns
+
+if TYPE_CHECKING:
+    from .workflow import Definition
+
+log = logging.getLogger("crane")
+
+_TICK_SECONDS = 0.025
+
+
+class Owner(Protocol):
+    """The session that holds the tasks. It is never called under the host's lock."""
+
+    def dismiss(self, ended: list[str], released: list[str]) -> None:
+        """Frees the slots of functions. The released ones are offered to other workers."""
+
+    def fail(self, error: Exception) -> None:
+        """Ends the worker."""
+
+
+@dataclass(frozen=True)
+class Hosting:
+    """How a session serves workflows."""
+
+    workflows: "Mapping[str, Definition]"
+    slots: int
+    replays: bool = False
+    """Whether each function starts over after each of its calls, for tests."""
+    on_failure: Callable[[str, str, BaseException], bool] | None = None
+    """Gets the run, the address and the error of a failed function. Returns true if it shows the error to the user."""
+
+
+class Function:
+    """The task of a workflow, with its current attempt and what the clock remembers about that."""
+
+    def __init__(self, host: "Host", task: dict[str, Any]) -> None:
+        self.attempt = Attempt(host, task)
+        self.has_begun = False
+        self.pages: list[dict[str, Any]] = []
+        """Answers that are held back until the record is complete."""
+        self.replayed_ends = 0
+        self.activity: object = None
+        self.quiet_since = self.doubted_since = 0.0
+        self.doubted: int | None = None
+        self.lingering = -1
+
+    def read(self) -> None:
+        """Asks for what is new in the record."""
+        self.attempt.outbox.wants_news = True
+        self.attempt.push()
+
+    def begin(self) -> None:
+        """Runs the function from the top."""
+        self.has_begun = True
+        bodies.begin(self.attempt)
+
+    def restart(self) -> None:
+        """Abandons the attempt, and begins another when the whole record has been read."""
+        old = self.attempt
+        old.abandon()
+        self.attempt = Attempt(old.host, old.task, old.outbox.n)
+        self.has_begun, self.pages = False, []
+        self.read()
+
+
+class Host:
+    """Made on the worker's loop. Methods that do not take the lock expect their caller to hold it."""
+
+    def __init__(self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner) -> None:
+        self.hosting = hosting
+        self.replays = hosting.replays
+        self.nodes = nodes
+        self.fail = owner.fail
+        self.loop = asyncio.get_running_loop()
+        self.turns = Turns.of(self.loop)
+        self.lock = threading.Lock()
+        self.link = Link(self, nodes, session)
+        self.pool = Pool()
+        self.functions: dict[str, Function] = {}
+        self.blocking: Call | None = None
+        """The call that the loop's thread is blocked in."""
+        self.is_draining = False
+        self._drained = Future[None]()
+        self._owner = owner
+        self._deferred: list[tuple[Callable[..., object], tuple[Any, ...]]] = []
+        self._is_batching = self._is_scheduled = self._is_closed = False
+        self._ended: list[str] = []
+        self._released: list[str] = []
+        self._has_work = threading.Condition(self.lock)
+        self._nowhere = contextvars.Context()
+        hosts.add(self)
+        threading.Thread(target=self._keep_time, name="crane-clock", daemon=True).start()
+
+    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
+        """Applies a response to a poll. Takes the lock."""
+        with self.lock:
+            self._is_batching = True
+            if not self.functions:
+                self._has_work.notify()
+            for task in tasks if not self._is_closed else ():
+                function = self.functions[task["task"]] = Function(self, task)
+                if task["workflow"].get("recorded"):
+                    function.read()
+                else:
+                    function.begin()
+            for stop in stops:
+                if function := self.functions.get(stop["task"]):
+                    self.dismiss(function, stop["reason"])
+            for name in news:
+                if function := self.functions.get(name):
+                    function.read()
+            self._is_batching = False
+            self._wake_loop()
+
+    def drain(self) -> Future[None]:
+        """Lets running steps end, and gives each function back. The future is done with the last. Takes the lock."""
+        with self.lock:
+            self.is_draining = True
+            self._note_drained()
+        return self._drained
+
+    def has_effect_under_way(self) -> bool:
+        """Whether stopping now would leave a step with an unknown outcome. Takes the lock."""
+        with self.lock:
+            for function in self.functions.values():
+                attempt = function.attempt
+                results = attempt.outbox.results + (attempt.entry.results if attempt.entry else [])
+                if any(call.form.is_once for call in (*attempt.bodies, *(result.call for result in results))):
+                    return True
+            return False
+
+    def close(self) -> None:
+        """Abandons the remaining functions, whose tasks the session releases. Takes the lock."""
+        with self.lock:
+            self._is_closed = True
+            for function in list(self.functions.values()):
+                self.dismiss(function, "shutdown")
+            self._ended.clear()
+            self.link.close()
+            self._has_work.notify()
+        self.pool.close()
+        hosts.discard(self)
+
+    def dismiss(self, function: Function, reason: str) -> None:
+        """Ends a task."""
+        attempt = function.attempt
+        for call, scope in attempt.bodies.items():
+            if call.form.is_once and not scope.is_closed:
+                message = "step %s of run %s is still running, but its result no longer counts: %s"
+                log.warning(message, scope.step, attempt.task["run_id"], reason)
+        if reason == "diverged":
+            message = "run %s is held, because its code does not make the calls that it has recorded; see `crane waits`"
+            log.warning(message, attempt.task["run_id"])
+        attempt.abandon()
+        del self.functions[attempt.task["task"]]
+        (self._released if reason == "released" else self._ended).append(attempt.task["task"])
+
+    def failure(self, attempt: Attempt, error: BaseException) -> dict[str, Any]:
+        """The error with which an exception ends a workflow."""
+        return bodies.function_failure(attempt, error)
+
+    @contextmanager
+    def batching(self) -> Generator[None, None, None]:
+        """Takes the lock for many changes, after which the loop is woken and the session is told only once."""
+        with self.lock:
+            self._is_batching = True
+            try:
+                yield
+            finally:
+                self._is_batching = False
+                self._wake_loop()
+            ended, released, self._ended, self._released = self._ended, self._released, [], []
+        if ended or released:
+            self._owner.dismiss(ended, released)
+        if self.is_draining:
+            with self.lock:
+                self._note_drained()
+
+    def defer(self, action: Callable[..., object], *args: Any) -> None:
+        """Calls an action on the worker's loop."""
+        self._deferred.append((action, args))
+        if not self._is_batching:
+            self._wake_loop()
+
+    def watch(self, attempt: Attempt) -> None:
+        """Has `advance` called when the function is idle."""
+        self.defer(self.turns.watch, attempt)
+
+    def resolve(self, future: "asyncio.Future[None]") -> None:
+        """Wakes what awaits a settled call."""
+        self._on_loop(future.get_loop(), _resolve, future)
+
+    def interrupt(self, scope: Scope) -> None:
+        """Cancels the task of a function or a body. A thread ends at its next call."""
+        if scope.task:
+            self._on_loop(scope.task.get_loop(), scope.task.cancel)
+
+    def run_body(self, call: Call, scope: Scope) -> None:
+        """Starts a body that the thread of its caller does not run."""
+        if not call.is_async:
+            self.pool.submit(bodies.run_in_thread, call, scope)
+        elif not (call.future and self._on_loop(call.future.get_loop(), bodies.start_task, call, scope)):
+            self.defer(bodies.start_task, call, scope)
+
+    def _on_loop(self, loop: asyncio.AbstractEventLoop, action: Callable[..., object], *args: Any) -> bool:
+        """Code in a thread may run a loop of its own, which it may have closed by now."""
+        if loop is self.loop:
+            self.defer(action, *args)
+            return True
+        with suppress(RuntimeError):
+            loop.call_soon_threadsafe(action, *args, context=contextvars.Context())
+            return True
+        return False
+
+    def _wake_loop(self) -> None:
+        if self._deferred and not self._is_scheduled:
+            self._is_scheduled = True
+            with suppress(RuntimeError):
+                self.loop.call_soon_threadsafe(self._run_deferred, context=self._nowhere)
+
+    def _run_deferred(self) -> None:
+        with self.lock:
+            deferred, self._deferred, self._is_scheduled = self._deferred, [], False
+        for action, args in deferred:
+            action(*args)
+
+    def _note_drained(self) -> None:
+        if not self.functions and not self._drained.done():
+            self._drained.set_result(None)
+
+    def _keep_time(self) -> None:
+        try:
+            while not self._is_closed:
+                with self.lock:
+                    self._has_work.wait_for(lambda: self.functions or self._is_closed or self._ended)
+                time.sleep(_TICK_SECONDS)
+                with self.batching():
+                    self._tick(time.monotonic())
+        except Exception as error:
+            self.fail(error)
+
+    def _tick(self, now: float) -> None:
+        self.link.tick(now)
+        quiet = [function for function in self.functions.values() if upkeep.tend(function, now)]
+        if self.is_draining:
+            for function in quiet:
+                self._give_back(function)
+        elif len(self.functions) >= self.hosting.slots:
+            idle = [function.attempt for function in quiet if upkeep.is_idle(function.attempt)]
+            for attempt in [attempt for attempt in idle if upkeep.only_waits(attempt)] or idle:
+                upkeep.suspend(attempt)
+
+    def _give_back(self, function: Function) -> None:
+        attempt = function.attempt
+        if upkeep.is_idle(attempt):
+            upkeep.suspend(attempt)
+        elif attempt.has_withheld and upkeep.can_leave(attempt):
+            self.dismiss(function, "released")
+
+
+def _resolve(future: "asyncio.Future[None]") -> None:
+    if not future.done():
+        future.set_result(None)

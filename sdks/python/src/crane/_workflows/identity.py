@@ -1,0 +1,179 @@
+"""What makes two calls equal. Open runs depend on these digests, so they must never change."""
+
+import dataclasses
+import inspect
+from collections import deque
+from collections.abc import Callable, Collection, Iterator, Mapping
+from hashlib import blake2b
+from typing import Any, Literal, cast, get_origin
+
+from pydantic import BaseModel, RootModel
+from pydantic_core import from_json, to_json
+
+from .._context import Context
+from .._values import encode
+
+_EXACT = frozenset({str, int, bool, type(None)})
+_MISSING = inspect.Parameter.empty
+
+
+class Unlisted:
+    """The base of `ctx`, which is not a part of any call that it is passed to."""
+
+    __slots__ = ()
+
+
+def digest(parent: str, stem: bytes, content: bytes) -> str:
+    """Hashes the id of the parent, the target with its label, and the canonical arguments."""
+    return blake2b(parent.encode() + stem + content, digest_size=12).hexdigest()
+
+
+def canonical(value: object) -> bytes:
+    """JSON with sorted members and sets, and without the fields that have their default."""
+    return to_json(_canonical(value, _json_form(value)))
+
+
+class Parameters:
+    """Turns the arguments of a function into the input of a call. `what` names it, as in `step "charge"`."""
+
+    def __init__(self, what: str, kept: list[inspect.Parameter], *, ignore: Collection[str] = ()) -> None:
+        self._what = what
+        self._signature = inspect.Signature(kept, __validate_parameters__=False)
+        self._positional = [one.name for one in kept if one.kind is one.POSITIONAL_OR_KEYWORD]
+        self.rest = next((one.name for one in kept if one.kind is one.VAR_KEYWORD), None)
+        self._is_simple = all(one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY) for one in kept)
+        self.names = frozenset(one.name for one in kept)
+        self.defaults: dict[str, Any] = {one.name: one.default for one in kept if one.default is not _MISSING}
+        self._required = self.names.difference(self.defaults)
+        self.owner = kept[0].name if kept and kept[0].name in ("self", "cls") else None
+        """The parameter that gets the object of a method."""
+        self.ignored = frozenset([*ignore, self.owner] if self.owner else ignore)
+        if not self.rest and (unknown := sorted(set(ignore) - self.names)):
+            raise TypeError(
+                f'cannot ignore "{unknown[0]}" of {what}; its parameters are {", ".join(sorted(self.names))}'
+            )
+
+    def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        """The arguments by name. Raises `TypeError` as the function itself would."""
+        given = dict(zip(self._positional, args, strict=False))
+        if kwargs:
+            given.update(kwargs)
+        if self._is_simple and len(given) == len(args) + len(kwargs) and self._required <= given.keys() <= self.names:
+            return given
+        try:
+            given = dict(self._signature.bind(*args, **kwargs).arguments)
+        except TypeError as error:
+            raise TypeError(f"invalid call of {self._what}: {error}") from None
+        return given | given.pop(self.rest) if self.rest in given else given
+
+    def encode(self, given: Mapping[str, Any], advice: str) -> tuple[bytes, bytes]:
+        """The input as the node gets it, and as it is hashed. `advice` ends the message for a value without JSON."""
+        input: dict[str, Any] = {}
+        hashed: dict[str, Any] = {}
+        for name, value in given.items():
+            if name in self.ignored or isinstance(value, Unlisted | Context):
+                continue
+            if type(value) in _EXACT:
+                input[name] = form = value
+            else:
+                input[name], form = self._forms(name, value, advice)
+            if name not in self.defaults or not _is_default(value, self.defaults[name]):
+                hashed[name] = form
+        written = encode(input)
+        return written, encode(dict(sorted(hashed.items())) if len(hashed) > 1 else hashed)
+
+    def with_defaults(self, given: Mapping[str, Any]) -> dict[str, Any]:
+        """The arguments that are part of the call, and the defaults that have a JSON form."""
+        defaults = {name: value for name, value in self.defaults.items() if name not in given and _has_json(value)}
+        return {name: value for name, value in {**given, **defaults}.items() if name not in self.ignored}
+
+    def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any]:
+        if not isinstance(value, BaseModel) and hasattr(value, "tool_call_id"):
+            value = value.tool_call_id
+        try:
+            data = _json_form(value)
+            return data, _canonical(value, data)
+        except (ValueError, RecursionError) as error:
+            kind = type(value).__name__
+            inside = "" if kind in str(error) else f" ({error})"
+            problem = f'argument "{name}" of {self._what} is a {kind}, which has no JSON form{inside}'
+            raise TypeError(f"{problem}; {advice.replace('NAME', name)}") from None
+
+
+def _json_form(value: object) -> Any:
+    _refuse_iterator(value)
+    return from_json(encode(value))
+
+
+def _has_json(value: object) -> bool:
+    try:
+        _json_form(value)
+    except ValueError:
+        return False
+    return True
+
+
+def _refuse_iterator(value: object) -> None:
+    if isinstance(value, Iterator):
+        raise ValueError("writing an iterator would use it up")
+
+
+def _is_default(value: object, default: object) -> bool:
+    try:
+        return value is default or (isinstance(value, bool) == isinstance(default, bool) and bool(value == default))
+    except Exception:
+        # Arrays have no single truth value.
+        return False
+
+
+def _canonical(value: Any, data: Any) -> Any:
+    """Walks JSON data beside the value that it was written from, which tells sets from lists and knows defaults."""
+    if isinstance(data, float):
+        return int(data) if data.is_integer() else data
+    if isinstance(value, RootModel):
+        value = cast("RootModel[Any]", value).root
+    if isinstance(data, list):
+        _refuse_iterator(value)
+        items = cast(list[Any], data)
+        forms = [_canonical(*pair) for pair in zip(_sources(value, len(items)), items, strict=True)]
+        return sorted(forms, key=to_json) if isinstance(value, set | frozenset) else forms
+    if not isinstance(data, dict):
+        return data
+    members = cast(dict[str, Any], data)
+    if isinstance(value, Mapping):
+        values = list(cast(Mapping[Any, Any], value).values())
+        sources = dict(zip(members, _sources(values, len(members)), strict=True))
+    else:
+        sources = dict(_fields(value))
+    return {
+        name: _canonical(sources.get(name), members[name])
+        for name in sorted(members)
+        if sources.get(name) is not _MISSING
+    }
+
+
+def _sources(value: Any, count: int) -> Collection[Any]:
+    items = cast(Collection[Any], value) if isinstance(value, list | tuple | set | frozenset | deque) else ()
+    return items if len(items) == count else [None] * count
+
+
+def _fields(value: Any) -> Iterator[tuple[str, Any]]:
+    """The written names and the values of a record's fields, with `_MISSING` for those that do not count."""
+    declared: list[tuple[str, str, Any, Any, Callable[..., Any] | None]] = []
+    if isinstance(value, BaseModel):
+        for name, info in type(value).model_fields.items():
+            declared.append(
+                (name, info.serialization_alias or name, info.annotation, info.default, info.default_factory)
+            )
+    elif dataclasses.is_dataclass(value):
+        for field in dataclasses.fields(value):
+            factory = None if field.default_factory is dataclasses.MISSING else field.default_factory
+            declared.append((field.name, field.name, field.type, field.default, factory))
+    for name, written, hint, default, factory in declared:
+        item = getattr(value, name, None)
+        # Other factories, such as that of an id, give no value to compare with.
+        if factory is not None and any(factory is empty for empty in (list, dict, set)):
+            default = factory()
+        # A tag is all that tells some members of a union apart.
+        is_tag = get_origin(hint) is Literal or (isinstance(hint, str) and "Literal[" in hint)
+        yield written, _MISSING if not is_tag and _is_default(item, default) else item

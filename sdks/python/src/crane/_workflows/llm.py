@@ -1,0 +1,81 @@
+"""`ctx.llm` and `ctx.agent` as calls of the built-in tools of those names."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, TypedDict, cast
+
+from pydantic_core import from_json
+
+from .._tool import Tool
+from .._values import present
+from .options import RemoteOptions, check
+from .remote import named
+from .returns import Returns, output_of
+from .scope import Call, Scope
+
+AgentTool = Tool[..., Any] | str | Mapping[str, Any]
+"""A `@worker.tool`, the name of any tool, a pattern such as "orders.*", or an entry as in plans."""
+
+
+class _Input(TypedDict, total=False):
+    prompt: object
+    """The question. A value that is not a string is sent as JSON."""
+    instructions: str
+    """The system prompt."""
+    messages: Sequence[str | Mapping[str, Any]]
+    """Messages before the prompt, or instead of it."""
+    model: str | Sequence[str]
+    """The name of a model in crane.toml, or several in the order of failover."""
+    max_output: int
+    """The longest answer, in tokens."""
+
+
+class LlmOptions(_Input, RemoteOptions, total=False):
+    """The input and the options of `ctx.llm`."""
+
+
+class _AgentInput(_Input, total=False):
+    tools: Sequence[AgentTool]
+    max_turns: int
+    continue_: Mapping[str, str]
+    """The conversation to continue: `{"run": ID, "step": ADDRESS}`."""
+
+
+class AgentOptions(_AgentInput, RemoteOptions, total=False):
+    """The input and the options of `ctx.agent`."""
+
+
+class _Text(Returns):
+    def read(self, data: bytes) -> Any:
+        return from_json(data)["text"]
+
+
+def model_call(scope: Scope, tool: str, name: str, output: Any, given: Mapping[str, Any]) -> Call:
+    """A call of `llm` or `agent`, whose answer has the type `output`."""
+    check(given, LlmOptions if tool == "llm" else AgentOptions, f"ctx.{tool}")
+    if given.get("prompt") is None and not given.get("messages"):
+        raise TypeError(f'ctx.{tool} has no prompt; its first argument names the call: ctx.{tool}("NAME", prompt=...)')
+    input = present(**{key.rstrip("_"): value for key, value in given.items() if key in _AgentInput.__annotations__})
+    options = {key: value for key, value in given.items() if key not in _AgentInput.__annotations__}
+    if "tools" in input:
+        input["tools"] = [_entry(one) for one in given["tools"]]
+    if output is not str:
+        input["schema"] = output_of(output).adapter.json_schema()
+    call = named(scope, "tool", tool, input, output, options | {"name": name})
+    if output is str:
+        call.returns = _Text(call.form.what, None)
+    return call
+
+
+def _entry(tool: object) -> object:
+    if isinstance(tool, str | Mapping):
+        return cast(object, tool)
+    if not isinstance(tool, Tool):
+        name = getattr(tool, "__name__", tool)
+        raise TypeError(f'invalid tool "{name}" of an agent; decorate it with @worker.tool, since the node calls it')
+    options = tool.remote.options
+    if unknown := options.keys() - {"approve", "timeout", "delivery"}:
+        raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use approve, timeout or delivery')
+    entry = dict(tool.remote.form.written)
+    if "approve" in options:
+        entry["approve"] = "always" if options["approve"] else "never"
+    return {"name": tool.name, **entry} if entry else tool.name

@@ -1,0 +1,146 @@
+"""What a function still has to tell the node, and the entries that follow from it. No threads, no network."""
+
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any
+
+from .._values import encode
+from .record import Record
+from .scope import Call
+
+ENTRY_BYTES = 900_000
+"""What an entry is filled to. A single larger part goes alone."""
+
+
+@dataclass(slots=True)
+class Result:
+    """How an attempt of a step has ended: with an encoded output, or with an error."""
+
+    call: Call
+    attempt: int
+    outcome: bytes | dict[str, Any]
+    is_replaced: bool = False
+
+    def encode(self) -> bytes:
+        """The result as an entry has it."""
+        head = b'{"id":"%b","attempt":%d' % (self.call.id.encode(), self.attempt)
+        if not isinstance(self.outcome, bytes):
+            return b'%b,"error":%b}' % (head, encode(self.outcome))
+        return b'%b,"output":%b%b}' % (head, self.outcome, b',"ahead":true' if self.call.is_ahead else b"")
+
+
+@dataclass(slots=True)
+class Entry:
+    """An entry that has no answer yet. It is repeated as it is."""
+
+    body: bytes
+    results: list[Result]
+    values: list[bytes]
+    calls: list[Call]
+    ends: bool
+    claims: int
+    """`Record.claims` when it was written."""
+
+
+class Outbox:
+    """Collects the next entry of one task. `n` is the number of the last one."""
+
+    def __init__(self, task: str, record: Record, n: int) -> None:
+        self.n = n
+        self.after = 0
+        self.results: list[Result] = []
+        self.values: list[bytes] = []
+        self.cancels: dict[str, None] = {}
+        self.calls: dict[Call, None] = {}
+        self.end: bytes | None = None
+        """Set when the function has ended and no body runs."""
+        self.suspends = False
+        self.wants_news = False
+        self.is_careful = False
+        """After the node has refused an entry, each part goes alone."""
+        self.doubted: int | None = None
+        """`Record.claims` when the guard last objected. The calls wait for another claim, or for `insists`."""
+        self.insists = False
+        self._task = encode(task)
+        self._record = record
+
+    @property
+    def is_doubted(self) -> bool:
+        """Whether the guard would object to the calls or the end again."""
+        return self.doubted == self._record.claims and not self.insists
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether an entry would have nothing to say or to ask."""
+        if self.results or self.values or self.cancels or self.suspends or self.wants_news:
+            return False
+        return not (self.calls or self.end) or self.is_doubted
+
+    def take(self, is_reading: bool) -> Entry:
+        """Writes the next entry. While the function `is_reading` the rest of its record, it says nothing."""
+        self.n += 1
+        self.wants_news = False
+        entry = Entry(b"", [], [], [], False, self._record.claims)
+        parts = [b'{"task":%b,"n":%d,"after":%d' % (self._task, self.n, self.after)]
+        if not is_reading:
+            self._fill(entry, parts)
+        entry.body = b",".join(parts) + b"}"
+        return entry
+
+    def restore(self, entry: Entry) -> None:
+        """Takes back what a refused entry had, in its order."""
+        self.results[:0] = entry.results
+        self.values[:0] = entry.values
+        self.restore_calls(entry)
+
+    def restore_calls(self, entry: Entry) -> None:
+        """Takes back the calls of an entry that are still awaited."""
+        self.calls = {call: None for call in entry.calls if not call.is_settled} | self.calls
+
+    def _fill(self, entry: Entry, parts: list[bytes]) -> None:
+        room = ENTRY_BYTES
+        if self.results:
+            room, taken = self._fit(map(Result.encode, self.results), room)
+            entry.results, self.results = self.results[: len(taken)], self.results[len(taken) :]
+            parts.append(b'"results":[%b]' % b",".join(taken))
+        if self.values and not self.results:
+            room, entry.values = self._fit(self.values, room)
+            del self.values[: len(entry.values)]
+            parts.append(b'"values":[%b]' % b",".join(entry.values))
+        if self.cancels:
+            parts.append(b'"cancel":%b' % encode(list(self.cancels)))
+            self.cancels = {}
+        if self.results or self.values or self.is_doubted:
+            return
+        if self.calls:
+            _, taken = self._fit(map(Call.encode, self.calls), room)
+            entry.calls = list(islice(self.calls, len(taken)))
+            for call in entry.calls:
+                del self.calls[call]
+                call.is_sent = True
+            parts.append(b'"calls":[%b]' % b",".join(taken))
+            self._add_unreached(parts, self._record.guarded() if self._record.unreached else [])
+        elif self.end and self._fit([self.end], room)[1]:
+            entry.ends = True
+            parts.append(b'"end":%b' % self.end)
+            self._add_unreached(parts, list(self._record.unreached))
+        elif self.suspends:
+            parts.append(b'"suspend":true,"unreached":%b' % encode(list(self._record.unreached)))
+        self.suspends = False
+
+    def _fit(self, parts: Any, room: int) -> tuple[int, list[bytes]]:
+        """The first parts that have room, and what is left of it. An empty entry takes any one part."""
+        taken: list[bytes] = []
+        for part in parts:
+            if room < ENTRY_BYTES and (self.is_careful or len(part) > room):
+                break
+            taken.append(part)
+            room -= len(part) + 1
+        return room, taken
+
+    def _add_unreached(self, parts: list[bytes], ids: list[str]) -> None:
+        if ids:
+            parts.append(b'"unreached":%b' % encode(ids))
+        # An unknown outcome can hold a call without any unreached one, and steps that still run should end first.
+        if not (self.insists and self.doubted == self._record.claims):
+            parts.append(b'"tentative":true')

@@ -1,0 +1,129 @@
+"""Waits for the end of a run, and turns it into the workflow's result or exception."""
+
+import math
+import time
+from contextlib import aclosing, suppress
+from typing import TYPE_CHECKING, Any, cast
+
+from pydantic_core import from_json
+
+from .. import _exceptions
+from .._errors import CallFailed
+from .._http import path
+from .._place import Place
+from .._service import Service
+from .._transport import Transport
+from .._values import encode
+from .prompts import Prompts, explain_failure
+from .returns import Returns
+
+if TYPE_CHECKING:
+    from .workflow import Definition
+
+_LAST_EVENTS = (b"run_completed", b"run_failed", b"run_cancelled")
+_FIRST_LOOK_SECONDS = 0.1
+_LOOK_SECONDS = 2.0
+_UNATTENDED_SECONDS = 10.0
+
+
+class Outcome:
+    """One wait for a run. During its `with` block, the service keeps what the workflow's function raises."""
+
+    ENDS = ("completed", "failed", "cancelled")
+
+    def __init__(
+        self,
+        definition: "Definition",
+        service: Service | None,
+        place: Place,
+        transport: Transport,
+        timeout: float | None = None,
+    ) -> None:
+        self._definition = definition
+        self._service = service
+        self._place = place
+        self._transport = transport
+        self._deadline = math.inf if timeout is None else time.monotonic() + timeout
+        self._prompts: Prompts | None = None
+        self.is_attended = bool(service and (service.is_implicit or service.replays or place.node))
+        """Whether a person at this program, or a test, has to learn what the run waits for."""
+
+    def __enter__(self) -> "Outcome":
+        if self._service:
+            self._service.awaited.add(self)
+        return self
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if self._prompts:
+            self._prompts.close()
+        if self._service:
+            self._service.awaited.discard(self)
+            if self._service.is_implicit and (node := self._place.node):
+                node.is_interrupted = isinstance(error, KeyboardInterrupt | SystemExit)
+
+    async def summary(self, run_id: str) -> dict[str, Any]:
+        """The state of a run, without its steps."""
+        return from_json((await self._transport.request("GET", path("runs", run_id) + "?view=summary"))[0])
+
+    async def of(self, run: dict[str, Any]) -> Any:
+        """Follows a run from this state on. Returns its result, or raises its error."""
+        if run["status"] not in self.ENDS:
+            run = await self._follow(run)
+        if run["status"] == "failed" and self._service and self._service.is_implicit:
+            explain_failure(run["run_id"], self._service, self._place)
+        if run["status"] != "completed":
+            raise await self._error(run)
+        result: object = run.get("result")
+        if "result" not in run or (isinstance(result, dict) and "$payload" in cast(dict[str, Any], result)):
+            data, _ = await self._transport.request("GET", path("runs", run["run_id"], "result"))
+        else:
+            data = encode(run["result"])
+        return Returns(f'workflow "{self._definition.name}"', self._definition.output).read(data)
+
+    async def _follow(self, run: dict[str, Any]) -> dict[str, Any]:
+        """Reads the events in short turns, between which it looks at the worker, the waits and the terminal."""
+        run_id, service = run["run_id"], self._service
+        prompts = Prompts(run, service, self._place, self._transport) if service and self.is_attended else None
+        self._prompts = prompts
+        after: int = 0 if prompts else run["seq"]
+        pause = _FIRST_LOOK_SECONDS if prompts else _UNATTENDED_SECONDS
+        while True:
+            turn = min(time.monotonic() + pause, self._deadline)
+            with suppress(TimeoutError):
+                async with aclosing(self._transport.follow(path("runs", run_id, "events"), after, turn)) as frames:
+                    async for frame in frames:
+                        after, event = int(frame.get(b"id", after)), frame.get(b"event", b"")
+                        # A run that was retried has events behind its first end.
+                        if event in _LAST_EVENTS and after > run["seq"]:
+                            break
+                        if prompts and prompts.notice(event, frame) and pause > _FIRST_LOOK_SECONDS:
+                            pause = _FIRST_LOOK_SECONDS / 2
+                            raise TimeoutError
+                if (run := await self.summary(run_id))["status"] in self.ENDS:
+                    return run
+            if service and service.error:
+                raise service.error
+            if time.monotonic() >= self._deadline:
+                raise TimeoutError(f"run {run_id} has not ended in time; it continues, so wait again or cancel it")
+            if prompts:
+                pause = _FIRST_LOOK_SECONDS if await prompts.look() else min(2 * pause, _LOOK_SECONDS)
+
+    async def _error(self, run: dict[str, Any]) -> BaseException:
+        run_id, address = run["run_id"], self._definition.name.replace(".", "__")
+        if run["status"] == "cancelled":
+            return CallFailed(f"run {run_id} was cancelled", kind="cancelled", step=address)
+        raised = self._service.failures.pop((run_id, address), None) if self._service else None
+        if isinstance(raised, Exception):
+            return raised.with_traceback(_exceptions.own_traceback(raised))
+        error: dict[str, Any] = {"kind": run.get("reason"), "message": run.get("error") or f"run {run_id} has failed"}
+        async with aclosing(self._transport.follow(path("runs", run_id, "events"), 0)) as frames:
+            async for frame in frames:
+                if frame.get(b"event") == b"step_failed" and run.get("reason") == "step_failed":
+                    event = from_json(frame[b"data"])
+                    if event.get("step") in (address, f"{address}:code") and "type" not in error:
+                        error = event["data"]["error"]
+                elif frame.get(b"event") == b"run_retried":
+                    error.pop("type", None)
+                if int(frame.get(b"id", 0)) >= run["seq"]:
+                    break
+        return _exceptions.rebuilt(error, address)

@@ -1,0 +1,229 @@
+"""Tells the person at a program what its run waits for, with the command that answers, and asks on a terminal."""
+
+import json
+import os
+import select
+import shlex
+import shutil
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode
+
+from pydantic_core import from_json
+
+from .._errors import ApiError, CallFailed, Error
+from .._http import path
+from .._place import Place
+from .._service import Service
+from .._transport import Transport
+from .._values import encode
+
+_Wait = dict[str, Any]
+
+_PAGES = 10
+_CHOICES = ("keep", "repeat", "fail")
+_PROMPTS = {"approval": "y or n, and a comment if you like: ", "ask": "answer: ", "diverged": "keep, repeat or fail: "}
+
+
+class Prompts:
+    """Follows the waits of one run and of its children."""
+
+    _asking: "Prompts | None" = None
+    """The terminal has one question at a time."""
+
+    def __init__(self, run: dict[str, Any], service: Service, place: Place, transport: Transport) -> None:
+        self._run = run
+        self._service = service
+        self._place = place
+        self._transport = transport
+        self._may_wait = self._has_children = False
+        self._family: dict[str, bool] = {run["run_id"]: True}
+        self._shown: set[tuple[str, str, str]] = set()
+        self._question: _Wait | None = None
+
+    def notice(self, event: bytes, frame: dict[bytes, bytes]) -> bool:
+        """Takes note of an event. Returns whether it may have begun a wait that somebody can end."""
+        is_child = event == b"child_requested"
+        is_wait = event == b"step_waiting" and from_json(frame[b"data"])["data"].get("kind") not in (
+            "time",
+            "no_worker",
+        )
+        self._has_children |= is_child
+        self._may_wait |= is_child or is_wait or b"diverged" in event
+        return is_wait or b"diverged" in event
+
+    async def look(self) -> bool:
+        """Shows new waits, and takes a line that was typed. Returns whether a question is open on the terminal."""
+        waits: list[_Wait] = []
+        try:
+            waits = await self._waits() if self._may_wait else []
+        except Error:
+            # The token may have no role for this, or the node is starting again.
+            return self._question is not None
+        if self._service.replays:
+            _refuse_holds(waits)
+            return False
+        if self._question and _key(self._question) not in map(_key, waits):
+            self._put_down("\n")
+        for wait in waits:
+            if _key(wait) not in self._shown:
+                self._shown.add(_key(wait))
+                _say(f"{_harmless(_describe(wait))}\n  {self._command(wait)}\n")
+        if self._question:
+            await self._read(self._question)
+        elif self._service.is_implicit and not Prompts._asking and _has_terminal():
+            self._ask([wait for wait in waits if wait["kind"] in _PROMPTS])
+        return self._question is not None
+
+    def close(self) -> None:
+        """Leaves the terminal to others."""
+        if self._question:
+            self._put_down("\n")
+
+    def _ask(self, waits: list[_Wait]) -> None:
+        if waits:
+            Prompts._asking, self._question = self, waits[0]
+            _say((f"{waits[0]['step']}: " if len(self._shown) > 1 else "") + _PROMPTS[waits[0]["kind"]])
+
+    def _put_down(self, text: str = "") -> None:
+        Prompts._asking = self._question = None
+        _say(text)
+
+    async def _read(self, wait: _Wait) -> None:
+        if not select.select([sys.stdin], [], [], 0)[0]:
+            return
+        # Unbuffered, or `select` would not see a second line. A terminal gives one line at a time.
+        line = os.read(sys.stdin.fileno(), 65536).decode(errors="replace")
+        if not line:
+            # The input has ended, so the place stays taken and nothing more is asked.
+            self._question = None
+            return
+        self._put_down()
+        if reply := _reply(wait, line.strip()):
+            target = path("runs", wait["run_id"], "steps", wait["step"], reply[0])
+            try:
+                query = urlencode({"since": wait["since"]})
+                await self._transport.request("POST", f"{target}?{query}", encode(reply[1]), repeat="always")
+            except ApiError as error:
+                _say(f"crane: {_harmless(str(error))}\n")
+
+    async def _waits(self) -> list[_Wait]:
+        query = [("limit", "100"), *(("label", f"{name}={value}") for name, value in self._run["labels"].items())]
+        waits: list[_Wait] = []
+        before: list[tuple[str, str]] = []
+        for _ in range(_PAGES):
+            data, headers = await self._transport.request("GET", f"/waits?{urlencode(query + before)}")
+            waits += [wait for wait in from_json(data) if await self._is_family(wait["run_id"])]
+            if "x-next" not in headers:
+                break
+            before = [("before", headers["x-next"])]
+        return waits
+
+    async def _is_family(self, run_id: str) -> bool:
+        if run_id not in self._family and self._has_children:
+            data, _ = await self._transport.request("GET", path("runs", run_id) + "?view=summary")
+            parent = from_json(data).get("parent")
+            self._family[run_id] = bool(parent) and await self._is_family(parent)
+        return self._family.get(run_id, False)
+
+    def _command(self, wait: _Wait) -> str:
+        program, where = _program(self._service, self._place)
+        target = f"{wait['run_id']} {shlex.quote(wait['step'])}{where}"
+        if wait["kind"] == "signal":
+            return f"to continue: {program} runs signal {wait['run_id']} {shlex.quote(wait['text'])}{where} --data JSON"
+        if wait["kind"] == "diverged":
+            return (
+                f"""to decide: {program} runs answer {target} --data '"keep"'   (or "repeat", or "fail")\n"""
+                f"  after a fix of the code: {program} runs try-now {target}"
+            )
+        if wait["kind"] == "ask":
+            return f"to answer: {program} runs answer {target} --data JSON"
+        return f"to answer: {program} runs approve {target}   (or reject, in place of approve)"
+
+
+def explain_failure(run_id: str, service: Service, place: Place) -> None:
+    """Prints how to continue a failed run, since starting the program again makes a new one."""
+    program, where = _program(service, place)
+    work = shlex.quote(shlex.join([Path(sys.executable).name, *sys.orig_argv[1:]]))
+    retry = f"{program} runs retry {run_id}{where}" + (f" --work {work}" if place.node else "")
+    _say(f"crane: run {run_id} has failed\n  to continue it after a fix, with its finished steps: {retry}\n")
+
+
+def _program(service: Service, place: Place) -> tuple[str, str]:
+    """How a command begins, and the option that leads it to the run."""
+    node, server = place.node, service.worker.server
+    if not node:
+        return "crane", f" --server {shlex.quote(server)}" if server else ""
+    found = shutil.which("crane")
+    program = "crane" if found and os.path.samefile(found, node.program) else shlex.quote(node.program)
+    is_default = node.directory == Path("crane-data").absolute()
+    return program, "" if is_default else f" --data-dir {shlex.quote(str(node.directory))}"
+
+
+def _refuse_holds(waits: list[_Wait]) -> None:
+    for wait in waits:
+        if wait["kind"] == "diverged":
+            advice = "Move what differs between attempts into a step, or use ctx.now(), ctx.uuid() and ctx.random()"
+            raise CallFailed(f"{_describe(wait)}\n{advice}", kind="diverged", step=wait["step"])
+
+
+def _describe(wait: _Wait) -> str:
+    step, text = wait["step"], wait.get("text") or ""
+    if wait["kind"] == "signal":
+        return f"{step} waits for the signal {text}"
+    if wait["kind"] != "diverged":
+        return f"{step} asks: {text}"
+    divergence: dict[str, Any] = wait.get("divergence") or {}
+    lines = [f"{step} is held: {divergence.get('reason') or text}"]
+    lines += [f"  recorded: {_call(call)}" for call in divergence.get("recorded", ())]
+    if divergence.get("call"):
+        lines.append(f"  new:      {_call(divergence['call'])}")
+    if divergence.get("error"):
+        lines.append(f"  raised:   {divergence['error']}")
+    return "\n".join(lines)
+
+
+def _call(call: dict[str, Any]) -> str:
+    label = f' "{call["name"]}"' if call.get("name") else ""
+    return f"{call['target']}{label} {json.dumps(call.get('input'), ensure_ascii=False)}"
+
+
+def _reply(wait: _Wait, line: str) -> tuple[str, object] | None:
+    """The verb and the body that a typed line stands for. Without one, the question is asked again."""
+    word, _, comment = line.partition(" ")
+    word = word.lower().rstrip(",.")
+    if wait["kind"] == "approval":
+        verb = {"y": "approve", "yes": "approve", "n": "reject", "no": "reject"}.get(word)
+        return (verb, {"comment": comment.strip()} if comment else {}) if verb else None
+    if wait["kind"] == "diverged":
+        return ("answer", word) if word in _CHOICES else None
+    schema: dict[str, Any] = wait.get("schema") or {}
+    if schema.get("type") == "boolean" and word in ("y", "yes", "n", "no"):
+        return "answer", word[0] == "y"
+    if schema.get("type") != "string":
+        with suppress(ValueError):
+            return "answer", json.loads(line)
+    return ("answer", line) if line else None
+
+
+def _key(wait: _Wait) -> tuple[str, str, str]:
+    return wait["run_id"], wait["step"], wait["since"]
+
+
+def _has_terminal() -> bool:
+    """Whether this process may read from a terminal. One in the background would be stopped for trying."""
+    try:
+        return sys.stderr.isatty() and os.tcgetpgrp(sys.stdin.fileno()) == os.getpgrp()
+    except (OSError, ValueError, AttributeError):
+        return sys.platform != "win32" and all(stream and stream.isatty() for stream in (sys.stdin, sys.stderr))
+
+
+def _harmless(text: str) -> str:
+    """A question may contain what a model or a stranger has written, which must not control the terminal."""
+    return "".join(one if one.isprintable() or one == "\n" else "\ufffd" for one in text)
+
+
+def _say(text: str) -> None:
+    print(text, end="", file=sys.stderr, flush=True)

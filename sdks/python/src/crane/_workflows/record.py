@@ -1,0 +1,114 @@
+"""What the node has recorded of a workflow, and which of those calls this attempt has not made yet."""
+
+from collections import deque
+from collections.abc import Iterator
+from typing import Any
+
+from .scope import Call
+
+Item = dict[str, Any]
+_Place = tuple[str | None, str, str | None]
+
+
+class Record:
+    """The items of all answers so far."""
+
+    def __init__(self) -> None:
+        self.unreached: dict[str, Item] = {}
+        self.values: dict[str, Any] = {}
+        self.claims = 0
+        """Grows whenever a call stops being unreached."""
+        self.reached: set[str] = set()
+        # A step that is tried again asks for the calls inside it again.
+        self._inside: dict[str, dict[str, Item]] = {}
+        self._substitutes: dict[_Place, deque[str]] | None = None
+
+    def update(self, item: Item) -> None:
+        """Takes the newest state of a call or a value."""
+        id = item["id"]
+        if "value" in item:
+            self.values[id] = item["value"]
+            return
+        if parent := item.get("parent"):
+            self._inside.setdefault(parent, {})[id] = item
+        if id not in self.reached:
+            self.unreached[id] = item
+            self._substitutes = None
+
+    def add(self, call: Call, **state: object) -> None:
+        """Notes a call inside a step, which answers do not repeat in full."""
+        form = call.form
+        inside = self._inside.setdefault(call.scope.id, {})
+        if state or call.id not in inside:
+            is_guarded = not (form.is_wait or form.is_pure)
+            item: Item = {"id": call.id, "parent": call.scope.id, "target": form.target, "name": form.name}
+            inside[call.id] = item | {"step": call.step, "guarded": is_guarded, "again": form.is_local} | state
+
+    def claim(self, id: str) -> Item | None:
+        """Marks a call as made, and returns its item if it has one."""
+        self.reached.add(id)
+        item = self.unreached.pop(id, None)
+        if item:
+            self.claims += 1
+        return item
+
+    def finish(self, call: Call) -> None:
+        """Counts all calls inside a step that has ended as reached."""
+        if call.id in self._inside:
+            inside = [item["id"] for item in self._below(call.id)]
+            for id in inside:
+                self.claim(id)
+            if not call.scope.id:
+                for id in (call.id, *inside):
+                    self._inside.pop(id, None)
+
+    def reopen(self, id: str) -> None:
+        """Makes the calls inside a step unreached, because its body starts over."""
+        if id in self._inside:
+            for item in self._below(id):
+                self.reached.discard(item["id"])
+                self.unreached[item["id"]] = item
+            self._substitutes = None
+
+    def guarded(self) -> list[str]:
+        """The unreached calls that can hold a new one."""
+        return [id for id, item in self.unreached.items() if item.get("guarded")]
+
+    def substitute(self, call: Call) -> str | None:
+        """The oldest unreached call whose result a new call keeps, by its own option or by a person's answer."""
+        if self._substitutes is None:
+            self._substitutes = self._index()
+        form = call.form
+        places: list[_Place] = [(None, form.target, form.name)]
+        if form.keeps:
+            places.append((call.scope.id, form.target, form.name))
+        for place in places:
+            ids = self._substitutes.get(place)
+            while ids:
+                item = self.unreached.get(ids.popleft())
+                # An approval holds only for the arguments that it has shown.
+                if item and not (form.needs_approval and "seq" not in item and form.is_local):
+                    return item["id"]
+        return None
+
+    def _index(self) -> dict[_Place, deque[str]]:
+        index: dict[_Place, deque[str]] = {}
+        for item in sorted(self.unreached.values(), key=_age):
+            place = (item.get("parent") or "", item["target"], item.get("name"))
+            index.setdefault(place, deque()).append(item["id"])
+            if wanted := item.get("keep_for"):
+                index.setdefault((None, wanted["target"], wanted.get("name")), deque()).append(item["id"])
+        return index
+
+    def _below(self, id: str) -> Iterator[Item]:
+        pending = [id]
+        while pending:
+            for item in self._inside.get(pending.pop(), {}).values():
+                pending.append(item["id"])
+                yield item
+
+
+def _age(item: Item) -> int:
+    """An address ends with the number of the call among those of its name."""
+    number = (item.get("step") or "").rpartition(".")[2]
+    return int(number) if number.isdigit() else 0

@@ -1,0 +1,108 @@
+"""Outputs on their way into the record and back. A caller gets what was read, also in the first attempt."""
+
+import functools
+import math
+from typing import Any, cast
+
+from pydantic import ValidationError
+from pydantic_core import from_json
+
+from .._callables import Described
+from .._inputs import Misnamed, masks, with_accepted_names
+from .._outputs import Output, Unwritable
+from .._shapes import Path, dotted
+from .._values import encode
+
+_SCALARS = frozenset({str, int, bool, type(None)})
+
+
+class Returns:
+    """The type of an output. `what` names its source, as in `step "charge"`."""
+
+    def __init__(self, what: str, output: Output | None, advice: str = "declare the return type") -> None:
+        self._what = what
+        self._output = output
+        self._advice = advice
+
+    def write(self, value: object) -> bytes:
+        """Encodes what a body has returned. Raises `Unwritable`."""
+        if output := self._output:
+            return output.write(output.fitted(value) if output.layout.shape else value)
+        if type(value) not in _SCALARS and (found := not_plain(value, ("output",))):
+            path, kind = found
+            raise Unwritable(f"{dotted(path)} is a {kind}, which would not come back from JSON as one; {self._advice}")
+        return encode(value)
+
+    def read(self, data: bytes) -> Any:
+        """Builds the value from a recorded output. Raises `TypeError` if it does not fit the type."""
+        if not (output := self._output):
+            return from_json(data)
+        layout = output.layout
+        try:
+            if layout.has_renamed:
+                data = encode(with_accepted_names(layout, from_json(data)))
+            value = output.adapter.validator.validate_json(data)
+        except ValidationError as error:
+            problems = [f"{dotted(('output', *one['loc']))}: {one['msg']}" for one in error.errors()[:5]]
+        except Misnamed as error:
+            problems = [str(error)]
+        else:
+            if not layout.has_secrets or (masked := next(masks(layout, value), None)) is None:
+                return value
+            problems = [f"{dotted(('output', *masked))}: a secret is recorded only as its mask"]
+        shown = data[:200].decode(errors="ignore")
+        raise TypeError(
+            f"the output of {self._what} does not fit its declared type: {'; '.join(problems)}. "
+            f"It was recorded as {shown}; change the type, or what is returned"
+        )
+
+
+def returns_of(what: str, described: Described) -> Returns:
+    """The return type of a step. Without one, only plain JSON comes back as what it was."""
+    try:
+        return typed(what, described.hint("return"))
+    except NameError as error:
+        return Returns(what, None, f"its return type cannot be read ({error}), so define that at the top of the module")
+
+
+def typed(what: str, hint: Any) -> Returns:
+    """Outputs of a type."""
+    return Returns(what, None if hint is Any else output_of(hint))
+
+
+def output_of(hint: Any) -> Output:
+    """Builds an `Output` once for each type: steps that are closures are defined again in every attempt."""
+    try:
+        # Unions compare equal in any order, but are read in theirs.
+        return _cached_output(hint, repr(hint))
+    except TypeError:
+        return Output(hint)
+
+
+@functools.lru_cache(maxsize=1024)
+def _cached_output(hint: Any, _: str) -> Output:
+    return Output(hint)
+
+
+def not_plain(value: object, path: Path) -> tuple[Path, str] | None:
+    """Finds the place and the kind of the first part that JSON would change."""
+    kind = type(value)
+    if kind in _SCALARS:
+        return None
+    if kind is float:
+        return None if math.isfinite(cast(float, value)) else (path, f"float {value}")
+    if len(path) > 100:
+        return path[:4], "value that contains itself or is nested too deeply"
+    if kind is list:
+        items = enumerate(cast(list[object], value))
+    elif kind is dict:
+        members = cast(dict[Any, object], value)
+        if any(type(key) is not str for key in members):
+            return path, "dictionary with keys that are not strings"
+        items = members.items()
+    else:
+        return path, kind.__name__
+    for key, item in items:
+        if type(item) not in _SCALARS and (found := not_plain(item, (*path, key))):
+            return found
+    return None

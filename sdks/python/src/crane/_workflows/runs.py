@@ -1,0 +1,193 @@
+"""Starts runs of a workflow. The coroutines here serve both kinds of connection."""
+
+import asyncio
+import os
+import signal
+import sys
+import threading
+import uuid
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from pydantic_core import from_json
+
+from .._channel import finish
+from .._errors import ApiError
+from .._http import path
+from .._place import Place, place_of
+from .._service import Service, service_of
+from .._transport import Transport
+from .._values import duration, encode, present
+from ..models import Run
+from .handles import RunHandle, SyncRunHandle
+from .identity import digest
+from .options import with_durations
+from .outcomes import Outcome
+from .scope import current
+from .serving import serving, serving_async
+
+if TYPE_CHECKING:
+    from .._worker import Worker
+    from .workflow import Definition
+
+_Arguments = tuple[Any, ...]
+_ADVICE = "pass plain data, a model or a dataclass, since the input of a run is stored"
+
+
+class Launch:
+    """A workflow with the options of its runs."""
+
+    def __init__(self, worker: "Worker", definition: "Definition", options: Mapping[str, Any]) -> None:
+        self.worker = worker
+        self.definition = definition
+        self.options = options
+
+    def run(self, args: _Arguments, kwargs: dict[str, Any]) -> Any:
+        """Returns the result of a new run, or of the one that a killed process has left."""
+        input = self._input(args, kwargs, waits=True)
+        if self._only_serves():
+            self.worker.run()
+            _exit()
+        with serving(self.worker) as service:
+            place = service.ready.result()
+            return finish(self._run(service, place, place.blocking, *input))
+
+    async def run_async(self, args: _Arguments, kwargs: dict[str, Any]) -> Any:
+        """Like `run`."""
+        input = self._input(args, kwargs, waits=True)
+        if self._only_serves():
+            await self._serve_and_exit()
+        async with serving_async(self.worker) as service:
+            place = await _ready(service)
+            return await self._run(service, place, place.asynchronous, *input)
+
+    def start(self, args: _Arguments, kwargs: dict[str, Any]) -> SyncRunHandle[Any]:
+        """Returns the handle of a new run."""
+        input = self._input(args, kwargs, waits=False)
+        if self._only_serves():
+            self.worker.run()
+            _exit()
+        place = self.place()
+        return SyncRunHandle(self, finish(self._start(place, place.blocking, *input)))
+
+    async def start_async(self, args: _Arguments, kwargs: dict[str, Any]) -> RunHandle[Any]:
+        """Like `start`."""
+        input = self._input(args, kwargs, waits=False)
+        if self._only_serves():
+            await self._serve_and_exit()
+        place = await self.place_async()
+        return RunHandle(self, await self._start(place, place.asynchronous, *input))
+
+    def place(self) -> Place:
+        """Where the worker is served, or would be."""
+        service = service_of(self.worker)
+        return service.ready.result() if service and service.ready.done() else place_of(self.worker, embeds=True)
+
+    async def place_async(self) -> Place:
+        """Like `place`."""
+        service = service_of(self.worker)
+        return await _ready(service) if service else await asyncio.to_thread(self.place)
+
+    def _input(self, args: _Arguments, kwargs: dict[str, Any], waits: bool) -> tuple[bytes, str]:
+        name = self.definition.name
+        if waits and (scope := current.get()) and not scope.call:
+            raise RuntimeError(f"a workflow cannot wait for a run; call {name}(...) like a function, which records it")
+        if unused := self.options.keys() - {"key", "labels", "budget", "timeout"}:
+            raise TypeError(f'"{min(unused)}" is not an option of a run; use key, labels, budget or timeout')
+        parameters = self.definition.parameters
+        input, hashed = parameters.encode(parameters.bind(args, kwargs), _ADVICE)
+        return input, digest("", name.encode(), hashed)
+
+    def _body(self, input: bytes, group: str | None) -> bytes:
+        budget, timeout = self.options.get("budget"), self.options.get("timeout")
+        members = present(
+            workflow=self.definition.name,
+            labels=self.options.get("labels"),
+            budget=budget and with_durations(budget, "time"),
+            timeout=timeout and duration(timeout),
+            worker_group=group,
+        )
+        return b'%b,"input":%b}' % (encode(members)[:-1], input)
+
+    def _key(self, content: str) -> str:
+        """Every request has a key, so that it can be repeated. In a workflow, a replay has the same one."""
+        if key := self.options.get("key"):
+            return key
+        if scope := current.get():
+            return scope.next_id(digest(scope.key, b"run", content.encode()))
+        return uuid.uuid4().hex
+
+    async def _start(self, place: Place, transport: Transport, input: bytes, content: str) -> str:
+        body, key = self._body(input, None), self._key(content)
+        is_declared = service_of(self.worker) is not None
+        if place.node and not is_declared:
+            is_declared = await self._declare(transport)
+        try:
+            data, _ = await transport.request("POST", "/runs", body, key=key)
+        except ApiError as error:
+            # A program that only starts runs may be older than the workers, so it replaces no declaration.
+            if is_declared or error.status not in (400, 404, 422) or not await self._declare_if_unknown(transport):
+                raise
+            data, _ = await transport.request("POST", "/runs", body, key=key)
+        return from_json(data)["run_id"]
+
+    async def _declare_if_unknown(self, transport: Transport) -> bool:
+        try:
+            await transport.request("GET", path("tools", self.definition.name))
+        except ApiError as error:
+            with suppress(ApiError):
+                return error.status == 404 and await self._declare(transport)
+        return False
+
+    async def _declare(self, transport: Transport) -> bool:
+        declaration = encode(self.definition.declaration)
+        await transport.request("PUT", path("tools", self.definition.name), declaration, repeat="always")
+        return True
+
+    async def _run(self, service: Service, place: Place, transport: Transport, input: bytes, content: str) -> Any:
+        name = self.definition.name
+        if name not in service.workflows:
+            raise RuntimeError(f'workflow "{name}" is defined after its worker has started; define it before that')
+        # A web application must not answer a request with the run of one that it had before a restart.
+        node = place.node if service.is_implicit and not self.options.get("key") and not current.get() else None
+        # A key belongs to one request, so other labels or another budget make another note.
+        key = node.note(name, digest(content, self._body(b"{}", None), b"")) if node else self._key(content)
+        body = self._body(input, place.group)
+        with Outcome(self.definition, service, place, transport) as outcome:
+            wait = "200ms" if outcome.is_attended else "10s"
+            data, _ = await transport.request("POST", f"/runs?wait={wait}", body, key=key)
+            run = from_json(data)
+            if node and node.is_resumed and _created(run) < node.since:
+                verb = "has ended in" if run["status"] in Outcome.ENDS else "continues from"
+                message = (
+                    f"crane: joining run {run['run_id']} of {name}, which {verb} an interrupted start of this program"
+                )
+                print(message, file=sys.stderr, flush=True)
+            return await outcome.of(run)
+
+    def _only_serves(self) -> bool:
+        """Whether Crane has started this program as a worker, and this is its top level."""
+        is_top = threading.current_thread() is threading.main_thread() and not service_of(self.worker)
+        return is_top and os.environ.get("CRANE_WORK") == "1"
+
+    async def _serve_and_exit(self) -> NoReturn:
+        for number in (signal.SIGTERM, signal.SIGINT):
+            with suppress(NotImplementedError):
+                asyncio.get_running_loop().add_signal_handler(number, self.worker.stop)
+        await self.worker.serve()
+        _exit()
+
+
+def _exit() -> NoReturn:
+    """The code behind a `run` expects a result, which a worker does not have."""
+    raise SystemExit(0)
+
+
+def _created(run: dict[str, Any]) -> datetime:
+    return Run.model_validate(run).created_at
+
+
+async def _ready(service: Service) -> Place:
+    return service.ready.result() if service.ready.done() else await asyncio.wrap_future(service.ready)

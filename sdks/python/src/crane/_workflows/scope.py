@@ -1,0 +1,127 @@
+"""A call, and the place where it is made: the function of a workflow, or one attempt of a step inside it."""
+
+import asyncio
+import contextvars
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from .attempt import Attempt
+    from .options import Form
+    from .returns import Returns
+
+current: "contextvars.ContextVar[Scope | None]" = contextvars.ContextVar("crane_scope", default=None)
+"""Set in a workflow's function, and inherited by its tasks and by the threads that copy its context."""
+
+hosts: set[object] = set()
+"""Not empty while this process serves workflows."""
+
+running_loop: Callable[[], asyncio.AbstractEventLoop | None] = asyncio._get_running_loop  # pyright: ignore[reportPrivateUsage]
+
+
+class Abandoned(asyncio.CancelledError):
+    """Unwinds code whose attempt is over, as after a suspension. `except Exception` does not catch it."""
+
+
+class Scope:
+    """The function, or the body of a step. Equal calls are counted within one scope."""
+
+    __slots__ = (
+        "attempt",
+        "call",
+        "counts",
+        "deadline",
+        "holds_loop",
+        "id",
+        "is_closed",
+        "key",
+        "number",
+        "open",
+        "outer_loop",
+        "outcome",
+        "running",
+        "step",
+        "task",
+        "twins",
+    )
+
+    def __init__(self, attempt: "Attempt", call: "Call | None", start: dict[str, Any]) -> None:
+        self.attempt = attempt
+        self.call = call
+        self.id = call.id if call else ""
+        self.key: str = start["key"]
+        self.step: str = start["step"]
+        self.number: int = start["attempt"]
+        self.counts: dict[str, int] = {}
+        self.twins: dict[str, tuple[object, list[Call]]] = {}
+        """By digest: the `self` of equal calls, and those with a closure that may still be open."""
+        self.open: dict[Call, None] = {}
+        self.running = 0
+        """How many bodies run directly inside."""
+        self.is_closed = False
+        self.outcome: bytes | dict[str, Any] | None = None
+        """The output or the error of a body that has ended."""
+        self.task: asyncio.Task[None] | None = None
+        self.deadline: float | None = None
+        self.holds_loop = bool(call and call.holds_loop)
+        """Whether the worker's event loop stands still until this body returns."""
+        self.outer_loop: asyncio.AbstractEventLoop | None = None
+        """The loop whose thread a body without `async` runs on."""
+
+    def next_id(self, digest: str) -> str:
+        """The id of the next call with this digest."""
+        self.counts[digest] = occurrence = self.counts.get(digest, 0) + 1
+        return f"{digest}.{occurrence}"
+
+
+class Call:
+    """One call that a scope makes. Most members keep the default of the class."""
+
+    id = ""
+    body: Callable[[], Any] | None = None
+    """For a step: its function with the arguments."""
+    owner: object = None
+    """The object of a method."""
+    function: object = None
+    """The function of a step that may have captured variables."""
+    is_async = False
+    context: contextvars.Context | None = None
+    """The caller's variables, for a body that runs in another task or thread."""
+    future: "asyncio.Future[None] | None" = None
+    """What the caller awaits, unless it blocks."""
+    is_ordered = False
+    """Whether the caller awaits it on the worker's loop, and so gets it in the recorded order."""
+    is_inline = False
+    """Whether the caller's own thread runs the body."""
+    holds_loop = False
+    is_watched = False
+    """Whether the caller waits for it, which it need not do after `ctx.start`."""
+    is_cancelled = False
+    is_sent = False
+    is_ahead = False
+    is_settled = False
+    """Whether the caller can go on: with `output`, with `error`, or else because the call is abandoned."""
+    turn: Scope | None = None
+    """The body that the caller's thread has to run next."""
+    seq: float | None = None
+    written: bytes | None = None
+    """What its body has returned."""
+    raised: BaseException | None = None
+    """What its body has raised last."""
+    output: bytes | None = None
+    error: dict[str, Any] | None = None
+    step: str | None = None
+
+    def __init__(self, scope: Scope, form: "Form", digest: str, members: bytes, returns: "Returns") -> None:
+        self.scope = scope
+        self.form = form
+        self.digest = digest
+        self.members = members
+        """Its JSON without the braces, the id and the parent."""
+        self.returns = returns
+
+    def encode(self) -> bytes:
+        """The call as an entry has it."""
+        if parent := self.scope.id:
+            return b'{"id":"%b","parent":"%b",%b}' % (self.id.encode(), parent.encode(), self.members)
+        return b'{"id":"%b",%b}' % (self.id.encode(), self.members)

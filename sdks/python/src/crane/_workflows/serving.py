@@ -1,0 +1,158 @@
+"""Serves a worker while `run` waits, unless the program serves it anyway."""
+
+import asyncio
+import concurrent.futures
+import contextvars
+import functools
+import logging
+import os
+import sys
+import threading
+import time
+from collections.abc import AsyncGenerator, Generator
+from contextlib import asynccontextmanager, contextmanager, suppress
+from typing import TYPE_CHECKING
+
+from .._service import Service, service_of
+from .scope import running_loop
+
+if TYPE_CHECKING:
+    from .._worker import Worker
+
+log = logging.getLogger("crane")
+
+
+class _Shared:
+    """The service of one worker on one loop, for as long as any call of `run` waits."""
+
+    def __init__(self, worker: "Worker", loop: asyncio.AbstractEventLoop) -> None:
+        self.service = Service(worker, is_implicit=True)
+        self.users = 0
+        self.ended = contextvars.Context().run(asyncio.run_coroutine_threadsafe, self._serve(), loop)
+
+    async def _serve(self) -> None:
+        # Those who wait find the error in the service.
+        with _logging(), suppress(Exception):
+            await self.service.serve()
+
+
+_lock = threading.Lock()
+_shared: "dict[tuple[Worker, asyncio.AbstractEventLoop], _Shared]" = {}
+
+
+@contextmanager
+def serving(worker: "Worker") -> Generator[Service, None, None]:
+    """Makes sure that a worker is served during a block that blocks its thread."""
+    if service := service_of(worker):
+        refuse_blocking(service)
+        yield service
+        return
+    loop = _background_loop()
+    shared = _join(worker, loop)
+    is_interrupted = False
+    try:
+        yield shared.service
+    except BaseException as error:
+        is_interrupted = not isinstance(error, Exception)
+        raise
+    finally:
+        if _leave(worker, loop):
+            _wait_for_end(shared, is_interrupted)
+
+
+@asynccontextmanager
+async def serving_async(worker: "Worker") -> AsyncGenerator[Service, None]:
+    """Makes sure that a worker is served during a block, on the running loop if it is not yet."""
+    if service := service_of(worker):
+        yield service
+        return
+    loop = asyncio.get_running_loop()
+    shared = _join(worker, loop)
+    is_interrupted = False
+    try:
+        yield shared.service
+    except BaseException as error:
+        is_interrupted = not isinstance(error, Exception)
+        raise
+    finally:
+        if _leave(worker, loop):
+            ended = asyncio.wrap_future(shared.ended)
+            for _ in _stopping(shared, is_interrupted):
+                await asyncio.wait([ended], timeout=0.05)
+
+
+def refuse_blocking(service: Service) -> None:
+    """Raises if this thread is the one that the service needs."""
+    if service.loop and service.loop is running_loop():
+        raise RuntimeError(
+            "waiting for a run would block the event loop that serves it; use `await flow.run_async(...)`, "
+            "or `start_async` and `await handle.result()`"
+        )
+
+
+def _join(worker: "Worker", loop: asyncio.AbstractEventLoop) -> _Shared:
+    with _lock:
+        shared = _shared.get((worker, loop)) or _Shared(worker, loop)
+        _shared[worker, loop] = shared
+        shared.users += 1
+        return shared
+
+
+def _leave(worker: "Worker", loop: asyncio.AbstractEventLoop) -> bool:
+    with _lock:
+        shared = _shared[worker, loop]
+        shared.users -= 1
+        return not shared.users and bool(_shared.pop((worker, loop)))
+
+
+def _wait_for_end(shared: _Shared, is_interrupted: bool) -> None:
+    for _ in _stopping(shared, is_interrupted):
+        concurrent.futures.wait([shared.ended], timeout=0.05)
+
+
+def _stopping(shared: _Shared, is_interrupted: bool) -> Generator[None, None, None]:
+    """Stops a service, and yields until it has ended. After Ctrl-C it waits only for what cannot be repeated."""
+    service = shared.service
+    service.stop()
+    tell_at: float | None = time.monotonic() + 0.3
+    try:
+        while not shared.ended.done():
+            if is_interrupted and not service.has_effect_under_way():
+                service.stop()
+            elif tell_at and time.monotonic() > tell_at:
+                tell_at = None
+                message = f"crane: waiting up to {service.grace:g}s for running steps; press Ctrl-C to stop now"
+                print(message, file=sys.stderr, flush=True)
+            yield
+    finally:
+        service.stop()
+
+
+@contextmanager
+def _logging() -> Generator[None, None, None]:
+    """Shows the messages of the SDK and of `ctx.logger`, unless the program has set up logging."""
+    if log.hasHandlers():
+        yield
+        return
+    handler, level = logging.StreamHandler(), log.level
+    handler.setFormatter(logging.Formatter("%(levelname)s %(name)s: %(message)s"))
+    log.addHandler(handler)
+    log.setLevel(level or logging.INFO)
+    try:
+        yield
+    finally:
+        log.removeHandler(handler)
+        log.setLevel(level)
+
+
+def _background_loop() -> asyncio.AbstractEventLoop:
+    with _lock:
+        return _loop_of(os.getpid())
+
+
+@functools.cache
+def _loop_of(_process: int) -> asyncio.AbstractEventLoop:
+    """One loop for all calls of `run`: the clients that a module has made stay bound to the first that they meet."""
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, name="crane-loop", daemon=True).start()
+    return loop

@@ -1,0 +1,194 @@
+"""`@crane.step`: any function as a recorded call that runs in the process of its workflow."""
+
+import functools
+import inspect
+from collections.abc import Callable, Collection, Mapping
+from types import MethodType
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
+
+from .._callables import Described
+from . import calls
+from .identity import Parameters
+from .options import Form, StepOptions, StepSettings, check
+from .returns import Returns, returns_of
+from .scope import Call, Scope, current, hosts
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+P = ParamSpec("P")
+Q = ParamSpec("Q")
+R = TypeVar("R", covariant=True)
+T = TypeVar("T")
+S = TypeVar("S")
+
+_ADVICE = 'pass plain data, a model or a dataclass, or leave it out of the record with @crane.step(ignore=["NAME"])'
+
+
+class StepFunction(Protocol[P, R]):
+    """A function that `@crane.step` has decorated. It is called like the original."""
+
+    __name__: str
+
+    @property
+    def function(self) -> Callable[P, R]:
+        """The plain function, which is never recorded."""
+        ...
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
+
+    def options(self, **options: "Unpack[StepOptions]") -> "StepFunction[P, R]":
+        """Returns the same step with other options. `name` labels its calls."""
+        ...
+
+    @overload
+    def __get__(self, instance: None, owner: type, /) -> "StepFunction[P, R]": ...
+
+    @overload
+    def __get__(
+        self: "StepFunction[Concatenate[S, Q], T]", instance: S, owner: type | None = None, /
+    ) -> "StepFunction[Q, T]": ...
+
+
+@overload
+def step(function: Callable[P, T], /, **settings: "Unpack[StepSettings]") -> StepFunction[P, T]: ...
+
+
+@overload
+def step(**settings: "Unpack[StepSettings]") -> Callable[[Callable[P, T]], StepFunction[P, T]]: ...
+
+
+def step(function: Callable[..., Any] | None = None, /, **settings: Any) -> Any:
+    """Makes a function a step. In a workflow its result is recorded, and a replay gets that result without a call.
+
+    Outside of workflows it is the plain function. By default a step that raises has three attempts.
+    """
+    if isinstance(function, str):
+        raise TypeError(f'invalid argument "{function}"; to name a step, use @crane.step(name="{function}")')
+    check(settings, StepSettings, "@crane.step")
+    name, ignore = settings.pop("name", None), settings.pop("ignore", ())
+
+    def decorate(function: Callable[..., Any]) -> Any:
+        if isinstance(cast(object, function), classmethod | staticmethod):
+            raise TypeError("@crane.step cannot decorate a classmethod or a staticmethod; put it below that decorator")
+        made = Step(_Source(function, name, [ignore] if isinstance(ignore, str) else ignore), settings)
+        return _Method(made) if made.source.is_method else made.as_function()
+
+    return decorate if function is None else decorate(function)
+
+
+class _Source:
+    """What all uses of one decorated function share."""
+
+    def __init__(self, function: Callable[..., Any], name: str | None, ignore: Collection[str]) -> None:
+        self.function = function
+        self._described = described = Described(function)
+        self.name = name or described.name
+        self.what = f'step "{self.name}"'
+        if described.is_generator:
+            raise TypeError(f"{self.what} is a generator, whose items cannot be recorded; return a list")
+        self.is_async: bool = described.is_async
+        self.parameters = Parameters(self.what, described.parameters, ignore=ignore)
+        self.is_method = inspect.isfunction(function) and self.parameters.owner is not None
+        self.owner: object = function.__self__ if inspect.ismethod(function) else None
+        is_local = not inspect.isfunction(function) or "<locals>" in function.__qualname__
+        self.has_captured = is_local and self.owner is None
+
+    @functools.cached_property
+    def returns(self) -> Returns:
+        """Read at the first call, when the classes that it names exist."""
+        return returns_of(self.what, self._described)
+
+
+class Step:
+    """A step with its options, and with its object if it is a method."""
+
+    def __init__(
+        self, source: _Source, options: Mapping[str, Any], bound: tuple[object, ...] = (), form: Form | None = None
+    ) -> None:
+        self.source = source
+        self.form = form or Form("step", source.name, options)
+        self._options = options
+        self._bound = bound
+
+    def bind(self, instance: object) -> "Step":
+        """The step of one object."""
+        return Step(self.source, self._options, (instance,), self.form)
+
+    def options(self, **options: Any) -> Any:
+        """Returns the same step with other options. `name` labels its calls."""
+        check(options, StepOptions, self.source.what)
+        return Step(self.source, {**self._options, **options}, self._bound).as_function()
+
+    def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
+        """A call with these arguments."""
+        source = self.source
+        args = self._bound + args
+        given = source.parameters.bind(args, kwargs)
+        call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
+        call.body = functools.partial(source.function, *args, **kwargs)
+        call.is_async = source.is_async
+        call.owner = given.get(source.parameters.owner) if source.parameters.owner else source.owner
+        if source.has_captured:
+            call.function = source.function
+        return call
+
+    def as_function(self) -> Any:
+        """A real function, so that frameworks which inspect it see the original's signature and kind."""
+        plain: Any = MethodType(self.source.function, self._bound[0]) if self._bound else self.source.function
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            if (scope := current.get()) is None:
+                self._check_unrecorded()
+                return plain(*args, **kwargs)
+            return calls.block(self.prepare(scope, args, kwargs))
+
+        async def call_async(*args: Any, **kwargs: Any) -> Any:
+            if (scope := current.get()) is None:
+                self._check_unrecorded()
+                return await plain(*args, **kwargs)
+            return await calls.wait(self.prepare(scope, args, kwargs))
+
+        function = call_async if self.source.is_async else call
+        functools.update_wrapper(function, plain, updated=())
+        members = vars(plain) if inspect.isfunction(plain) else {}
+        vars(function).update(members, __wrapped__=plain, function=plain, options=self.options)
+        # Other decorators copy attributes, so the mark says which function it belongs to.
+        vars(function)["__crane_step__"] = (self, function.__code__)
+        return function
+
+    def _check_unrecorded(self) -> None:
+        if hosts and (self.form.is_once or self.form.needs_approval):
+            option = "approve=True" if self.form.needs_approval else "idempotent=False"
+            raise RuntimeError(
+                f"{self.source.what} has {option}, but is called outside of a workflow, where nothing would protect "
+                "it. A thread gets the workflow's context from asyncio.to_thread or contextvars.copy_context().run; "
+                f"to call it unrecorded, use {self.source.name}.function(...)"
+            )
+
+
+class _Method:
+    """A step in a class. Unlike a function, it passes the object on to `options` and `function`."""
+
+    def __init__(self, unbound: Step) -> None:
+        self._step = unbound
+        self._function = function = unbound.as_function()
+        functools.update_wrapper(self, function)
+        # With these, `inspect` takes it for a function, and sees whether that is async.
+        for name in ("__code__", "__defaults__", "__kwdefaults__"):
+            setattr(self, name, getattr(function, name))
+        self.__signature__ = inspect.signature(function)
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        return self._function if instance is None else self._step.bind(instance).as_function()
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        return self._function(*args, **kwargs)
+
+
+def step_of(function: Any) -> Step | None:
+    """The step that a function is, unless another decorator is around it."""
+    if inspect.ismethod(function) and (unbound := step_of(function.__func__)):
+        return unbound.bind(function.__self__)
+    found, code = getattr(function, "__crane_step__", (None, None))
+    return found if code is getattr(function, "__code__", None) else None

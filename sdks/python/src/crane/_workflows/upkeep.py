@@ -1,0 +1,119 @@
+"""The rules that depend on time: timeouts of steps, the guard's second, and suspension.
+
+The host's clock applies them a few dozen times a second, under its lock, so that no call needs a timer of its own.
+"""
+
+from typing import TYPE_CHECKING
+
+from .attempt import Attempt
+from .scope import Call, Scope
+
+if TYPE_CHECKING:
+    from .host import Function
+
+GUARD_SECONDS = 1.0
+WAITS_SECONDS = 5.0
+CALLS_SECONDS = 600.0
+
+
+def tend(function: "Function", now: float) -> bool:
+    """Does what is due for a function. Returns whether it has done nothing since the last time."""
+    attempt = function.attempt
+    outbox = attempt.outbox
+    if attempt.bodies:
+        _time_out(attempt, now)
+    if outbox.doubted is not None:
+        _insist(function, now)
+    activity = (outbox.n, attempt.stirred, len(attempt.record.reached))
+    if activity != function.activity or attempt.entry:
+        function.activity, function.quiet_since = activity, now
+        # Only an output that ran ahead and values are not sent at once. A busy function must not keep them.
+        if outbox.n == function.lingering:
+            attempt.push()
+        function.lingering = -1 if outbox.is_empty else outbox.n
+        return False
+    attempt.release_started()
+    if not outbox.is_empty:
+        attempt.push()
+        return False
+    if attempt.open:
+        _suspend_if_due(function, now)
+    return True
+
+
+def is_idle(attempt: Attempt) -> bool:
+    """Whether the function only awaits calls that the node has, so that it loses nothing if it is suspended."""
+    outbox = attempt.outbox
+    if attempt.entry or attempt.fresh or attempt.ended or attempt.has_withheld or attempt.root.is_closed:
+        return False
+    if outbox.calls or not outbox.is_empty or not _is_waiting(attempt.root):
+        return False
+    return can_leave(attempt)
+
+
+def can_leave(attempt: Attempt) -> bool:
+    """Whether no body is working, and none would be left with an unknown outcome."""
+    return all(_is_waiting(scope) and not call.form.is_once for call, scope in attempt.bodies.items())
+
+
+def only_waits(attempt: Attempt) -> bool:
+    """Whether an idle function awaits nothing but times and people. Its own steps do not run, or wait themselves."""
+    return all(call.form.is_wait or call.form.is_local or call.form.needs_approval for call in attempt.open)
+
+
+def suspend(attempt: Attempt) -> None:
+    """Asks the node to end the attempt until one of its calls ends."""
+    attempt.outbox.suspends = True
+    attempt.push()
+
+
+def _is_waiting(scope: Scope) -> bool:
+    return any(call.is_watched for call in scope.open)
+
+
+def _suspend_if_due(function: "Function", now: float) -> None:
+    attempt = function.attempt
+    quiet = now - function.quiet_since
+    blocking = attempt.host.blocking
+    if blocking and blocking.scope.attempt is attempt and _awaits_approval(attempt, blocking):
+        _free_loop(attempt, blocking)
+    elif quiet >= WAITS_SECONDS and (quiet >= CALLS_SECONDS or only_waits(attempt)) and is_idle(attempt):
+        suspend(attempt)
+
+
+def _awaits_approval(attempt: Attempt, call: Call) -> bool:
+    return call.form.needs_approval and call.is_sent and not (call.is_settled or call.raised or call in attempt.bodies)
+
+
+def _free_loop(attempt: Attempt, call: Call) -> None:
+    """A step without `async` waits for a person on the loop's thread, where nothing else can run meanwhile."""
+    if is_idle(attempt):
+        suspend(attempt)
+    elif not attempt.outbox.calls:
+        name = call.form.target
+        attempt.fail(
+            RuntimeError(
+                f"{call.form.what} would block the event loop while it waits for its approval; "
+                f"use `await ctx.call({name}, ...)`, or define it with `async def`"
+            )
+        )
+
+
+def _time_out(attempt: Attempt, now: float) -> None:
+    for call, scope in list(attempt.bodies.items()):
+        if scope.deadline is not None and now >= scope.deadline and not scope.is_closed:
+            call.raised = None
+            message = f"{call.form.what} has not ended within its timeout of {call.form.timeout:g}s"
+            attempt.finish(scope, {"kind": "timeout", "message": message})
+            attempt.host.interrupt(scope)
+
+
+def _insist(function: "Function", now: float) -> None:
+    """Lets the guard hold the run, once no other branch seems to be on its way to the unreached calls."""
+    attempt = function.attempt
+    if not attempt.outbox.is_doubted or function.doubted != attempt.outbox.doubted:
+        function.doubted, function.doubted_since = attempt.outbox.doubted, now
+    elif now >= function.doubted_since + GUARD_SECONDS:
+        if not any(call.form.is_once and not _is_waiting(scope) for call, scope in attempt.bodies.items()):
+            attempt.outbox.insists = True
+            attempt.push()

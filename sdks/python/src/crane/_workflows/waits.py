@@ -1,0 +1,83 @@
+"""Timers, approvals, questions and signals as calls. Only the time, the text or the name identifies one."""
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any, cast
+
+from pydantic import BaseModel
+from pydantic_core import from_json
+
+from .._values import Duration, encode, present, seconds
+from .identity import canonical, digest
+from .options import Form
+from .returns import Returns, output_of, typed
+from .scope import Call, Scope
+
+NO_DEFAULT: Any = ...
+
+
+class Approval(BaseModel):
+    """The answer to `ctx.approve`. It is true unless the timeout has passed and the default says no."""
+
+    approved: bool
+    by: str | None = None
+    """The name of the person or the token, if there is one."""
+    comment: str | None = None
+    at: datetime | None = None
+
+    def __bool__(self) -> bool:
+        return self.approved
+
+
+class _WithDefault(Returns):
+    """The default need not have the type of an answer."""
+
+    def __init__(self, answer: Returns, default: object) -> None:
+        self._answer = answer
+        self._default = default
+
+    def read(self, data: bytes) -> Any:
+        return self._default if from_json(data) == from_json(encode(self._default)) else self._answer.read(data)
+
+
+def sleep(scope: Scope, time: Duration | datetime, name: str | None) -> Call:
+    """A timer. An edit of its time does not make a running one start over."""
+    if not isinstance(time, datetime):
+        wait = {"for": f"{round(seconds(time) * 1000)}ms"}
+    elif time.utcoffset() is None:
+        raise ValueError(f"cannot sleep until {time}, which has no time zone; add one, or start from ctx.now()")
+    else:
+        wait = {"until": time.isoformat()}
+    return _call(scope, "sleep", wait, wait, typed("a timer", Any), {"name": name, "if_changed": "keep"})
+
+
+def approval(scope: Scope, text: str, timeout: Duration | None, default: bool | None, name: str | None) -> Call:
+    """A question for yes or no."""
+    if default is not None and not isinstance(cast(object, default), bool):
+        raise TypeError(f"invalid default {default!r} of an approval; use True or False")
+    _check(text, "approval", timeout, default is not None)
+    wait = present(approval=text, default=None if default is None else {"approved": default})
+    return _call(scope, "approval", wait, text, typed("an approval", Approval), {"name": name, "timeout": timeout})
+
+
+def answer(scope: Scope, kind: str, text: str, hint: Any, default: object, options: Mapping[str, Any]) -> Call:
+    """A wait for data: `kind` is `ask` with a question, or `signal` with a name."""
+    _check(text, kind, options["timeout"], default is not NO_DEFAULT)
+    wait = present(**{kind: text}, schema=None if hint is Any else output_of(hint).adapter.json_schema())
+    returns = typed(f'{kind} "{text}"', hint)
+    if default is not NO_DEFAULT:
+        wait["default"], returns = default, _WithDefault(returns, default)
+    return _call(scope, kind if kind == "ask" else f"signal:{text}", wait, text, returns, options)
+
+
+def _check(text: object, kind: str, timeout: object, has_default: bool) -> None:
+    if not isinstance(text, str):
+        raise TypeError(f"invalid text {text!r} of the {kind}; use a string")
+    if has_default and timeout is None:
+        raise ValueError(f'the {kind} "{text}" has a default but no timeout, after which it would apply; add timeout=')
+
+
+def _call(scope: Scope, target: str, wait: object, identity: object, returns: Returns, options: Any) -> Call:
+    form = Form("wait", target, options)
+    members = form.members(b"wait", encode(wait), {})
+    return Call(scope, form, digest(scope.id, form.stem, canonical(identity)), members, returns)

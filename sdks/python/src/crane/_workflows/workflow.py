@@ -1,0 +1,188 @@
+"""A function as a workflow: its declaration, calls of it from other workflows, and the ways to start a run of it."""
+
+import functools
+import inspect
+from collections.abc import Callable, Coroutine, Mapping
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypedDict, TypeVar, overload
+
+from .._tool import Tool
+from .._values import Duration, present
+from . import flow, sync_flow
+from .attempt import Attempt
+from .handles import RunHandle, SyncRunHandle
+from .options import CallOptions, check, with_durations
+from .remote import Remote
+from .runs import Launch
+from .scope import current
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from .._worker import Worker
+
+P = ParamSpec("P")
+Q = ParamSpec("Q")
+R = TypeVar("R", covariant=True)
+T = TypeVar("T")
+
+_Async = Coroutine[Any, Any, T]
+_FLOWS = (flow.Flow, sync_flow.Flow)
+
+
+class WorkflowSettings(TypedDict, total=False):
+    """The settings of a workflow."""
+
+    name: str
+    """Default: the function's name."""
+    description: str
+    """Default: the function's docstring."""
+    strict: bool
+    """Whether every new call holds the run while a replay has left out a recorded one. Default: false."""
+    schedule: str | Mapping[str, Any]
+    """When runs start: a cron pattern, or a schedule as in plans, such as `{"every": "15m"}`."""
+    concurrency: Mapping[str, Any]
+    """How many runs with one key may be active, as in plans: `{"key": "${input.customer}", "limit": 1}`."""
+    budget: Mapping[str, float | str]
+    """What a run may use, such as `{"usd": 1}`."""
+    timeout: Duration
+    """How long the whole workflow may take. Default: no limit."""
+    lease: Duration
+    """How long the worker may be silent before another one continues its runs. Default: 15 s; at least 3 s."""
+
+
+class RunOptions(CallOptions, total=False):
+    """`key` and `labels` are for runs, `budget` and `timeout` for runs and calls, and the others for calls."""
+
+    key: str
+    """An idempotency key: the same key gives the same run."""
+    labels: Mapping[str, str]
+
+
+class Definition(Tool[..., Any]):
+    """A workflow as the worker declares it. Its input and output are checked and written like those of a tool."""
+
+    kind = "workflow"
+
+    def __init__(self, function: Callable[..., Any], settings: Mapping[str, Any]) -> None:
+        own = with_durations(present(**settings), "timeout", "lease")
+        name, outer = own.pop("name", None), {key: own.pop(key) for key in ("description", "lease") if key in own}
+        if schedule := own.get("schedule"):
+            schedule = {"cron": schedule} if isinstance(schedule, str) else schedule
+            own["schedule"] = with_durations(schedule, "every", "jitter", "catch_up_window")
+        if "budget" in own:
+            own["budget"] = with_durations(own["budget"], "time")
+        super().__init__(function, name, outer | {"workflow": own})
+        self.takes_context = bool(self._contexts)
+        if self.is_generator:
+            raise TypeError(f'workflow "{self.name}" is a generator; return its result, and log with ctx.logger')
+        if self.is_unbound_method:
+            raise TypeError(
+                f'workflow "{self.name}" is a method without an object; use worker.workflow(shop.{self.name})'
+            )
+
+    def enter(self, attempt: Attempt) -> Any:
+        """Calls the function with the input of a task."""
+        context: Any = (flow.Flow if self.is_async else sync_flow.Flow)(attempt)
+        return self.invoke(attempt.task["input"], context)
+
+    def _is_context(self, parameter: inspect.Parameter, hint: Any) -> bool:
+        if super()._is_context(parameter, hint):
+            raise TypeError(
+                f'parameter "{parameter.name}" of workflow "{self.name}" is a crane.Context, which is for tools; '
+                "use crane.Flow, or crane.sync.Flow without `async`"
+            )
+        return hint in _FLOWS or (parameter.name == "ctx" and hint is Any)
+
+    def _problems(self) -> list[str]:
+        return [] if self.is_unbound_method else super()._problems()
+
+
+class Workflow(Generic[P, R]):
+    """A durable function. `run` and `start` make a run of it, and other workflows call it like a function."""
+
+    def __init__(self, worker: "Worker", remote: Remote, definition: Definition, options: Mapping[str, Any]) -> None:
+        functools.update_wrapper(self, definition.function, updated=())
+        self.name = definition.name
+        self.function = definition.function
+        """The plain function."""
+        self.remote = remote
+        self._launch = Launch(worker, definition, options)
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
+        if scope := current.get():
+            if unused := self._launch.options.keys() & {"key", "labels"}:
+                raise TypeError(f'"{min(unused)}" is an option of a run; to start one, use {self.name}.start(...)')
+            return self.remote.call(scope, args, kwargs)
+        raise RuntimeError(
+            f'workflow "{self.name}" is called outside of a workflow; use {self.name}.run(...), '
+            f"or `await {self.name}.run_async(...)` in async code"
+        )
+
+    def options(self, **options: "Unpack[RunOptions]") -> "Workflow[P, R]":
+        """Returns the same workflow with options for its runs or its calls."""
+        check(options, RunOptions, f'workflow "{self.name}"')
+        launch = self._launch
+        remote = self.remote.with_options({key: one for key, one in options.items() if key not in ("key", "labels")})
+        return Workflow(launch.worker, remote, launch.definition, {**launch.options, **options})
+
+    @overload
+    def run(self: "Workflow[Q, _Async[T]]", /, *args: Q.args, **kwargs: Q.kwargs) -> T: ...
+    @overload
+    def run(self, /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    def run(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Makes a run, serves the worker until it has ended, and returns its result or raises its error.
+
+        Without a server, the same call in a program that was killed and started again continues the same run.
+        """
+        return self._launch.run(args, kwargs)
+
+    @overload
+    async def run_async(self: "Workflow[Q, _Async[T]]", /, *args: Q.args, **kwargs: Q.kwargs) -> T: ...
+    @overload
+    async def run_async(self, /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def run_async(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Like `run`, on the running event loop."""
+        return await self._launch.run_async(args, kwargs)
+
+    @overload
+    def start(self: "Workflow[Q, _Async[T]]", /, *args: Q.args, **kwargs: Q.kwargs) -> SyncRunHandle[T]: ...
+    @overload
+    def start(self, /, *args: P.args, **kwargs: P.kwargs) -> SyncRunHandle[R]: ...
+    def start(self, /, *args: Any, **kwargs: Any) -> SyncRunHandle[Any]:
+        """Makes a run, and returns when that is on disk. Any worker that serves the workflow carries it out."""
+        return self._launch.start(args, kwargs)
+
+    @overload
+    async def start_async(self: "Workflow[Q, _Async[T]]", /, *args: Q.args, **kwargs: Q.kwargs) -> RunHandle[T]: ...
+    @overload
+    async def start_async(self, /, *args: P.args, **kwargs: P.kwargs) -> RunHandle[R]: ...
+    async def start_async(self, /, *args: Any, **kwargs: Any) -> RunHandle[Any]:
+        """Like `start`, on the running event loop."""
+        return await self._launch.start_async(args, kwargs)
+
+    @overload
+    def handle(self: "Workflow[..., _Async[T]]", run_id: str) -> SyncRunHandle[T]: ...
+    @overload
+    def handle(self, run_id: str) -> SyncRunHandle[R]: ...
+    def handle(self, run_id: str) -> SyncRunHandle[Any]:
+        """Returns the handle of an existing run of this workflow."""
+        return SyncRunHandle(self._launch, run_id)
+
+    @overload
+    def handle_async(self: "Workflow[..., _Async[T]]", run_id: str) -> RunHandle[T]: ...
+    @overload
+    def handle_async(self, run_id: str) -> RunHandle[R]: ...
+    def handle_async(self, run_id: str) -> RunHandle[Any]:
+        """Like `handle`, with methods to await."""
+        return RunHandle(self._launch, run_id)
+
+
+class Decorator(Protocol):
+    """`@worker.workflow(...)` with its settings. Callers of the workflow do not pass `ctx`."""
+
+    @overload
+    def __call__(self, function: Callable[Concatenate[flow.Flow, P], T], /) -> Workflow[P, T]: ...
+    @overload
+    def __call__(self, function: Callable[Concatenate[sync_flow.Flow, P], T], /) -> Workflow[P, T]: ...
+    @overload
+    def __call__(self, function: Callable[P, T], /) -> Workflow[P, T]: ...
