@@ -97,6 +97,8 @@ pub struct Caller {
     pub role: Role,
     /// The only tools that the caller may declare and work for; `None` for no limit.
     pub tools: Option<Arc<[ToolName]>>,
+    /// What the workflows of a caller with `tools` may call besides these: tools, workflows and stored plans.
+    pub calls: Option<Arc<[ToolName]>>,
 }
 
 impl Caller {
@@ -106,6 +108,7 @@ impl Caller {
             name: None,
             role: Role::Admin,
             tools: None,
+            calls: None,
         }
     }
 
@@ -114,6 +117,16 @@ impl Caller {
     pub fn may_serve(&self, tool: &ToolName) -> bool {
         let tools = self.tools.as_deref();
         tools.is_none_or(|tools| tools.contains(tool))
+    }
+
+    /// Whether the caller's workflows may call the tool, workflow or stored plan of this name.
+    pub fn may_call(&self, name: &str) -> bool {
+        let mut allowed = self
+            .tools
+            .iter()
+            .chain(&self.calls)
+            .flat_map(|names| names.iter());
+        self.tools.is_none() || allowed.any(|allowed| allowed.as_str() == name)
     }
 }
 
@@ -201,6 +214,7 @@ mod tests {
             name: Some(name.into()),
             role: Role::Read,
             tools: None,
+            calls: None,
         };
         let names = ["first", "second", "third"];
         let tokens = names.map(|name| (TokenHash::of(name.as_bytes()), caller(name)));

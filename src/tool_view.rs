@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use crane_actors::runtime::{ToolView, Tried};
 use crane_actors::tools::{self, EndpointView};
-use crane_api_types::{Breaker, LastError, Origin, Tool, ToolTrial, Transition};
+use crane_actors::workers::workflow::Workflow;
+use crane_api_types::{Breaker, LastError, Origin, Tool, ToolTrial, Transition, WorkflowSettings};
 use crane_core::breaker::{self, Snapshot};
 
 /// A tool as users see it.
@@ -40,7 +41,21 @@ pub fn tool(view: &ToolView) -> Tool {
         lease_ms: record.map(|record| milliseconds(record.declaration.lease)),
         workers: staffing.map(|staffing| staffing.workers),
         slots: staffing.map(|staffing| staffing.slots),
-        workflow: None,
+        workflow: record.and_then(|record| record.declaration.workflow.as_ref().map(workflow)),
+    }
+}
+
+fn workflow(declared: &Workflow) -> WorkflowSettings {
+    let timeout = declared
+        .timeout
+        .as_ref()
+        .and_then(serde_json::Value::as_str);
+    WorkflowSettings {
+        strict: Some(declared.strict),
+        schedule: declared.schedule.clone(),
+        concurrency: declared.concurrency.clone(),
+        budget: declared.budget.clone(),
+        timeout: timeout.map(str::to_owned),
     }
 }
 

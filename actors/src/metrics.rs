@@ -155,6 +155,8 @@ const REJECTIONS: [&str; 9] = [
 ];
 /// What steps are counted under whose tool this node does not have (any more).
 const UNKNOWN_TOOL: &str = "unknown";
+/// The same for the local calls of workflows, whose names are free text. No tool can have this name.
+const LOCAL_STEPS: &str = "workflow:step";
 
 /// Handles that concern runs and steps of any tool.
 #[derive(Debug)]
@@ -175,6 +177,9 @@ pub(crate) struct RuntimeMetrics {
     pub(crate) planner: planner::PlannerCounts,
     /// Steps of tools that this node does not have.
     pub(crate) unknown_tool: StepCounts,
+    /// Local calls of workflows.
+    pub(crate) local_steps: StepCounts,
+    pub(crate) entries: tasks::EntryCounts,
     unfinished: [Gauge; 3],
     /// Open waits by kind: how many, and the age of the oldest.
     waits: [(Gauge, Gauge); WaitKind::ANSWERABLE.len()],
@@ -214,6 +219,8 @@ impl RuntimeMetrics {
             run_seconds: Mean::default(),
             planner: planner::PlannerCounts::new(),
             unknown_tool: StepCounts::new(UNKNOWN_TOOL),
+            local_steps: StepCounts::new(LOCAL_STEPS),
+            entries: tasks::EntryCounts::new(),
             unfinished: UNFINISHED
                 .map(|status| gauge!("crane_runs_active", "state" => status.as_str())),
             waits: WaitKind::ANSWERABLE.map(|kind| {
@@ -341,6 +348,7 @@ impl RuntimeMetrics {
             gauge.set(count(status) as f64);
         }
         self.unknown_tool.show();
+        self.local_steps.show();
         self.submitted.show();
         self.reopened.show();
         self.signals.show();

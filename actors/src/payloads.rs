@@ -12,6 +12,10 @@ use crane_store::RunStore;
 use crate::error::ReadError;
 use crate::memory::{Hold, Memory, is_large};
 
+/// The error of a run that needs a payload which the store has lost. The log has the file.
+pub(crate) const DAMAGED: &str = "a stored input or output of the run is missing or damaged; `crane check` shows which. \
+    Restore it from a backup and retry the run";
+
 /// Reads the values of references from a node's store, large ones when there is room for them. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct PayloadReader(pub(crate) Arc<dyn RunStore>, pub(crate) Memory);

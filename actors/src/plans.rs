@@ -31,6 +31,15 @@ struct Parsed {
 }
 
 impl ParsedPlan {
+    /// A plan that the node has written itself, and that uses no stored plans.
+    pub(crate) fn own(value: Value) -> Self {
+        Self(Arc::new(Parsed {
+            text: Json::from_value(&value),
+            value,
+            uses_stored_plans: false,
+        }))
+    }
+
     /// The plan as JSON. Nothing of it is checked yet.
     pub fn value(&self) -> &Value {
         &self.0.value

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use crane_core::run::Input;
+use crane_core::workflow::Answer;
 use crane_core::{Run, ShardId};
 use tokio::sync::oneshot;
 
 use crate::error::ChangeError;
 use crate::submit::SubmitError;
+use crate::workers::token::TaskId;
 
 /// An input and who waits for its verdict.
 #[derive(Debug)]
@@ -44,6 +46,10 @@ pub(crate) enum Reply {
     Durable(oneshot::Sender<Result<(), ChangeError>>),
     /// Somebody who submitted the run.
     Accepted(oneshot::Sender<Result<Run, SubmitError>>),
+    /// The function with this task, whose entry is not decided yet.
+    Entry(TaskId, oneshot::Sender<Answer>),
+    /// The same once it is.
+    Answer(TaskId, oneshot::Sender<Answer>, Box<Answer>),
 }
 
 impl Reply {
@@ -52,6 +58,9 @@ impl Reply {
         match self {
             Self::Verdict(sender) => drop(sender.send(Err(error))),
             Self::Durable(sender) => drop(sender.send(Err(error))),
+            Self::Entry(_, sender) | Self::Answer(_, sender, _) => {
+                drop(sender.send(Answer::later()))
+            }
             Self::None | Self::Accepted(_) => {}
         }
     }
@@ -60,7 +69,9 @@ impl Reply {
     pub(crate) fn turn_away(self, shard: ShardId) {
         match self {
             Self::None => {}
-            Self::Verdict(_) | Self::Durable(_) => self.refuse(ChangeError::NotOwner(shard)),
+            Self::Verdict(_) | Self::Durable(_) | Self::Entry(..) | Self::Answer(..) => {
+                self.refuse(ChangeError::NotOwner(shard))
+            }
             Self::Accepted(sender) => drop(sender.send(Err(SubmitError::NotOwner(shard)))),
         }
     }

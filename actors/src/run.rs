@@ -24,6 +24,7 @@ mod barrier;
 mod children;
 mod driver;
 mod effects;
+mod functions;
 mod loading;
 mod memory;
 mod pending_ack;
@@ -37,7 +38,7 @@ use std::sync::Arc;
 
 use crane_core::run::{Effect, Input, Rejected};
 use crane_core::trace::Span;
-use crane_core::{Json, Record, Run, Seq};
+use crane_core::{Attempt, Json, Record, Run, Seq, StepIndex};
 use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use tokio::sync::oneshot;
@@ -131,6 +132,8 @@ struct Batch {
 struct Waiting {
     effects: Vec<Effect>,
     replies: Replies,
+    /// The functions that have something to fetch.
+    news: Vec<(StepIndex, Attempt)>,
 }
 
 /// Callers with the verdicts on what they asked for.
@@ -177,7 +180,7 @@ pub(crate) struct RunState {
     quarantined: Option<oneshot::Sender<()>>,
     /// Whether the run has had tasks on the board in the life of this actor.
     has_tasks: bool,
-    /// When a worker or a child run has last completed a step.
+    /// When a worker or a child run has last completed a step, or a function has sent an entry.
     worked_at: Option<tokio::time::Instant>,
     /// Whether [`RunMsg::Lingered`] will come.
     is_lingering: bool,

@@ -181,6 +181,11 @@ pub(crate) async fn load(
     Err(damaged(name, "its text has another version"))
 }
 
+/// Whether a plan is stored under this name.
+pub(crate) async fn exists(store: &dyn RunStore, name: &str) -> Result<bool, ReadError> {
+    Ok(head(store, name).await?.is_some())
+}
+
 /// The first stored plans behind the name `after`, by name.
 pub(crate) async fn list(
     store: &dyn RunStore,

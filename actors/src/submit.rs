@@ -8,6 +8,7 @@
 mod checker;
 mod claims;
 mod request;
+mod workflow;
 
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ pub use crate::plans::ParsedPlan;
 use crate::plans::summary;
 pub(crate) use checker::{Checker, check, finding};
 pub use claims::Trigger;
-pub use request::{Derived, ForkGuard, NamedPlan, Request, UsedPlans};
+pub use request::{Derived, ForkGuard, NamedPlan, Request, UsedPlans, WorkflowRun};
 
 /// The answer to an accepted request.
 #[derive(Debug)]

@@ -27,6 +27,7 @@ async fn get_me(State(api): State<Api>, Extension(caller): Extension<Caller>) ->
         name: caller.name.as_deref().map(str::to_owned),
         role: caller.role,
         tools: tools.map(names),
+        calls: caller.calls.as_deref().map(names),
         token_required: !api.config.tokens.is_empty(),
     })
 }

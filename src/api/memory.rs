@@ -40,9 +40,10 @@ where
 {
     let path = request.uri().path().strip_prefix(crane_api_types::BASE);
     let task = path.and_then(|path| path.strip_prefix("/work/")?.strip_suffix("/output"));
-    // The output of a task stays text.
+    // The output of a task stays text, and so do the values in entries.
     let (hold, copies) = match task {
         Some(task) => (runtime.desk().hold_for(task), COPIES),
+        None if path == Some("/work/calls") => (runtime.memory().urgent_hold(), COPIES),
         None => (runtime.memory().urgent_hold(), PARSED_COPIES),
     };
     let (reading, is_read) = oneshot::channel();

@@ -56,8 +56,6 @@ pub(super) fn under_base<S>(
     ),
     components(schemas(
         crane_api_types::ApiError,
-        crane_api_types::EntriesRequest,
-        crane_api_types::EntriesResponse,
         crane_api_types::Run,
         crane_api_types::RunSteps,
         crane_api_types::RunSummary,

@@ -167,7 +167,9 @@ async fn get_plans(
     State(api): State<Api>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    let (before, limit) = page_query(query.as_deref())?;
+    let (before, limit) = page_query(query.as_deref(), |name| {
+        plan::check_id("name", name).is_ok()
+    })?;
     let plans = api
         .node
         .runtime()
@@ -181,7 +183,10 @@ async fn get_plans(
 }
 
 /// The parameters `before` and `limit` of a list by name.
-pub(super) fn page_query(query: Option<&str>) -> Result<(Option<String>, usize), ApiError> {
+pub(super) fn page_query(
+    query: Option<&str>,
+    is_name: fn(&str) -> bool,
+) -> Result<(Option<String>, usize), ApiError> {
     let (mut limit, mut before) = (None, None);
     for (name, value) in query::pairs(query.unwrap_or_default())? {
         match name.as_str() {
@@ -191,10 +196,7 @@ pub(super) fn page_query(query: Option<&str>) -> Result<(Option<String>, usize),
         }
     }
     let limit = query::limit(limit)?;
-    if before
-        .as_deref()
-        .is_some_and(|name| plan::check_id("name", name).is_err())
-    {
+    if before.as_deref().is_some_and(|name| !is_name(name)) {
         let detail = "must be the header x-next of the last response";
         return Err(ApiError::parameter("before", detail));
     }

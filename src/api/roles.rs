@@ -62,6 +62,9 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/models/{name}/try", OPERATE),
     ("POST", "/models/{name}/reset", OPERATE),
     ("POST", "/work", WORK),
+    ("POST", "/work/calls", WORK),
+    // Its handler limits the role `work` to the sessions of its token.
+    ("DELETE", "/workers/{session}", WORK),
     // It has the secrets of the task in clear.
     ("GET", "/work/{task}/input", WORK),
     ("PUT", "/work/{task}/output", WORK),

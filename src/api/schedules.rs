@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::extract::{RawQuery, Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_actors::submit;
+use crane_actors::{schedules, submit};
 use crane_api_types::{ErrorType, PlanRun, Run, Schedule};
 use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
@@ -28,13 +28,13 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(under_base(routes!(post_resume)))
 }
 
-/// Lists the schedules of stored plans, sorted by name.
+/// Lists the schedules of stored plans and workflows, sorted by name.
 #[utoipa::path(
     get, path = "/schedules", tag = "plans", operation_id = "list_schedules",
     params(
         ("limit" = Option<u8>, Query, minimum = 1, maximum = 100,
             description = "Return at most this many schedules; 10 by default"),
-        ("before" = Option<String>, Query, pattern = r"^[A-Za-z_][A-Za-z0-9_-]{0,63}$",
+        ("before" = Option<String>, Query, pattern = r"^[A-Za-z_][A-Za-z0-9_.-]{0,63}$",
             description = "For the next page: the header `x-next` of the last response"),
     ),
     responses((status = OK, body = Vec<Schedule>, description = "The schedules of the page", headers(
@@ -45,7 +45,7 @@ async fn get_schedules(
     State(api): State<Api>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    let (before, limit) = page_query(query.as_deref())?;
+    let (before, limit) = page_query(query.as_deref(), schedules::state::is_name)?;
     let runtime = api.node.runtime();
     let states = runtime
         .schedules(before.as_deref(), limit + 1)
@@ -58,13 +58,13 @@ async fn get_schedules(
     page(schedules.map_err(failed)?, limit, |schedule| &schedule.name)
 }
 
-/// Runs a stored plan now.
+/// Runs a stored plan or a workflow now.
 ///
 /// If the plan has a schedule, the run obeys its `overlap`. That also works while the schedule is paused.
 #[utoipa::path(
     post, path = "/plans/{name}/run", tag = "plans", operation_id = "run_plan",
     params(
-        ("name" = String, Path, description = "The stored plan"),
+        ("name" = String, Path, description = "The stored plan or the workflow"),
         ("wait" = Option<String>, Query, example = "30s", pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
             description = "Respond when the run has ended, but after this time (1ms to 60s) at the latest"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
@@ -112,7 +112,7 @@ async fn post_plan_run(
 /// Pauses the schedule of a stored plan. Its active runs continue.
 #[utoipa::path(
     post, path = "/plans/{name}/pause", tag = "plans", operation_id = "pause_schedule",
-    params(("name" = String, Path, description = "The stored plan")),
+    params(("name" = String, Path, description = "The stored plan or the workflow")),
     responses(
         (status = OK, body = Schedule, description = "The schedule"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The plan has no schedule"),
@@ -135,7 +135,7 @@ async fn post_pause(
 /// Resumes a paused schedule with its next tick. The ticks of the pause are not caught up.
 #[utoipa::path(
     post, path = "/plans/{name}/resume", tag = "plans", operation_id = "resume_schedule",
-    params(("name" = String, Path, description = "The stored plan")),
+    params(("name" = String, Path, description = "The stored plan or the workflow")),
     responses(
         (status = OK, body = Schedule, description = "The schedule"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The plan has no schedule"),
@@ -172,8 +172,11 @@ async fn set_paused(api: &Api, name: &str, paused: bool) -> Result<Response, Api
 }
 
 async fn require_plan(api: &Api, name: &str) -> Result<(), ApiError> {
-    match api.node.runtime().stored_plan(name).await.map_err(failed)? {
-        Some(_) => Ok(()),
-        None => Err(not_found(api, name).await),
+    let runtime = api.node.runtime();
+    if runtime.stored_plan(name).await.map_err(failed)?.is_some()
+        || runtime.workflow_plan(name).await.map_err(failed)?.is_some()
+    {
+        return Ok(());
     }
+    Err(not_found(api, name).await)
 }

@@ -18,7 +18,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(under_base(routes!(get_waits)))
 }
 
-/// Lists the steps that wait for a signal, an approval or an answer, those of the newest run first.
+/// Lists the steps that wait for a signal, an approval or an answer, and held workflows, those of the newest run first.
 #[utoipa::path(
     get, path = "/waits", tag = "runs", operation_id = "list_waits",
     params(

@@ -1,5 +1,6 @@
 //! Workers: one request for tasks, results and heartbeats; large inputs and outputs; who is there.
 
+mod calls;
 mod declare;
 mod request;
 
@@ -10,9 +11,9 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_actors::workers::messages::{GivenTask, StopReason, TaskEnd, parts_of};
+use crane_actors::workers::messages::{Dismissal, GivenTask, StopReason, TaskEnd, parts_of};
 use crane_api_types::{
-    ErrorType, Role, Task, TaskNotice, WorkRequest, WorkResponse, WorkerSession,
+    ErrorType, Role, Task, TaskNotice, WorkRequest, WorkResponse, WorkerSession, WorkflowTask,
 };
 use crane_core::{Json, ToolName, limits};
 use crane_router::Worked;
@@ -20,6 +21,7 @@ use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::audit::Auditor;
 use super::error::{ApiError, shorten};
 use super::openapi::under_base;
 use super::state::Api;
@@ -31,10 +33,12 @@ use crate::token::Caller;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     declare::routes()
+        .merge(calls::routes())
         .routes(under_base(routes!(post_work)))
         .routes(under_base(routes!(get_input)))
         .routes(under_base(routes!(put_output)))
         .routes(under_base(routes!(get_workers)))
+        .routes(under_base(routes!(delete_worker)))
 }
 
 /// Asks for tasks, and sends results, progress and heartbeats.
@@ -132,6 +136,7 @@ async fn put_output(
             stop: Vec::new(),
             refused,
             heartbeat: lease / limits::HEARTBEATS,
+            news: Vec::new(),
         },
     )
 }
@@ -155,10 +160,42 @@ async fn get_workers(State(api): State<Api>) -> Result<Response, ApiError> {
         holding: view.holding,
         since: view.since,
         last_seen: view.seen_at,
-        workflow_slots: None,
-        group: None,
+        workflow_slots: view.workflow_slots,
+        group: view.group.as_deref().map(str::to_owned),
     });
     answer::json(StatusCode::OK, &sessions.collect::<Vec<_>>())
+}
+
+/// Ends the session of a worker that is known to be dead, and those with a suffix `.N` in addition.
+///
+/// Their tasks are lost at once, without the wait for their leases. The role `work` ends only sessions of its own
+/// token.
+#[utoipa::path(
+    delete, path = "/workers/{session}", tag = "workers", operation_id = "end_session",
+    params(("session" = String, Path, description = "The session, as its worker has sent it")),
+    responses((status = NO_CONTENT, description = "The session has ended, or was unknown")),
+)]
+async fn delete_worker(
+    auditor: Auditor,
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(session): Named,
+) -> Result<StatusCode, ApiError> {
+    if session.len() > limits::WORKER_NAME_BYTES {
+        let most = limits::WORKER_NAME_BYTES;
+        let detail = format!("unknown session; none has more than {most} bytes");
+        return Err(ApiError::new(ErrorType::NotFound, detail));
+    }
+    let subject = format!("worker {session}");
+    let own = caller.name.as_deref().unwrap_or_default();
+    let token = (caller.role != Role::Admin).then(|| own.to_owned());
+    api.node
+        .router()
+        .door()
+        .dismiss(Dismissal { token, session })
+        .await;
+    auditor.record("end_session", &subject, "the session was ended");
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Checks that the caller's token is valid for a tool.
@@ -200,7 +237,7 @@ fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
             .cluster()
             .map(|cluster| cluster.urls())
             .unwrap_or_default(),
-        news: Vec::new(),
+        news: worked.news.iter().map(ToString::to_string).collect(),
     };
     answer::json(StatusCode::OK, &response)
 }
@@ -218,8 +255,11 @@ fn task(given: GivenTask) -> Task {
         timeout_ms: milliseconds(given.timeout),
         traceparent: given.traceparent,
         trace_id: given.trace_id.as_deref().map(str::to_owned),
-        workflow: None,
-        called_by: None,
+        workflow: given.function.map(|function| WorkflowTask {
+            recorded: function.is_recorded,
+            labels: function.labels,
+        }),
+        called_by: given.called_by.map(|workflow| workflow.to_string()),
     }
 }
 

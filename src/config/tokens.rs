@@ -46,7 +46,7 @@ fn table(reader: &mut Reader) -> Tokens {
                 ),
             );
         }
-        let (hash, role, tools) = token(reader.section(&place));
+        let (hash, role, [tools, calls]) = token(reader.section(&place));
         for (key, advice) in [
             ("hash", "`crane config token` prints one".to_owned()),
             ("role", format!("use one of {}", roles())),
@@ -59,6 +59,11 @@ fn table(reader: &mut Reader) -> Tokens {
             let problem = "has no effect, requires role = \"work\"";
             reader.complain(&format!("{place}.tools"), problem);
         }
+        if calls.is_some() && tools.is_none() {
+            let problem =
+                "has no effect, requires tools; a token without that list may call everything";
+            reader.complain(&format!("{place}.calls"), problem);
+        }
         let Some((hash, role)) = hash.zip(role) else {
             continue;
         };
@@ -70,17 +75,22 @@ fn table(reader: &mut Reader) -> Tokens {
             name: Some(name.into()),
             role,
             tools: tools.map(Arc::from),
+            calls: calls.map(Arc::from),
         };
         tokens.push((hash, caller));
     }
     tokens.into_iter().collect()
 }
 
-fn token(mut section: Section<'_>) -> (Option<TokenHash>, Option<Role>, Option<Vec<ToolName>>) {
+/// The lists `tools` and `calls`.
+type Lists = [Option<Vec<ToolName>>; 2];
+
+fn token(mut section: Section<'_>) -> (Option<TokenHash>, Option<Role>, Lists) {
     let hash = section.optional("hash", hash, |_| "***".to_owned());
     let role = section.optional("role", role, |role| role.as_str().to_owned());
-    let tools = section.optional_list("tools", |name| Ok(ToolName::new(name)), ToolName::to_string);
-    (hash, role, tools)
+    let names =
+        |key| section.optional_list(key, |name| Ok(ToolName::new(name)), ToolName::to_string);
+    (hash, role, ["tools", "calls"].map(names))
 }
 
 /// Never repeats the text: it may be the token itself.

@@ -229,7 +229,7 @@ fn ended_call<'a>(run: &'a Run, record: &Record) -> Option<(&'a ToolName, u64, b
         _ => return None,
     };
     let (step, attempt) = record.step?;
-    let is_call = attempt.0 > 0 && run.definition(step)?.is_call();
+    let is_call = attempt.0 > 0 && run.definition(step)?.is_call() && !run.is_local(step);
     is_call.then_some((run.tool(step)?, micros, has_failed))
 }
 

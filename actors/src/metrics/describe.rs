@@ -9,6 +9,10 @@ const COUNTERS: &[(&str, &str)] = &[
         "Tasks of workers, by tool and outcome.",
     ),
     (
+        "crane_workflow_entries_total",
+        "Entries of the functions of workflows, by the status of their answers.",
+    ),
+    (
         "crane_schedule_skipped_total",
         "Ticks of schedules that got no run, by reason.",
     ),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::workflow::AnswerStatus;
 use metrics::{Counter, Histogram, counter, gauge, histogram};
 
 /// What happened to a task.
@@ -19,9 +20,13 @@ pub(crate) enum TaskOutcome {
     Stale,
     /// It never arrived at its worker.
     GivenAgain,
+    /// A function has left its worker until one of its calls ends.
+    Suspended,
+    /// A function is held for a person.
+    Diverged,
 }
 
-const OUTCOMES: [&str; 8] = [
+const OUTCOMES: [&str; 10] = [
     "completed",
     "failed",
     "timeout",
@@ -30,6 +35,8 @@ const OUTCOMES: [&str; 8] = [
     "released",
     "stale",
     "given_again",
+    "suspended",
+    "diverged",
 ];
 
 /// Handles of one tool.
@@ -38,7 +45,7 @@ pub(crate) struct TaskMetrics {
     /// The name of the tool, or `other`.
     pub(crate) label: Arc<str>,
     pub(crate) waited: Histogram,
-    outcomes: [Counter; 8],
+    outcomes: [Counter; OUTCOMES.len()],
 }
 
 impl TaskMetrics {
@@ -53,6 +60,28 @@ impl TaskMetrics {
 
     pub(crate) fn count(&self, outcome: TaskOutcome) {
         self.outcomes[outcome as usize].increment(1);
+    }
+}
+
+/// Counts the entries of functions by the status of their answers.
+#[derive(Debug)]
+pub(crate) struct EntryCounts([Counter; 5]);
+
+impl EntryCounts {
+    pub(crate) fn new() -> Self {
+        let counter = |status| counter!("crane_workflow_entries_total", "status" => status);
+        Self(["ok", "diverges", "replay", "later", "over"].map(counter))
+    }
+
+    pub(crate) fn count(&self, status: AnswerStatus) {
+        let place = match status {
+            AnswerStatus::Ok => 0,
+            AnswerStatus::Diverges => 1,
+            AnswerStatus::Replay => 2,
+            AnswerStatus::Later => 3,
+            AnswerStatus::Over => 4,
+        };
+        self.0[place].increment(1);
     }
 }
 

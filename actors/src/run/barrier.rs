@@ -105,8 +105,14 @@ impl RunState {
         }
         self.audience.durable.store(seq.0, Ordering::Release);
         pending.handled();
-        if let Some(Waiting { effects, replies }) = waiting {
+        if let Some(Waiting {
+            effects,
+            replies,
+            news,
+        }) = waiting
+        {
             self.answer(replies);
+            self.raise_news(news);
             self.carry_out(effects).await?;
         }
         Ok(())

@@ -1,8 +1,10 @@
 //! The turn: queued inputs become one batch of events.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crane_core::run::{Effect, Input, Rejected, Rest};
+use crane_core::workflow::Answer;
 use crane_core::{Limits, Run, RunStatus, limits};
 use crane_store::Error;
 use ractor::ActorProcessingErr;
@@ -46,6 +48,9 @@ impl Refused {
     }
 }
 
+/// The place of an input in its turn, who waits for it, and a copy with its sender if it may have to be repeated.
+type Tracked = (usize, Reply, Option<(Option<Arc<str>>, Input)>);
+
 impl RunState {
     /// Takes turns as long as there is something to decide and nothing waits for the disk.
     pub(super) async fn proceed(&mut self) -> Result<(), ActorProcessingErr> {
@@ -71,16 +76,8 @@ impl RunState {
     /// Decides what has arrived, and returns the effects that need not wait for the disk.
     fn take_turn(&mut self) -> Vec<Effect> {
         let count = self.queue.len().min(limits::TURN_INPUTS);
-        // Only the inputs that somebody waits for, or that may have to be repeated; most turns have none.
-        let mut tracked = Vec::new();
-        for (position, queued) in self.queue.iter_mut().take(count).enumerate() {
-            let copy = self.run.may_need_payload(&queued.input);
-            let copy = copy.then(|| (queued.by.clone(), queued.input.clone()));
-            let reply = std::mem::replace(&mut queued.reply, Reply::None);
-            if copy.is_some() || !matches!(reply, Reply::None) {
-                tracked.push((position, reply, copy));
-            }
-        }
+        self.admit_entries(count);
+        let tracked = self.track(count);
         let now = self.services.clock.now();
         self.refresh_tools();
         let nothing_starts;
@@ -97,23 +94,12 @@ impl RunState {
             .queue
             .drain(..count)
             .map(|queued| (queued.by, queued.input));
-        let (turn, mut verdicts) = self.run.turn_by(inputs, now, limits);
+        let (mut turn, verdicts) = self.run.turn_by(inputs, now, limits);
         if turn.is_full() {
             // Brings the next turn, together with all that arrives until this one is on disk.
             self.queue.push_back(Queued::silent(Input::TimerFired));
         }
-        let (mut replies, mut again) = (Replies::new(), Vec::new());
-        for (position, reply, copy) in tracked.into_iter().rev() {
-            match (verdicts.swap_remove(position), copy) {
-                (Err(Rejected::NotLoaded), Some((by, input))) => {
-                    again.push(Queued { input, by, reply })
-                }
-                _ if matches!(reply, Reply::None) => {}
-                (verdict, _) => replies.push((reply, verdict)),
-            }
-        }
-        self.decide_again(again);
-        replies.reverse();
+        let replies = self.sort_out(tracked, verdicts, std::mem::take(&mut turn.answers));
         self.hold(turn.records);
         self.spans.extend(turn.spans);
         let needs_disk = turn.effects.iter().any(|effect| {
@@ -124,18 +110,67 @@ impl RunState {
                 // Its step may have to read it from the store.
                 || matches!(effect, Effect::StartStep(start) if is_large(start.input.size()))
         });
-        if turn.eager || !self.is_saved() && (needs_disk || !self.are_patient(&replies)) {
-            let effects = turn.effects;
-            self.wait_for_disk(Waiting { effects, replies });
+        if !self.is_saved() && (turn.eager || needs_disk || !self.are_patient(&replies)) {
+            let (effects, news) = (turn.effects, turn.news);
+            self.wait_for_disk(Waiting {
+                effects,
+                replies,
+                news,
+            });
             return Vec::new();
         }
         if self.is_saved() {
             self.answer(replies);
+            self.raise_news(turn.news);
         } else {
             self.patient.extend(replies);
             self.set_alarm();
         }
         turn.effects
+    }
+
+    /// Of the first `count` inputs, those that somebody waits for or that may have to be repeated; most turns have none.
+    fn track(&mut self, count: usize) -> Vec<Tracked> {
+        let mut tracked = Vec::new();
+        for (position, queued) in self.queue.iter_mut().take(count).enumerate() {
+            let copy = self.run.may_need_payload(&queued.input);
+            let copy = copy.then(|| (queued.by.clone(), queued.input.clone()));
+            let reply = std::mem::replace(&mut queued.reply, Reply::None);
+            if copy.is_some() || !matches!(reply, Reply::None) {
+                tracked.push((position, reply, copy));
+            }
+        }
+        tracked
+    }
+
+    /// Returns the replies of a turn, and keeps the inputs that have to be decided again.
+    fn sort_out(
+        &mut self,
+        tracked: Vec<Tracked>,
+        mut verdicts: Vec<Result<(), Rejected>>,
+        mut answers: Vec<Answer>,
+    ) -> Replies {
+        let (mut replies, mut again) = (Replies::new(), Vec::new());
+        for (position, reply, copy) in tracked.into_iter().rev() {
+            let reply = match reply {
+                Reply::Entry(id, sender) => Reply::Answer(
+                    id,
+                    sender,
+                    Box::new(answers.pop().unwrap_or_else(Answer::later)),
+                ),
+                other => other,
+            };
+            match (verdicts.swap_remove(position), copy) {
+                (Err(Rejected::NotLoaded), Some((by, input))) => {
+                    again.push(Queued { input, by, reply })
+                }
+                _ if matches!(reply, Reply::None) => {}
+                (verdict, _) => replies.push((reply, verdict)),
+            }
+        }
+        self.decide_again(again);
+        replies.reverse();
+        replies
     }
 
     /// Whether these callers need no response before the next batch: none, or the one that waits for the
@@ -205,7 +240,11 @@ impl RunState {
             .into_iter()
             .find_map(|(reply, _)| match reply {
                 Reply::Accepted(sender) => Some(sender),
-                Reply::None | Reply::Verdict(_) | Reply::Durable(_) => None,
+                Reply::None
+                | Reply::Verdict(_)
+                | Reply::Durable(_)
+                | Reply::Entry(..)
+                | Reply::Answer(..) => None,
             });
         if let Some(sender) = created {
             let refusal = match error {
@@ -228,7 +267,8 @@ impl RunState {
     pub(super) fn answer(&self, replies: Replies) {
         for (reply, verdict) in replies {
             match reply {
-                Reply::None => {}
+                Reply::None | Reply::Entry(..) => {}
+                Reply::Answer(id, sender, answer) => self.answer_entry(id, *answer, sender),
                 Reply::Durable(sender) => drop(sender.send(verdict.map_err(ChangeError::Rejected))),
                 // The caller may have gone; that cancels nothing.
                 Reply::Verdict(sender) => {

@@ -197,8 +197,12 @@ impl RunState {
 
     /// Counts the end of a step for its tool.
     fn count_end(&self, step: StepIndex, end: fn(&StepCounts) -> &Count) {
-        let is_call =
-            self.run.definition(step).is_some_and(Step::is_call) || self.run.is_dynamic(step);
+        if self.run.is_local(step) {
+            return end(&self.services.metrics.local_steps).one();
+        }
+        // A workflow is counted by its function.
+        let is_call = self.run.definition(step).is_some_and(Step::is_call)
+            || self.run.is_dynamic(step) && !self.run.is_workflow(step);
         let Some(tool) = self.run.tool(step).filter(|_| is_call) else {
             return;
         };

@@ -10,11 +10,8 @@ use ractor::ActorProcessingErr;
 use super::{Refused, RunState};
 use crate::conversations;
 use crate::error::ReadError;
+use crate::payloads::DAMAGED;
 use crate::queued::Queued;
-
-/// The error of a run that needs a payload which the store has lost. The log has the file.
-const DAMAGED: &str = "a stored input or output of the run is missing or damaged; `crane check` shows which. \
-                       Restore it from a backup and retry the run";
 
 impl RunState {
     /// Reads payloads now, or when there is room for them.

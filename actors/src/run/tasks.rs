@@ -1,6 +1,7 @@
 //! The steps of a run that workers carry out. They have no step actor: their tasks are on the node's board.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crane_core::run::{Effect, Input, Outcome, Phase};
 use crane_core::tool::{ErrorKind, ToolError};
@@ -95,9 +96,9 @@ impl RunState {
     /// Whether the actor stays though it could sleep: while results keep coming and slots are free, a large run is
     /// not loaded again for each.
     pub(super) fn lingers(&mut self) -> bool {
-        let is_recent = self
-            .worked_at
-            .is_some_and(|at| at.elapsed() < limits::PASSIVATE_AFTER);
+        let is_recent = self.worked_at.is_some_and(|at| {
+            at.elapsed() < limits::PASSIVATE_AFTER || at.elapsed() < self.time_for_functions()
+        });
         let lingers = is_recent && self.has_slot && self.services.slots.available_permits() > 0;
         if lingers && !std::mem::replace(&mut self.is_lingering, true) {
             self.me
@@ -105,5 +106,17 @@ impl RunState {
                 .send_after(limits::QUICK_TASK, || Mail::uncounted(RunMsg::Lingered));
         }
         lingers
+    }
+
+    /// How long the actor waits for the next entry of a function that a worker holds. That grows with the cost of
+    /// loading the run, so that slow calls in a row do not take quadratic time.
+    fn time_for_functions(&self) -> Duration {
+        let board = self.services.board.lock();
+        let mut tasks = board.tasks_of(self.run.id);
+        if !tasks.any(|task| task.is_function && task.holder.is_some()) {
+            return Duration::ZERO;
+        }
+        let times = u32::try_from(1 + self.run.steps.len() / limits::LINGER_STEPS);
+        limits::PASSIVATE_AFTER.saturating_mul(times.unwrap_or(u32::MAX))
     }
 }

@@ -235,6 +235,7 @@ impl<'a> Source<'a> {
             });
         }
         let mut request = fork.clone();
+        request.worker_group.clone_from(&accepted.worker_group);
         if let Value::Object(edits) = request.input.get_or_insert_with(|| Map::new().into()) {
             input.append(edits);
             *edits = input;

@@ -138,7 +138,7 @@ impl Runtime {
                 prompts.by_model + prompts.from_cache,
             ),
         };
-        let mut steps_executed = metrics.unknown_tool.executed();
+        let mut steps_executed = metrics.unknown_tool.executed() + metrics.local_steps.executed();
         let mut tool_calls = BTreeMap::new();
         for tool in self.services.tools.current().entries() {
             steps_executed += tool.metrics.steps.executed();

@@ -1,13 +1,15 @@
 //! Stored plans: checked when they are stored, and found by name for runs that are to begin with them.
 
 use crane_core::plan::PlanResolver;
-use crane_core::{Json, limits, plan};
+use crane_core::{Json, ToolName, limits, plan};
 use crane_store::Error;
 use serde_json::Value;
 
 use super::{ReadError, Runtime};
+use crate::schedules::{state, ticker};
 use crate::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
 use crate::submit::{self, Checker, NamedPlan, Request, UsedPlans};
+use crate::workers::catalog;
 
 /// No more names of stored plans than this are listed where one is unknown.
 const PLANS_LISTED: usize = 20;
@@ -31,7 +33,13 @@ impl Runtime {
         let used = self.resolve(source, Some(name)).await?;
         let plan = checker.plan(source, Some(&used));
         if let Some(plan) = &plan {
-            self.check_ticks(name, plan, &mut checker);
+            ticker::check(&self.services, name, plan, &mut checker);
+        }
+        if catalog::is_scheduled(&self.services, &ToolName::new(name)) {
+            let problem = format!(
+                "a workflow with a schedule is named \"{name}\", and schedules go by name; choose another one"
+            );
+            checker.add("name", problem);
         }
         let text = Json::from_value(source);
         let size = plan.as_ref().map_or(0, |_| text.size());
@@ -148,6 +156,7 @@ impl Runtime {
 
     /// The plan that has a name now, with the stored ones that it uses, for [`submit::Request::stored_plan`].
     /// To be asked where [`Runtime::complete`] is called. A plan without a `name` gets this one, for lists of runs.
+    /// If no plan is stored under the name, it may be that of a workflow.
     ///
     /// # Errors
     /// When the store fails.
@@ -163,12 +172,29 @@ impl Runtime {
                 let used = self.used_plans(&plan).await?;
                 used.map(|used| plan::with_plans(plan, used))
             }
-            None => Err(self.unknown_plan(name).await?),
+            None => match self.workflow_plan(name).await? {
+                Some(plan) => Ok(plan),
+                None => Err(self.unknown_plan(name).await?),
+            },
         };
         Ok(NamedPlan {
             name: name.to_owned(),
             plan,
         })
+    }
+
+    /// The plan that carries out the workflow of this name, if one is declared.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn workflow_plan(&self, name: &str) -> Result<Option<Value>, ReadError> {
+        let tool = ToolName::new(name);
+        if state::is_name(name) && self.services.board.tool(&tool).is_none() {
+            // Another node may have stored it just now.
+            catalog::restore(&self.services, Some(&tool)).await?;
+        }
+        let workflow = self.services.board.workflow(&tool);
+        Ok(workflow.and_then(|workflow| Some(workflow.plan.as_ref()?.value().clone())))
     }
 
     /// The error for a name that no stored plan has, with the nearest name or those that there are.

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use crane_core::plan::check_id;
-use crane_core::{Json, Plan, limits};
+use crane_core::limits;
 
 use super::{ReadError, Runtime};
 use crate::background::background;
@@ -11,7 +10,7 @@ use crate::concurrency::keeper;
 use crate::runs::Hint;
 use crate::schedules::state::{self, ScheduleState};
 use crate::schedules::ticker::{self, PlanReader};
-use crate::submit::{Checker, Request, Trigger};
+use crate::submit::{Request, Trigger};
 
 impl Runtime {
     /// Starts the runs of schedules, and sweeps the lines of concurrency keys, until it is dropped. Only a node that
@@ -33,14 +32,14 @@ impl Runtime {
         tokio::join!(ticker::keep(&self.services, plans), sweep);
     }
 
-    /// The schedule of a stored plan, if it has one.
+    /// The schedule of a stored plan or a workflow, if it has one.
     ///
     /// # Errors
     /// When the store fails.
     pub async fn schedule(&self, name: &str) -> Result<Option<ScheduleState>, ReadError> {
-        match check_id("name", name) {
-            Ok(()) => state::load(self.services.store.as_ref(), name).await,
-            Err(_) => Ok(None),
+        match state::is_name(name) {
+            true => state::load(self.services.store.as_ref(), name).await,
+            false => Ok(None),
         }
     }
 
@@ -65,7 +64,7 @@ impl Runtime {
         name: &str,
         paused: bool,
     ) -> Result<Option<ScheduleState>, ReadError> {
-        if check_id("name", name).is_err() {
+        if !state::is_name(name) {
             return Ok(None);
         }
         let now = self.now();
@@ -108,26 +107,5 @@ impl Runtime {
             ticker::mark(request, name, &state.rule()?, Trigger::default());
         }
         Ok(())
-    }
-
-    /// Adds the reasons why every tick of a plan would be refused.
-    pub(super) fn check_ticks(&self, name: &str, plan: &Plan, checker: &mut Checker<'_>) {
-        let Some(rule) = &plan.schedule else { return };
-        let (mut request, mut tick) = (Request::default(), Checker::new(&self.services));
-        ticker::mark(&mut request, name, rule, Trigger::default());
-        tick.labels(&request.labels);
-        for finding in tick.findings {
-            checker.add("plan.schedule.labels", finding.message);
-        }
-        if let Some(Err(problem)) = plan
-            .concurrency
-            .as_ref()
-            .map(|rule| rule.claim(&Json::from_value(&plan.input)))
-        {
-            checker.add(
-                "plan.concurrency.key",
-                format!("{problem}; a tick has only the plan's own input"),
-            );
-        }
     }
 }

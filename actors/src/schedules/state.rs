@@ -23,7 +23,7 @@ const REVISION: &str = "schedules";
 /// The state of a schedule. Stored as it stands here: new fields need `#[serde(default)]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleState {
-    /// The name of its stored plan.
+    /// The name of its stored plan or workflow.
     pub name: String,
     /// Whether it is paused.
     pub paused: bool,
@@ -88,6 +88,11 @@ impl ScheduleState {
         self.skipped.truncate(limits::LISTED_SKIPS);
         self.done_until = self.done_until.max(at);
     }
+}
+
+/// Whether a stored plan or a workflow could have this name. Only that of a workflow may contain dots.
+pub fn is_name(name: &str) -> bool {
+    !name.starts_with('.') && crane_core::plan::check_id("name", &name.replace('.', "_")).is_ok()
 }
 
 /// The shard whose owner starts the runs of a schedule.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::schedule::{CatchUp, Missed, Schedule};
-use crane_core::{Epoch, Json, Timestamp, limits};
+use crane_core::{Epoch, Json, Plan, Timestamp, limits};
 use futures_util::future::BoxFuture;
 use metrics::counter;
 use tokio::task::{AbortHandle, JoinSet};
@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::state::{self, ScheduleState};
 use crate::error::{OVERLAP, ReadError};
 use crate::services::Services;
-use crate::submit::{NamedPlan, Request, Trigger};
+use crate::submit::{Checker, NamedPlan, Request, Trigger};
 use crate::term::ShardTerm;
 
 /// The label that has the name of the schedule in its runs.
@@ -32,6 +32,27 @@ pub(crate) fn mark(request: &mut Request, name: &str, rule: &Schedule, trigger: 
     let given = std::mem::replace(&mut request.labels, rule.labels.clone());
     request.labels.extend(given);
     request.labels.insert(LABEL.to_owned(), name.to_owned());
+}
+
+/// Adds the reasons why every tick of a plan would be refused.
+pub(crate) fn check(services: &Services, name: &str, plan: &Plan, checker: &mut Checker<'_>) {
+    let Some(rule) = &plan.schedule else { return };
+    let (mut request, mut tick) = (Request::default(), Checker::new(services));
+    mark(&mut request, name, rule, Trigger::default());
+    tick.labels(&request.labels);
+    for finding in tick.findings {
+        checker.add("plan.schedule.labels", finding.message);
+    }
+    if let Some(Err(problem)) = plan
+        .concurrency
+        .as_ref()
+        .map(|rule| rule.claim(&Json::from_value(&plan.input)))
+    {
+        checker.add(
+            "plan.concurrency.key",
+            format!("{problem}; a tick has only the plan's own input"),
+        );
+    }
 }
 
 /// Keeps a task running for each schedule of this node, until it is dropped.

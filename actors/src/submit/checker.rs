@@ -21,7 +21,11 @@ pub(crate) fn check(
     let mut checker = Checker::new(services);
     checker.labels(&request.labels);
     let given = checker.members(request.input.as_ref());
-    let (prompt, plan) = checker.goal(request);
+    checker.group(request.worker_group.as_deref());
+    let (prompt, plan) = match &request.workflow {
+        Some(workflow) => (None, checker.workflow(workflow, request)),
+        None => checker.goal(request),
+    };
     let input = checker.input(given, plan.as_deref());
     if !checker.findings.is_empty() {
         return Err(SubmitError::Invalid(checker.findings));
@@ -42,7 +46,7 @@ pub(crate) fn check(
         request_hash,
         trace_id: request.trace.map(|caller| trace_id(caller.trace).into()),
         parent_span: request.trace.map(|caller| caller.span),
-        worker_group: None,
+        worker_group: request.worker_group.clone(),
     };
     Ok(Submission {
         inheritance: None,
@@ -61,7 +65,7 @@ pub(crate) fn finding(path: &str, message: impl Into<String>) -> Finding {
 
 /// Collects what is wrong with the fields of a request. Each method returns its field as far as that is usable.
 pub(crate) struct Checker<'a> {
-    services: &'a Services,
+    pub(super) services: &'a Services,
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -182,6 +186,13 @@ impl<'a> Checker<'a> {
                 "missing label \"{label}\"; [budgets.labels.{label}] requires it of every run"
             );
             self.add(&format!("labels.{label}"), message);
+        }
+    }
+
+    fn group(&mut self, group: Option<&str>) {
+        let most = limits::WORKER_NAME_BYTES;
+        if group.is_some_and(|group| group.is_empty() || group.len() > most) {
+            self.add("worker_group", format!("must be 1 to {most} bytes"));
         }
     }
 

@@ -14,7 +14,7 @@ use super::{ParsedPlan, Trigger};
 /// A run message: a goal in words or a plan.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// The goal in words; exactly one of `prompt`, `plan` and `stored_plan` is given.
+    /// The goal in words; exactly one of `prompt`, `plan`, `stored_plan` and `workflow` is given.
     pub prompt: Option<String>,
     /// The plan as written.
     pub plan: Option<Value>,
@@ -25,6 +25,10 @@ pub struct Request {
     pub used_plans: Option<UsedPlans>,
     /// A stored plan.
     pub stored_plan: Option<NamedPlan>,
+    /// A declared workflow.
+    pub workflow: Option<Box<WorkflowRun>>,
+    /// Only workers of this group get the tasks of the run.
+    pub worker_group: Option<Arc<str>>,
     /// Set if the schedule of that plan starts the run.
     pub trigger: Option<Trigger>,
     /// Values that overlay the plan's `input`, a JSON object.
@@ -101,6 +105,18 @@ pub struct NamedPlan {
     pub plan: Result<Value, String>,
 }
 
+/// A workflow by its name, with what one run has in place of its settings. Sent to other nodes as it stands here.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorkflowRun {
+    /// The name that it is declared under.
+    pub name: String,
+    /// The budget, as in a plan.
+    pub budget: Option<Value>,
+    /// The timeout, as in a step.
+    pub timeout: Option<Value>,
+}
+
 impl Request {
     /// The plan as written, whichever field has it.
     pub fn written_plan(&self) -> Option<&Value> {
@@ -120,6 +136,12 @@ impl Request {
         // Left out otherwise, as in the requests of runs from before there were stored plans.
         if let Some(stored) = &self.stored_plan {
             canonical["plan_name"] = json!(stored.name);
+        }
+        if let Some(workflow) = &self.workflow {
+            canonical["workflow"] = json!(workflow);
+        }
+        if let Some(group) = &self.worker_group {
+            canonical["worker_group"] = json!(group);
         }
         if let Some(fork @ Derived::Fork { .. }) = self.derived.as_deref() {
             canonical["derived"] = json!(fork);

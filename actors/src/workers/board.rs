@@ -8,7 +8,10 @@
 //! ```
 
 mod claim;
+mod dismissal;
 mod due;
+mod function;
+mod lines;
 mod session;
 pub(crate) mod task;
 mod view;
@@ -28,7 +31,9 @@ use crate::metrics::CallEnd;
 use crate::metrics::tasks::{TaskMetrics, TaskOutcome};
 use crate::tools::gate::Verdict;
 pub(crate) use claim::Offer;
+use dismissal::Dismissed;
 pub(crate) use due::{Chore, unavailable};
+use lines::Lines;
 use session::Session;
 use task::{AttemptEnd, Task};
 
@@ -63,6 +68,12 @@ impl SharedBoard {
         self.is_used()
             .then(|| self.lock().queues.get(name)?.tool.clone())?
     }
+
+    /// The workflow that is declared under this name.
+    pub(crate) fn workflow(&self, name: &ToolName) -> Option<Arc<DeclaredTool>> {
+        let tool = self.tool(name);
+        tool.filter(|tool| tool.is_workflow() && !tool.record.is_deleted)
+    }
 }
 
 impl Drop for SharedBoard {
@@ -78,8 +89,7 @@ pub(super) struct TaskQueue {
     /// `None` until this node knows the declaration.
     pub(super) tool: Option<Arc<DeclaredTool>>,
     pub(super) metrics: TaskMetrics,
-    /// The oldest first.
-    waiting: BTreeSet<(Timestamp, TaskId)>,
+    waiting: Lines,
     /// How many tasks workers hold.
     held: usize,
     /// Whether the tool's gate has refused the last task.
@@ -94,9 +104,18 @@ impl TaskQueue {
         self.tool.as_ref().filter(|tool| !tool.record.is_deleted)
     }
 
+    fn is_workflow(&self) -> bool {
+        self.tool.as_ref().is_some_and(|tool| tool.is_workflow())
+    }
+
     fn offer(&self) {
-        if !self.is_blocked && !self.waiting.is_empty() {
-            self.offers.notify_one();
+        if self.is_blocked || self.waiting.is_empty() {
+            return;
+        }
+        match self.waiting.has_groups() {
+            // The question whose turn it is may be of another group.
+            true => self.offers.notify_waiters(),
+            false => self.offers.notify_one(),
         }
     }
 }
@@ -107,6 +126,7 @@ pub(crate) struct Board {
     tasks: BTreeMap<TaskId, Box<Task>>,
     queues: HashMap<ToolName, TaskQueue>,
     sessions: HashMap<SessionId, Session>,
+    dismissed: Dismissed,
     /// When the sweeper has to look at which task.
     due: BTreeSet<(Timestamp, TaskId)>,
     /// What the sweeper has to do besides.
@@ -126,7 +146,7 @@ impl Board {
             .or_insert_with(|| TaskQueue {
                 tool: None,
                 metrics: TaskMetrics::new(if has_label { tool.as_str() } else { "other" }),
-                waiting: BTreeSet::new(),
+                waiting: Lines::default(),
                 held: 0,
                 is_blocked: false,
                 offers: Arc::default(),
@@ -161,11 +181,11 @@ impl Board {
             return;
         }
         let id = task.id;
-        self.remove(id);
+        self.take_out(id);
         let queue = self.queue(&task.tool);
         queue.held += usize::from(task.holder.is_some());
         if task.is_offered() {
-            queue.waiting.insert((task.since, id));
+            queue.waiting.insert(&task);
             queue.offer();
         }
         if let Some(session) = task.session() {
@@ -181,11 +201,19 @@ impl Board {
 
     /// Takes a task off the board and out of all lists.
     pub(crate) fn remove(&mut self, id: TaskId) -> Option<Box<Task>> {
+        if self.task(id)?.is_function {
+            self.set_news(id, false);
+        }
+        self.take_out(id)
+    }
+
+    /// The same for a task that is to come back, and so keeps its news.
+    fn take_out(&mut self, id: TaskId) -> Option<Box<Task>> {
         let task = self.tasks.remove(&id)?;
         self.due.remove(&(task.due, id));
         let queue = self.queue(&task.tool);
         queue.held -= usize::from(task.holder.is_some());
-        queue.waiting.remove(&(task.since, id));
+        queue.waiting.remove(&task);
         if let Some(session) = task.session().and_then(|id| self.sessions.get_mut(id)) {
             session.held.remove(&id);
         }
@@ -198,7 +226,7 @@ impl Board {
         id: TaskId,
         change: impl FnOnce(&mut Task) -> T,
     ) -> Option<T> {
-        let mut task = self.remove(id)?;
+        let mut task = self.take_out(id)?;
         let result = change(&mut task);
         self.insert(task);
         Some(result)
@@ -213,6 +241,12 @@ impl Board {
 
     /// Follows a durable event about an attempt: one that has ended leaves the board.
     pub(crate) fn follow(&mut self, id: TaskId, event: &Event) {
+        if let Event::StepTaken {
+            lease: Some(lease), ..
+        } = event
+        {
+            self.follow_taken(id, lease);
+        }
         let Some(end) = AttemptEnd::of(event) else {
             return;
         };
@@ -221,7 +255,9 @@ impl Board {
         };
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         match (end.stop(), session, &task.token) {
-            (None, ..) if end.outcome == TaskOutcome::Completed => self.acknowledge(id),
+            (None, ..) if end.outcome == TaskOutcome::Completed || task.is_function => {
+                self.acknowledge(id)
+            }
             (Some(reason), Some(session), Some(token)) => session.stop(token, reason),
             _ => {}
         }
@@ -230,7 +266,9 @@ impl Board {
         let permit = task.holder.take().and_then(|holder| holder.permit);
         if let Some((permit, tool)) = permit.zip(queue.tool.as_ref()) {
             let (verdict, call): (Verdict, _) = match (end.outcome, end.error) {
-                (TaskOutcome::Completed, _) => (CallOutcome::Success.into(), CallEnd::Success),
+                (TaskOutcome::Completed | TaskOutcome::Suspended, _) => {
+                    (CallOutcome::Success.into(), CallEnd::Success)
+                }
                 (TaskOutcome::Failed | TaskOutcome::TimedOut, Some(error)) => {
                     (task::verdict(error), CallEnd::Failure)
                 }

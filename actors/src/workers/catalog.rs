@@ -3,6 +3,8 @@
 //! A tool has the row `NAME/` and a row `NAME/HASH` for each of its schemas, in a shared table. One write changes
 //! them all, if the first is still as it was read.
 
+mod starting;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use crane_store::{Error, RowQuery, RowWrite, Table, Write};
 use serde_json::Value;
 
 use super::declaration::{Declaration, DeclareError, DeclaredTool, ToolRecord};
+use crate::plans::ParsedPlan;
 use crate::services::Services;
 use crate::tool::Tool as _;
 use crate::tools::entry::ToolEntry;
@@ -33,6 +36,9 @@ pub(super) async fn declare(
     check_schema("input_schema", schema, limits::ROW_BYTES)?;
     if let Some(schema) = &declaration.output_schema {
         check_schema("output_schema", schema, limits::ROW_BYTES / 2)?;
+    }
+    if let Some(workflow) = &declaration.workflow {
+        starting::check(services, workflow, name, schema).await?;
     }
     let records = services.board.lock().records();
     let others = records
@@ -61,7 +67,18 @@ pub(super) async fn declare(
         record.revision = next_revision(services, &record);
         Some(record)
     };
-    Ok(change(services, name, next).await?)
+    let schedule = declaration
+        .workflow
+        .as_ref()
+        .and_then(|workflow| workflow.schedule.as_ref());
+    if schedule.is_none() {
+        end_schedule(services, name).await?;
+    }
+    let record = change(services, name, next).await?;
+    if schedule.is_some() {
+        starting::keep_schedule(services, name, schedule).await?;
+    }
+    Ok(record)
 }
 
 /// Deletes a tool; `None` if it was never declared.
@@ -70,6 +87,7 @@ pub(super) async fn delete(
     name: &ToolName,
 ) -> Result<Option<ToolRecord>, DeclareError> {
     check_name(services, name)?;
+    end_schedule(services, name).await?;
     let next = |stored: Option<&ToolRecord>| {
         stored
             .filter(|stored| !stored.is_deleted)
@@ -80,6 +98,23 @@ pub(super) async fn delete(
             })
     };
     Ok(change(services, name, next).await?)
+}
+
+/// Removes the schedule of a workflow. That precedes the change of its declaration, so that a request which fails in
+/// between finds the schedule again when it is repeated.
+async fn end_schedule(services: &Services, name: &ToolName) -> Result<(), DeclareError> {
+    if is_scheduled(services, name) {
+        starting::keep_schedule(services, name, None).await?;
+    }
+    Ok(())
+}
+
+/// Whether a workflow with a schedule has this name.
+pub(crate) fn is_scheduled(services: &Services, name: &ToolName) -> bool {
+    services.board.workflow(name).is_some_and(|tool| {
+        let workflow = tool.record.declaration.workflow.as_ref();
+        workflow.is_some_and(|workflow| workflow.schedule.is_some())
+    })
 }
 
 /// Accepts the record of another node if it is newer than the stored one.
@@ -214,6 +249,8 @@ fn install(services: &Services, record: ToolRecord) {
     let compile =
         |(hash, schema): &(Arc<str>, Value)| Some((hash.clone(), Schema::compile(schema).ok()?));
     let schemas = record.schemas.iter().filter_map(compile).collect();
+    let workflow = record.declaration.workflow.as_ref();
+    let plan = workflow.map(|workflow| ParsedPlan::own(workflow.plan(&name)));
     let record = Arc::new(record);
     services.board.begin_use();
     // Under one lock, so that board and registry get changes in the same order.
@@ -249,6 +286,7 @@ fn install(services: &Services, record: ToolRecord) {
         record,
         entry,
         schemas,
+        plan,
     }));
     board.wake_sessions();
 }

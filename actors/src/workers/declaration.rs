@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use crane_core::breaker::BreakerPolicy;
 use crane_core::tool::{ToolError, ToolSpec};
+use crane_core::workflow::WorkflowSpec;
 use crane_core::{ToolName, limits};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::workflow::Workflow;
+use crate::plans::ParsedPlan;
 use crate::tool::{CallContext, Outcome, Tool};
 use crate::tools::entry::ToolEntry;
 use crate::tools::schema::Schema;
@@ -35,6 +38,9 @@ pub struct Declaration {
     pub rate_limit: Option<u32>,
     /// When its breaker opens and closes.
     pub breaker: BreakerPolicy,
+    /// Its settings, if it is a workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<Workflow>,
 }
 
 /// All that is known of a declared tool.
@@ -92,6 +98,11 @@ impl Tool for ToolRecord {
             concurrency: declared.max_parallel.unwrap_or(limits::HELD_TASKS),
             rate_limit: declared.rate_limit,
             breaker,
+            workflow: declared.workflow.as_ref().map(|workflow| WorkflowSpec {
+                strict: workflow.strict,
+                budget: workflow.budget.clone(),
+                timeout: workflow.timeout.clone(),
+            }),
             ..ToolSpec::new(
                 self.name.as_str(),
                 &declared.description,
@@ -114,9 +125,15 @@ pub(crate) struct DeclaredTool {
     pub(crate) entry: Arc<ToolEntry>,
     /// The compiled schemas of the record.
     pub(crate) schemas: Vec<(Arc<str>, Schema)>,
+    /// The plan of its runs, if it is a workflow.
+    pub(crate) plan: Option<ParsedPlan>,
 }
 
 impl DeclaredTool {
+    pub(crate) fn is_workflow(&self) -> bool {
+        self.record.declaration.workflow.is_some()
+    }
+
     /// The schema with this hash, if it is still kept.
     pub(crate) fn schema(&self, hash: &str) -> Option<&Schema> {
         let found = self.schemas.iter().find(|(known, _)| **known == *hash);

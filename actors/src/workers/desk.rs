@@ -12,8 +12,8 @@ use super::board::Offer;
 use super::catalog;
 use super::declaration::{Declaration, DeclareError, ToolRecord};
 use super::messages::{
-    Acknowledgment, Claimed, QuestionId, SessionView, StopReason, TaskEnd, TaskProgress, TaskToken,
-    Visit, Visited,
+    Acknowledgment, Claimed, Dismissal, QuestionId, SessionId, SessionView, StopReason, Taken,
+    TaskEnd, TaskProgress, TaskToken, Visit, Visited,
 };
 use super::results::Journals;
 use super::sweeper::Sweeper;
@@ -69,7 +69,7 @@ impl Desk {
             .sessions(self.0.services.clock.now())
     }
 
-    async fn seal(&self) -> Result<TaskSeal, Error> {
+    pub(super) async fn seal(&self) -> Result<TaskSeal, Error> {
         let services = &self.0.services;
         services
             .links
@@ -108,6 +108,7 @@ impl Desk {
             heartbeat: lease / limits::HEARTBEATS,
             stop: board.stops(&visit.session, &ended),
             has_offer: board.has_offer(&visit.session),
+            news: board.news(&visit.session),
             progress,
         }))
     }
@@ -163,6 +164,22 @@ impl Desk {
     /// # Errors
     /// As [`Desk::visit`].
     pub async fn claim(&self, question: &QuestionId, taken: usize) -> Result<Claimed, Error> {
+        let taken = Taken {
+            tools: taken,
+            functions: 0,
+        };
+        self.claim_beside(question, taken).await
+    }
+
+    /// The same for a question that may have taken functions, too.
+    ///
+    /// # Errors
+    /// As [`Desk::visit`].
+    pub async fn claim_beside(
+        &self,
+        question: &QuestionId,
+        taken: Taken,
+    ) -> Result<Claimed, Error> {
         let (services, seal) = (&self.0.services, self.seal().await?);
         let (mut claimed, unrecorded) =
             services
@@ -180,6 +197,21 @@ impl Desk {
             }
         }
         Ok(claimed)
+    }
+
+    /// The functions of a session whose records have changed since their last entries.
+    pub fn news(&self, session: &SessionId) -> Vec<TaskToken> {
+        self.0.services.board.lock().news(session)
+    }
+
+    /// Ends sessions whose worker is known to be dead: their tasks are lost at once.
+    pub fn dismiss(&self, dismissal: &Dismissal) {
+        let services = &self.0.services;
+        services
+            .board
+            .lock()
+            .dismiss(dismissal, services.clock.now());
+        self.0.sweep();
     }
 
     /// Ends a question; `is_cut` if its connection was closed before the answer.

@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::board::Chore;
 use super::board::task::{Holder, Task, TaskContent};
 use super::declaration::DeclaredTool;
+use super::messages::GivenFunction;
 use super::sweeper::Sweeper;
 use super::token::TaskId;
 use crate::background::background;
@@ -215,9 +216,22 @@ fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task
         attempt: state.attempt,
     };
     let delivery = run.planned_delivery(step);
+    let is_function = run.is_code(step);
+    let (timeout, is_once) = match is_function {
+        true => (Some(limits::LONGEST_DURATION), Some(false)),
+        false => (
+            run.timeout(step),
+            delivery.map(|delivery| delivery == Delivery::AtMostOnce),
+        ),
+    };
     let mut task = Box::new(Task {
-        timeout: run.timeout(step),
-        is_once: delivery.map(|delivery| delivery == Delivery::AtMostOnce),
+        group: run
+            .accepted
+            .as_ref()
+            .and_then(|accepted| accepted.worker_group.clone()),
+        is_function,
+        timeout,
+        is_once,
         start_within: definition.start_within,
         is_recorded: state.lease.is_some() || state.queued().is_some(),
         ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)
@@ -235,10 +249,15 @@ fn surviving(
     step: StepIndex,
 ) -> Option<Box<Task>> {
     let (mut task, state) = (task_of(run, term, step)?, run.step(step)?);
+    let open_end = task
+        .is_function
+        .then(|| task.since.after(limits::LONGEST_DURATION));
+    // It may have sent entries to the earlier owner of the run.
+    task.has_spoken = task.is_function && state.lease.is_some();
     task.holder = state
         .lease
         .clone()
-        .zip(state.until)
+        .zip(state.until.or(open_end))
         .map(|(lease, until)| Holder {
             worker: None,
             lease,
@@ -277,6 +296,15 @@ fn content_of(run: &Run, start: &StartStep) -> TaskContent {
         to_fill: None,
         links: Vec::new(),
         fits: Vec::new(),
+        function: run.is_code(start.step).then(|| GivenFunction {
+            is_recorded: run.has_record(start.step),
+            labels: run
+                .accepted
+                .as_ref()
+                .map(|accepted| accepted.labels.clone())
+                .unwrap_or_default(),
+        }),
+        called_by: run.called_by(start.step),
     }
 }
 
@@ -300,6 +328,16 @@ fn check(
     input: &Value,
     content: &mut TaskContent,
 ) -> Result<(), ToolError> {
+    if content.function.is_some() != tool.is_workflow() {
+        let kinds = [
+            "a tool, and is called as a workflow",
+            "a workflow, and is called as a tool",
+        ];
+        let (name, problem) = (&tool.record.name, kinds[usize::from(tool.is_workflow())]);
+        return Err(ToolError::invalid_input(format!(
+            "\"{name}\" is declared as {problem}"
+        )));
+    }
     let is_served = |hash: &Arc<str>| {
         let now = services.clock.now();
         services

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::event::Labels;
+use crane_core::workflow::Entry;
 use crane_core::{Address, Attempt, Json, NodeName, RunId, Timestamp, ToolName};
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +52,12 @@ pub struct Visit {
     pub progress: Vec<(TaskToken, Json)>,
     /// Whether it takes no task any more.
     pub is_closing: bool,
+    /// How many more functions of workflows it can take.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow_slots: Option<usize>,
+    /// The group whose runs it serves, beside those without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<Arc<str>>,
 }
 
 /// A node's response to a [`Visit`].
@@ -65,6 +73,9 @@ pub struct Visited {
     pub stop: Vec<(TaskToken, StopReason)>,
     /// The progress of this node's tasks, for followers at other nodes.
     pub progress: Vec<TaskProgress>,
+    /// The functions whose records have changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub news: Vec<TaskToken>,
 }
 
 /// What a task reports while it runs, without secrets.
@@ -92,6 +103,33 @@ pub struct Claimed {
     pub tasks: Vec<GivenTask>,
     /// Tasks to stop that no question has got before.
     pub stop: Vec<(TaskToken, StopReason)>,
+    /// Functions with news that no question has got before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub news: Vec<TaskToken>,
+}
+
+/// What a question has taken from other nodes.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Taken {
+    /// Tasks of tools.
+    pub tools: usize,
+    /// Functions of workflows.
+    pub functions: usize,
+}
+
+impl Claimed {
+    /// How many tasks it has of each kind.
+    pub fn taken(&self) -> Taken {
+        let functions = self
+            .tasks
+            .iter()
+            .filter(|task| task.function.is_some())
+            .count();
+        Taken {
+            tools: self.tasks.len() - functions,
+            functions,
+        }
+    }
 }
 
 /// A task on its way to a worker.
@@ -120,6 +158,43 @@ pub struct GivenTask {
     /// The span of the attempt, as W3C Trace Context, if the run has a trace.
     #[serde(default)]
     pub traceparent: Option<String>,
+    /// Set if it is the function of a workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub function: Option<GivenFunction>,
+    /// The workflow that has called the tool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub called_by: Option<Address>,
+}
+
+/// What the task of a function has in addition.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GivenFunction {
+    /// Whether earlier attempts have left a record.
+    pub is_recorded: bool,
+    /// The labels of the run.
+    pub labels: Labels,
+}
+
+/// Entries of one worker's functions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Entries {
+    /// The session that holds their tasks.
+    pub session: SessionId,
+    /// At most one for each task.
+    pub entries: Vec<Entry>,
+    /// About how many bytes the record in each answer may have.
+    pub room: usize,
+    /// How long to wait for their runs.
+    pub wait: Duration,
+}
+
+/// Names a session whose worker is known to be dead, and with it those that have a suffix `.N` in addition.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Dismissal {
+    /// The name of the token that it belongs to, empty for a token without one; `None` for any token.
+    pub token: Option<String>,
+    /// The session as its worker calls it.
+    pub session: String,
 }
 
 /// Why a worker has to stop a task.
@@ -160,6 +235,12 @@ pub enum TaskEnd {
         message: Arc<str>,
         /// How long to wait at least before another attempt.
         retry_after: Option<Duration>,
+        /// The class of the exception, for a workflow that has called the tool.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        class: Option<Arc<str>>,
+        /// What that workflow needs to build the exception again.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        data: Option<Json>,
     },
     /// It gives the task back.
     Release,
@@ -201,6 +282,10 @@ pub struct SessionView {
     pub since: Timestamp,
     /// When it got the last one.
     pub seen_at: Timestamp,
+    /// Its free slots for functions, if it takes any.
+    pub workflow_slots: Option<usize>,
+    /// Its group.
+    pub group: Option<Arc<str>>,
 }
 
 /// The workers and tasks of a declared tool.

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crane_core::event::ErrorDetail;
 use crane_core::run::Outcome;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Cause, Json, RunId, ToolName, limits};
@@ -11,6 +12,7 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 
 use super::board::task::AttemptEnd;
+use super::hiding;
 use super::messages::{Acknowledgment, TaskEnd, TaskProgress};
 use super::sweeper::Sweeper;
 use super::token::{TaskId, parts_of};
@@ -54,6 +56,10 @@ impl Sweeper {
         let is_error = matches!(end, TaskEnd::Error { .. });
         let (is_known, is_repeated) = {
             let board = self.services.board.lock();
+            // Its end must pass the guard, and so is part of an entry.
+            if !is_release && board.task(id).is_some_and(|task| task.is_function) {
+                return Acknowledgment::Stale;
+            }
             (board.task(id).is_some(), board.is_acknowledged(id))
         };
         if is_repeated {
@@ -138,12 +144,24 @@ impl Sweeper {
                 is_permanent,
                 message,
                 retry_after,
+                class,
+                data,
             } => {
-                let error = reported_error(is_permanent, message);
-                Outcome::Failed(self.services.secrets.mask_error(ToolError {
+                let (secrets, error) = (
+                    &self.services.secrets,
+                    reported_error(is_permanent, message),
+                );
+                let error = secrets.mask_error(ToolError {
                     retry_after,
                     ..error
-                }))
+                });
+                match ErrorDetail::new(
+                    hiding::error_text(secrets, class),
+                    hiding::error_data(secrets, data),
+                ) {
+                    Some(detail) => Outcome::Raised(error, Box::new(detail)),
+                    None => Outcome::Failed(error),
+                }
             }
         }
     }

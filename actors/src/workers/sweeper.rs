@@ -52,7 +52,7 @@ impl Sweeper {
         });
     }
 
-    fn sweep(&self) {
+    pub(super) fn sweep(&self) {
         let is_full = self.services.slots.available_permits() == 0;
         let chores = self
             .services

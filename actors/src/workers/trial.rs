@@ -29,6 +29,11 @@ pub(crate) async fn try_out(
             "the shards of this node are moving; try again",
         ))
     };
+    if tool.is_workflow() {
+        let problem =
+            "a workflow cannot be tried without a run; start one with POST /runs and \"workflow\"";
+        return refused(ToolError::invalid_input(problem));
+    }
     if !tool.entry.schema().accepts(&input) {
         let problem = tool.entry.schema().explain(&input);
         return refused(ToolError::invalid_input(problem));
@@ -53,6 +58,8 @@ pub(crate) async fn try_out(
         input: Json::from_value(&input),
         links: Vec::new(),
         fits: Vec::new(),
+        function: None,
+        called_by: None,
     };
     let id = TaskId {
         run,
@@ -86,7 +93,9 @@ pub(super) fn decide(board: &mut Board, id: TaskId, input: Input) {
                 duration_us,
             },
         ),
-        Outcome::Failed(error) => (Err(error.clone()), Event::StepFailed { error, duration_us }),
+        Outcome::Failed(error) | Outcome::Raised(error, _) => {
+            (Err(error.clone()), Event::StepFailed { error, duration_us })
+        }
         _ => (
             Err(ToolError::transient("the worker has gone without a result")),
             Event::StepAttemptLost { suspected: false },

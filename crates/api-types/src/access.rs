@@ -50,6 +50,9 @@ pub struct Identity {
     pub role: Role,
     /// The only tools that the caller may declare and work for; null for no limit.
     pub tools: Option<Vec<String>>,
+    /// What the caller's workflows may call besides these tools.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calls: Option<Vec<String>>,
     /// Whether the node requires a token.
     pub token_required: bool,
 }

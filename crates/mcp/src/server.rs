@@ -70,8 +70,8 @@ impl CraneServer {
         let api = self.0.as_ref();
         let result = match Builtin::named(name) {
             Some(tool) => runs::call(api, tool, arguments).await,
-            None => match tools::plan_of(api, name).await {
-                Ok(Some(plan)) => runs::run_plan(api, plan, arguments).await,
+            None => match tools::target_of(api, name).await {
+                Ok(Some(target)) => runs::run_named(api, target, arguments).await,
                 Ok(None) => {
                     return Err(ErrorData::invalid_params(
                         format!("unknown tool {name:?}"),

@@ -10,6 +10,7 @@
 
 pub(crate) mod calls;
 mod declarations;
+mod entries;
 mod results;
 
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 use crane_actors::workers::desk::Desk;
 use crane_actors::workers::messages::{
-    Claimed, GivenTask, QuestionId, StopReason, TaskEnd, TaskToken, Visit, Visited,
+    Claimed, Dismissal, GivenTask, QuestionId, StopReason, TaskEnd, TaskToken, Visit, Visited,
 };
 use crane_core::{NodeName, limits};
 use futures_util::StreamExt as _;
@@ -50,6 +51,8 @@ pub struct Worked {
     pub refused: Vec<TaskToken>,
     /// How often it has to send a request while it holds tasks.
     pub heartbeat: Duration,
+    /// Its functions whose records have changed.
+    pub news: Vec<TaskToken>,
 }
 
 /// An open question. If it is dropped before its answer, its connection was closed.
@@ -131,7 +134,12 @@ impl Door {
                     .ask(id, &visits, answer_at(&visit, begun, heartbeat), stop)
                     .await;
             }
-            let Claimed { tasks, mut stop } = claimed;
+            let Claimed {
+                tasks,
+                mut stop,
+                news,
+            } = claimed;
+            let news = self.news(&visit, &mut visits, news);
             stop.extend(
                 visits
                     .iter_mut()
@@ -144,6 +152,7 @@ impl Door {
                 stop,
                 refused,
                 heartbeat,
+                news,
             })
         };
         let worked = Box::pin(worked).await;
@@ -151,6 +160,24 @@ impl Door {
             question.is_answered = true;
         }
         worked
+    }
+
+    /// Ends sessions whose worker is known to be dead, at all nodes that can be reached. The others wait for the lease.
+    pub async fn dismiss(&self, dismissal: Dismissal) {
+        self.desk.dismiss(&dismissal);
+        self.call_all(&WorkCall::Dismiss(dismissal), limits::VISIT_WAIT)
+            .await;
+    }
+
+    /// All news for a worker. That of this node is read anew, since entries may have fetched some during the question.
+    fn news(&self, visit: &Visit, visits: &mut Visits, mut news: Vec<TaskToken>) -> Vec<TaskToken> {
+        news.extend(self.desk.news(&visit.session));
+        for (_, visited) in visits.iter_mut().skip(1) {
+            news.append(&mut visited.news);
+        }
+        news.sort_unstable();
+        news.dedup();
+        news
     }
 
     async fn visit_peers(&self, visit: &Visit, own: Visited) -> Visits {
@@ -258,22 +285,21 @@ impl Door {
     /// Adds what a node has. Returns whether to answer now; also when the node's response was lost, so that the next
     /// question gets its tasks again.
     async fn claim(&self, node: &NodeName, id: &QuestionId, claimed: &mut Claimed) -> bool {
-        let taken = claimed.tasks.len();
-        let more: Option<Claimed> = match node == self.me() {
-            true => self.desk.claim(id, taken).await.ok(),
-            false => {
-                self.call(
-                    node,
-                    &WorkCall::Claim(id.clone(), taken),
-                    2 * limits::VISIT_WAIT,
-                )
-                .await
-            }
+        let taken = claimed.taken();
+        let more: Option<Claimed> = if node == self.me() {
+            self.desk.claim_beside(id, taken).await.ok()
+        } else {
+            let call = match taken.functions {
+                0 => WorkCall::Claim(id.clone(), taken.tools),
+                _ => WorkCall::ClaimBeside(id.clone(), taken),
+            };
+            self.call(node, &call, 2 * limits::VISIT_WAIT).await
         };
         let Some(more) = more else { return true };
         claimed.tasks.extend(more.tasks);
         claimed.stop.extend(more.stop);
-        !claimed.tasks.is_empty() || !claimed.stop.is_empty()
+        claimed.news.extend(more.news);
+        !claimed.tasks.is_empty() || !claimed.stop.is_empty() || !claimed.news.is_empty()
     }
 }
 

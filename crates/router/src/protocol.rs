@@ -126,6 +126,9 @@ pub(crate) struct RunWaits {
     pub(crate) after: Option<Address>,
     /// How many at most.
     pub(crate) limit: usize,
+    /// Also those of held workflows. Earlier versions would refuse that kind in `kinds`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) diverged: bool,
 }
 
 /// A run to be accepted.

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use crane_actors::follow::Piece;
 use crane_core::delta::StepDelta;
+use crane_core::event::WaitKind;
 use crane_core::ids::PartIndex;
 use crane_core::run::view::{
     any_step_view, event_view_with, run_view, run_view_as, summary_view, wait_view,
@@ -85,8 +86,10 @@ pub(crate) fn waits(run: &Run, query: &RunWaits) -> Result<Vec<u8>, serde_json::
         // Nothing is behind a step that the run does not have.
         Some(after) => after.is_some_and(|after| step > after),
     };
+    let is_wanted =
+        |kind| query.kinds.contains(&kind) || query.diverged && kind == WaitKind::Diverged;
     let waits = run.open_waits();
-    let waits = waits.filter(|(step, kind)| is_behind(*step) && query.kinds.contains(kind));
+    let waits = waits.filter(|(step, kind)| is_behind(*step) && is_wanted(*kind));
     let views = waits.filter_map(|(step, kind)| wait_view(run, step, kind));
     let views: Vec<_> = views.take(query.limit).collect();
     serde_json::to_vec(&views)

@@ -42,7 +42,7 @@ enum RunOrBulkPreview {
     Preview(BulkPreview),
 }
 
-/// Cancels, retries, pauses or resumes all runs that match a filter.
+/// Cancels, retries, pauses or resumes all runs that match a filter, or tries their steps now.
 ///
 /// The runs are selected once. A new run then changes them, also over restarts, and can be followed and cancelled like
 /// any other. Its result is `{total, succeeded, failed, results: [{run_id, ok, error}]}`.

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use crane_actors::Runtime;
-use crane_actors::submit::{NamedPlan, Request};
+use crane_actors::submit::{NamedPlan, Request, WorkflowRun};
 use crane_core::event::Labels;
 use crane_core::json::kind;
 use crane_core::plan::Finding;
@@ -14,7 +14,15 @@ use super::document;
 use crate::api::error::{ApiError, shorten};
 
 /// The fields of a run message.
-const FIELDS: [&str; 5] = ["prompt", "plan", "plan_name", "input", "labels"];
+const FIELDS: [&str; 7] = [
+    "prompt",
+    "plan",
+    "plan_name",
+    "input",
+    "labels",
+    "workflow",
+    "worker_group",
+];
 
 /// A run of a plan that was sent without anything else.
 pub(super) async fn of_plan(plan: Value, runtime: &Runtime) -> Result<Request, ApiError> {
@@ -43,12 +51,14 @@ pub(super) async fn read(
     };
     let mut findings = Vec::new();
     let mut request = Request {
-        prompt: take_prompt(&mut fields, &mut findings),
+        prompt: take_text(&mut fields, "prompt", &mut findings),
         plan: take(&mut fields, "plan"),
         parsed_plan,
         stored_plan: take_stored_plan(&mut fields, runtime).await?,
         input: take(&mut fields, "input"),
         labels: take_labels(&mut fields, &mut findings),
+        workflow: take_workflow(&mut fields, &mut findings),
+        worker_group: take_text(&mut fields, "worker_group", &mut findings).map(Into::into),
         ..Request::default()
     };
     let completed = runtime.complete(&mut request).await;
@@ -70,15 +80,31 @@ fn take(fields: &mut Map<String, Value>, name: &str) -> Option<Value> {
     fields.shift_remove(name).filter(|value| !value.is_null())
 }
 
-fn take_prompt(fields: &mut Map<String, Value>, findings: &mut Vec<Finding>) -> Option<String> {
-    match take(fields, "prompt")? {
-        Value::String(prompt) => Some(prompt),
+fn take_text(
+    fields: &mut Map<String, Value>,
+    name: &str,
+    findings: &mut Vec<Finding>,
+) -> Option<String> {
+    match take(fields, name)? {
+        Value::String(text) => Some(text),
         other => {
-            findings.push(must_be("prompt", "a string", &other));
+            findings.push(must_be(name, "a string", &other));
             // Stands in for what is wrong already, so that it does not count as missing too.
             Some("?".to_owned())
         }
     }
+}
+
+/// A workflow with its settings. A plan has its own, so for any other run these fields stay unknown.
+fn take_workflow(
+    fields: &mut Map<String, Value>,
+    findings: &mut Vec<Finding>,
+) -> Option<Box<WorkflowRun>> {
+    Some(Box::new(WorkflowRun {
+        name: take_text(fields, "workflow", findings)?,
+        budget: take(fields, "budget"),
+        timeout: take(fields, "timeout"),
+    }))
 }
 
 /// The plan that has the name now. The node that executes the run may have another one of that name.

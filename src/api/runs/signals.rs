@@ -117,7 +117,8 @@ pub(super) async fn post_reject(
 
 /// Answers the question of a step. The body is the answer, any JSON that fits the step's schema.
 ///
-/// The first answer counts. The same one again gets the same response, another one a conflict.
+/// The first answer counts. The same one again gets the same response, another one a conflict. The function of a held
+/// workflow takes `"keep"`, `"repeat"` or `"fail"`, which requires the role `operate`.
 #[utoipa::path(
     post, path = "/runs/{id}/steps/{address}/answer", tag = "runs", operation_id = "answer_step",
     params(

@@ -29,7 +29,7 @@ use crate::token::Caller;
 /// Shortest `?wait=`.
 const SHORTEST_WAIT: Duration = Duration::from_millis(1);
 
-/// Submits a run: a goal in words, a plan, or the name of a stored plan.
+/// Submits a run: a goal in words, a plan, or the name of a stored plan or a workflow.
 ///
 /// By the time of the response, the run is saved. With an Idempotency-Key the request can be repeated
 /// safely: it never creates a second run.

@@ -34,6 +34,8 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("put", "/tools/{name}", Role::Work),
     ("delete", "/tools/{name}", Role::Admin),
     ("post", "/work", Role::Work),
+    ("post", "/work/calls", Role::Work),
+    ("delete", "/workers/{session}", Role::Work),
     ("put", "/work/{task}/output", Role::Work),
     ("put", "/admin/log-level", Role::Admin),
     ("post", "/admin/drain", Role::Admin),
@@ -79,6 +81,7 @@ pub(super) async fn secured() -> Bench {
             name: Some(role.as_str().into()),
             role,
             tools: None,
+            calls: None,
         };
         (TokenHash::of(role.as_str().as_bytes()), caller)
     });
@@ -101,7 +104,14 @@ async fn each_operation_needs_its_role() {
     let path = format!("{BASE}/openapi.json");
     let document = ask(&bench, Role::Admin, "get", &path).await.json();
     for (route, item) in document["paths"].as_object().unwrap() {
-        let parameters = ["{id}", "{name}", "{address}", "{token}", "{task}"];
+        let parameters = [
+            "{id}",
+            "{name}",
+            "{address}",
+            "{token}",
+            "{task}",
+            "{session}",
+        ];
         let path = parameters
             .iter()
             .fold(route.clone(), |path, name| path.replace(name, "x"));

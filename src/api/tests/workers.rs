@@ -5,6 +5,7 @@ mod leases;
 mod memory;
 mod tasks;
 mod waiting;
+mod workflows;
 
 use std::time::Duration;
 

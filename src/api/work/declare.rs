@@ -7,7 +7,8 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_actors::workers::declaration::Declaration;
-use crane_api_types::{BreakerSettings, Tool, ToolDeclaration};
+use crane_actors::workers::workflow::Workflow;
+use crane_api_types::{BreakerSettings, Tool, ToolDeclaration, WorkflowSettings};
 use crane_core::breaker::BreakerPolicy;
 use crane_core::{ToolName, limits};
 use serde_json::{Value, json};
@@ -31,7 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(under_base(routes!(put_tool, delete_tool)))
 }
 
-/// Declares a tool that workers carry out. From then on plans may name it, whether a worker is there or not.
+/// Declares a tool or a workflow that workers carry out. From then on plans may name it, whether a worker is there or not.
 #[utoipa::path(
     put, path = "/tools/{name}", tag = "workers", operation_id = "declare_tool",
     params(("name" = String, Path, description = "The tool")),
@@ -42,6 +43,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ),
 )]
 async fn put_tool(
+    auditor: Auditor,
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Named(name): Named,
@@ -51,18 +53,38 @@ async fn put_tool(
     permit_tool(&caller, &name)?;
     let sent = body::read_options(request, api.limits.request_bytes).await?;
     let (declaration, schema) = read(name.as_str(), sent)?;
+    let known = api
+        .node
+        .runtime()
+        .tool(name.as_str())
+        .and_then(|tool| tool.declared);
+    let before = known
+        .as_ref()
+        .and_then(|(record, _)| schedule(&record.declaration));
     let hash = api
         .node
         .router()
         .door()
         .declare(&name, &declaration, &schema)
         .await?;
+    // A schedule starts runs, which a worker cannot do otherwise.
+    if schedule(&declaration) != before {
+        auditor.record(
+            "put_schedule",
+            &format!("workflow {name}"),
+            "its worker has changed the schedule",
+        );
+    }
     let tool = Tool {
         // Another worker may have declared the tool since.
         schema: hash.as_deref().map(str::to_owned),
         ..tool_view::tool(&find(&api, name.as_str())?)
     };
     answer::json(StatusCode::OK, &tool)
+}
+
+fn schedule(declaration: &Declaration) -> Option<&Value> {
+    declaration.workflow.as_ref()?.schedule.as_ref()
 }
 
 /// Deletes a declared tool. New plans that name it are refused, and runs that need it wait.
@@ -122,6 +144,7 @@ fn read(name: &str, sent: ToolDeclaration) -> Result<(Declaration, Value), ApiEr
         max_parallel: check.within("max_parallel", sent.max_parallel, 1..=limits::HELD_TASKS),
         rate_limit: check.within("rate_limit", sent.rate_limit, 1..=u32::MAX),
         breaker: breaker(sent.breaker.unwrap_or_default(), &mut check),
+        workflow: sent.workflow.map(workflow),
     };
     if declaration.description.chars().count() > limits::PLAN_TEXT_CHARS {
         check.refuse(
@@ -135,8 +158,23 @@ fn read(name: &str, sent: ToolDeclaration) -> Result<(Declaration, Value), ApiEr
             "contradicts \"idempotent\": a pure tool may be repeated; leave one of them out",
         );
     }
+    if declaration.workflow.is_some() && (declaration.pure || !declaration.idempotent) {
+        let problem = "cannot be combined with \"pure\" or \"idempotent\": set these for its calls";
+        check.refuse("workflow", problem);
+    }
     let schema = sent.input_schema.unwrap_or_else(|| json!({}));
     check.finish().map(|()| (declaration, schema))
+}
+
+/// The runtime checks the settings, as it checks those of a plan.
+fn workflow(sent: WorkflowSettings) -> Workflow {
+    Workflow {
+        strict: sent.strict.unwrap_or(false),
+        schedule: sent.schedule,
+        concurrency: sent.concurrency,
+        budget: sent.budget,
+        timeout: sent.timeout.map(Value::from),
+    }
 }
 
 fn breaker(sent: BreakerSettings, check: &mut FieldCheck) -> BreakerPolicy {

@@ -5,10 +5,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_actors::workers::messages::{ServedTool, TaskEnd, TaskToken, Visit};
+use crane_actors::workers::messages::{ServedTool, SessionId, TaskEnd, TaskToken, Visit};
 use crane_api_types::{TaskErrorKind, TaskResult, WorkRequest, WorkTool};
 use crane_core::plan::{Finding, parse_duration};
 use crane_core::{Json, ToolName, limits};
+use serde::de::DeserializeOwned;
 
 use super::{permit_task, permit_tool};
 use crate::api::error::ApiError;
@@ -59,7 +60,7 @@ impl FieldCheck {
         self.within(path, parsed.ok(), least..=limits::LONGEST_DURATION)
     }
 
-    fn name(&mut self, path: &str, name: Option<&str>) {
+    pub(super) fn name(&mut self, path: &str, name: Option<&str>) {
         if name.is_some_and(|name| name.is_empty() || name.len() > limits::WORKER_NAME_BYTES) {
             self.refuse(
                 path,
@@ -78,7 +79,11 @@ impl FieldCheck {
 
 /// Reads the fields of a body; outputs stay text, so that a strange one fails only its own task.
 pub(super) fn parse(body: Option<&Json>) -> Result<WorkRequest, ApiError> {
-    let text = body.map_or("{}", Json::as_str);
+    parse_object(body.map_or("{}", Json::as_str))
+}
+
+/// Reads JSON text that must be an object of this type.
+pub(super) fn parse_object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
     // Lists would do for objects otherwise.
     let parsed = match text.starts_with('{') {
         true => crane_core::json::parse(text).map_err(|error| error.to_string()),
@@ -102,6 +107,13 @@ pub(super) fn read(
     let mut check = FieldCheck::default();
     check.name("worker", sent.worker.as_deref());
     check.name("session", sent.session.as_deref());
+    check.name("group", sent.group.as_deref());
+    if sent.workflow_slots.is_some() && sent.session.is_none() {
+        check.refuse(
+            "workflow_slots",
+            "requires \"session\": a function has no timeout, only a lease",
+        );
+    }
     check.within(
         "tools",
         sent.tools.as_ref().map(Vec::len),
@@ -117,11 +129,8 @@ pub(super) fn read(
     let ends: Vec<_> = results.chain(released).collect();
     let visit = Visit {
         is_anonymous: sent.session.is_none(),
-        // With the name of the token, so that another one cannot act for the session.
         session: match sent.session {
-            Some(session) => {
-                format!("{}/{session}", caller.name.as_deref().unwrap_or_default()).into()
-            }
+            Some(session) => session_id(caller, &session),
             None => api.node.runtime().random_id().to_string().into(),
         },
         worker: sent.worker.map(Arc::from),
@@ -142,6 +151,10 @@ pub(super) fn read(
             .map(|report| (report.task.into(), report.data))
             .collect(),
         is_closing: sent.closing,
+        workflow_slots: sent
+            .workflow_slots
+            .map(|slots| slots.min(limits::HELD_TASKS)),
+        group: sent.group.map(Arc::from),
     };
     for tool in visit.tools.iter().flatten() {
         permit_tool(caller, &tool.name)?;
@@ -158,6 +171,11 @@ pub(super) fn read(
         permit_task(caller, task)?;
     }
     check.finish().map(|()| (visit, ends))
+}
+
+/// With the name of the token, so that another one cannot act for the session.
+pub(super) fn session_id(caller: &Caller, session: &str) -> SessionId {
+    format!("{}/{session}", caller.name.as_deref().unwrap_or_default()).into()
 }
 
 fn served(tool: WorkTool) -> ServedTool {
@@ -190,6 +208,8 @@ fn end(place: usize, result: TaskResult, check: &mut FieldCheck) -> (TaskToken, 
         is_permanent: error.kind == Some(TaskErrorKind::Permanent),
         message: error.message.as_deref().unwrap_or("the task failed").into(),
         retry_after: check.duration(&path, error.retry_after, Duration::ZERO),
+        class: error.class.map(Arc::from),
+        data: error.data,
     };
     (task, end)
 }

@@ -112,6 +112,8 @@ const OUTCOMES: &[&str] = &[
     "released",
     "stale",
     "given_again",
+    "suspended",
+    "diverged",
 ];
 
 fn is_known(label: &str, value: &str) -> bool {
@@ -129,6 +131,7 @@ fn is_known(label: &str, value: &str) -> bool {
             "signal",
             "approval",
             "ask",
+            "diverged",
             // budgets
             "usd",
             "tokens",
@@ -146,9 +149,11 @@ fn is_known(label: &str, value: &str) -> bool {
             "sleep",
             "todo_store",
             "unknown",
+            "workflow:step",
             "other",
         ]),
         "outcome" => among(OUTCOMES),
+        "status" => among(&["ok", "diverges", "replay", "later", "over"]),
         "state" => among(&[
             "pending", "running", "waiting", "idle", "busy", "closing", "free",
         ]),

@@ -7,19 +7,44 @@ use crane_core::event::TaskLease;
 use crane_core::{Timestamp, limits};
 use tokio::sync::futures::OwnedNotified;
 
+use super::session::Session;
 use super::task::{Holder, Task};
 use super::{Board, Chore};
 use crate::clock::Clock;
 use crate::metrics::tasks::TaskOutcome;
 use crate::tools::entry::CallPermit;
 use crate::workers::declaration::DeclaredTool;
-use crate::workers::messages::{Claimed, QuestionId, SessionId};
+use crate::workers::messages::{Claimed, QuestionId, SessionId, Taken};
 use crate::workers::token::{TaskId, TaskSeal};
+
+/// Whether a question has room for another task of a tool, and for another function.
+#[derive(Clone, Copy, Debug)]
+struct Room {
+    tool: bool,
+    function: bool,
+}
+
+impl Room {
+    fn of(session: &Session, taken: Taken) -> Self {
+        let is_open = taken.tools + taken.functions < limits::ANSWER_TASKS;
+        Self {
+            tool: is_open && taken.tools < session.room(false),
+            function: is_open && taken.functions < session.room(true),
+        }
+    }
+
+    fn takes(self, is_function: bool) -> bool {
+        match is_function {
+            true => self.function,
+            false => self.tool,
+        }
+    }
+}
 
 /// What this node has for a question.
 #[derive(Debug)]
 pub(crate) enum Offer {
-    /// A task, or one to stop.
+    /// A task, one to stop, or news.
     Ready,
     /// Nothing until one of these resolves.
     Later(Vec<Pin<Box<OwnedNotified>>>),
@@ -33,9 +58,11 @@ impl Board {
         let Some(session) = self.sessions.get(id) else {
             return false;
         };
+        let room = Room::of(session, Taken::default());
         session.stops.values().any(|(_, was_sent)| !was_sent)
-            || session.slots > 0
-                && (self.next_missing(id).is_some() || self.next_waiting(id).is_some())
+            || session.news.is_fresh()
+            || self.next_missing(id, room).is_some()
+            || self.next_waiting(id, room).is_some()
     }
 
     pub(crate) fn offer(&mut self, question: &QuestionId) -> Offer {
@@ -47,8 +74,12 @@ impl Board {
         if is_ready {
             return Offer::Ready;
         }
-        let tools = session.tools.iter().filter(|_| session.slots > 0);
-        let queues = tools.filter_map(|tool| Some(&self.queues.get(&tool.name)?.offers));
+        let queues = session
+            .tools
+            .iter()
+            .filter_map(|tool| self.queues.get(&tool.name));
+        let queues = queues.filter(|queue| session.room(queue.is_workflow()) > 0);
+        let queues = queues.map(|queue| &queue.offers);
         let subscribed = queues.chain([&session.changed]).map(|notify| {
             let mut notified = Box::pin(notify.clone().notified_owned());
             // Under the lock, so that no change is missed.
@@ -63,7 +94,7 @@ impl Board {
     pub(crate) fn claim(
         &mut self,
         question: &QuestionId,
-        taken: usize,
+        mut taken: Taken,
         seal: &TaskSeal,
         clock: &Clock,
     ) -> (Claimed, Vec<TaskId>) {
@@ -77,14 +108,22 @@ impl Board {
                 claimed.stop.push((token.clone(), *reason));
             }
         }
-        let most = session
-            .slots
-            .min(limits::ANSWER_TASKS)
-            .saturating_sub(taken);
+        let news = session.news.tell();
+        for id in &news {
+            // An earlier owner of the run gave it out.
+            if let Some(task) = self.tasks.get_mut(id) {
+                task.token
+                    .get_or_insert_with(|| seal.token(*id, &task.tool));
+            }
+        }
+        claimed.news = self.tokens(news.into_iter());
         let (now, mut bytes) = (clock.now(), 0);
-        while claimed.tasks.len() < most && bytes < limits::ANSWER_INPUT_BYTES {
-            let again = self.give_again(&question.session, now);
-            let next = again.or_else(|| self.give_next(&question.session, clock, now));
+        while bytes < limits::ANSWER_INPUT_BYTES
+            && let Some(session) = self.sessions.get(&question.session)
+        {
+            let room = Room::of(session, taken);
+            let again = self.give_again(&question.session, room, now);
+            let next = again.or_else(|| self.give_next(&question.session, room, clock, now));
             let Some(task) = next.and_then(|id| self.tasks.get_mut(&id)) else {
                 break;
             };
@@ -93,11 +132,15 @@ impl Board {
             unrecorded.extend((task.is_held_once() && !task.is_recorded).then_some(task.id));
             if let Some(given) = task.given(now) {
                 bytes += given.input.as_ref().map_or(0, |input| input.size());
+                taken.functions += usize::from(task.is_function);
+                taken.tools += usize::from(!task.is_function);
                 claimed.tasks.push(given);
             }
         }
         if let Some(session) = self.sessions.get_mut(&question.session) {
-            session.slots -= claimed.tasks.len();
+            let Taken { tools, functions } = claimed.taken();
+            session.slots -= tools;
+            session.workflow_slots = session.workflow_slots.map(|slots| slots - functions);
             // What is left is for the next question.
             for queue in session
                 .tools
@@ -111,9 +154,11 @@ impl Board {
     }
 
     /// The place of a task that can be given again among the missing ones of a session.
-    fn next_missing(&self, session: &SessionId) -> Option<usize> {
+    fn next_missing(&self, session: &SessionId, room: Room) -> Option<usize> {
         let may_leave = |task: &Task| {
             task.session() == Some(session)
+                && room.takes(task.is_function)
+                && !task.has_spoken
                 && task.content.is_some()
                 && !task.is_ending
                 && may_leave(task)
@@ -122,8 +167,8 @@ impl Board {
         missing.position(|id| self.task(*id).is_some_and(may_leave))
     }
 
-    fn give_again(&mut self, session: &SessionId, now: Timestamp) -> Option<TaskId> {
-        let place = self.next_missing(session)?;
+    fn give_again(&mut self, session: &SessionId, room: Room, now: Timestamp) -> Option<TaskId> {
+        let place = self.next_missing(session, room)?;
         let id = self.sessions.get_mut(session)?.missing.remove(place);
         let task = self.tasks.get_mut(&id)?;
         self.queues
@@ -140,35 +185,43 @@ impl Board {
     }
 
     /// The oldest task that a session can take.
-    fn next_waiting(&mut self, session: &SessionId) -> Option<TaskId> {
-        let firsts = self
-            .sessions
-            .get(session)?
-            .tools
-            .iter()
-            .filter_map(|served| {
-                let queue = self
-                    .queues
-                    .get(&served.name)
-                    .filter(|queue| !queue.is_blocked)?;
-                let tool = queue.declared()?;
-                let hash = served.schema.as_ref();
-                if hash.is_some_and(|hash| tool.schema(hash).is_none()) {
-                    return None;
-                }
-                queue.waiting.iter().find(|(_, id)| {
-                    self.tasks.get_mut(id).is_some_and(|task| {
-                        may_leave(task)
-                            && hash.is_none_or(|hash| fits(task, tool, hash, &mut self.chores))
-                    })
+    fn next_waiting(&mut self, session: &SessionId, room: Room) -> Option<TaskId> {
+        let session = self.sessions.get(session)?;
+        let firsts = session.tools.iter().filter_map(|served| {
+            let queue = self
+                .queues
+                .get(&served.name)
+                .filter(|queue| !queue.is_blocked && room.takes(queue.is_workflow()))?;
+            let tool = queue.declared()?;
+            let hash = served.schema.as_ref();
+            if hash.is_some_and(|hash| tool.schema(hash).is_none()) {
+                return None;
+            }
+            let mut may_go = |id: &TaskId| {
+                self.tasks.get_mut(id).is_some_and(|task| {
+                    may_leave(task)
+                        // The name may have been declared as the other kind since.
+                        && task.is_function == tool.is_workflow()
+                        && hash.is_none_or(|hash| fits(task, tool, hash, &mut self.chores))
                 })
-            });
+            };
+            let lines = queue.waiting.open_to(session.group.as_deref());
+            lines
+                .filter_map(|line| line.iter().find(|(_, id)| may_go(id)))
+                .min()
+        });
         firsts.min().map(|(_, id)| *id)
     }
 
-    fn give_next(&mut self, session: &SessionId, clock: &Clock, now: Timestamp) -> Option<TaskId> {
+    fn give_next(
+        &mut self,
+        session: &SessionId,
+        room: Room,
+        clock: &Clock,
+        now: Timestamp,
+    ) -> Option<TaskId> {
         loop {
-            let id = self.next_waiting(session)?;
+            let id = self.next_waiting(session, room)?;
             let task = self.tasks.get(&id)?;
             let queue = self.queues.get_mut(&task.tool)?;
             let entry = &queue.declared()?.entry;

@@ -33,7 +33,7 @@ impl Board {
         let mut reasons = HashMap::new();
         while let Some(&(at, id)) = self.due.first()
             && at <= now
-            && let Some(mut task) = self.remove(id)
+            && let Some(mut task) = self.take_out(id)
         {
             let reason = reasons
                 .entry(task.tool.clone())
@@ -73,20 +73,24 @@ impl Board {
     /// The tasks whose lease has ended.
     fn silent(&self, now: Timestamp) -> Vec<TaskId> {
         let mut lost = Vec::new();
-        for session in self.sessions.values() {
+        for (id, session) in &self.sessions {
             let seen_at = session.seen_at.max(self.awake_since);
-            if now.since(seen_at) < limits::SHORTEST_LEASE {
+            let is_silent = now.since(seen_at) >= limits::SHORTEST_LEASE;
+            let dismissed_at = self.dismissed.at(id);
+            if !is_silent && dismissed_at.is_none() {
                 continue;
             }
-            let is_cut = session
-                .cut_at
-                .is_some_and(|at| now.since(at) >= limits::SHORTEST_LEASE);
+            let is_cut = is_silent
+                && session
+                    .cut_at
+                    .is_some_and(|at| now.since(at) >= limits::SHORTEST_LEASE);
             for task in session.held.iter().filter_map(|id| self.task(*id)) {
                 let Some(holder) = task.holder.as_ref().filter(|_| !task.is_ending) else {
                     continue;
                 };
                 let is_over = now.since(seen_at.max(holder.known_at)) >= holder.lease.length;
-                if is_over || is_cut && !holder.lease.is_once {
+                let is_dead = dismissed_at.is_some_and(|at| holder.lease.taken_at <= at);
+                if is_over || is_dead || is_cut && !holder.lease.is_once {
                     lost.push(task.id);
                 }
             }

@@ -8,6 +8,8 @@ use crane_core::{NodeName, Timestamp, ToolName, limits};
 use tokio::sync::Notify;
 
 use super::Board;
+use super::function::News;
+use super::task::Task;
 use crate::workers::messages::{QuestionId, ServedTool, SessionId, StopReason, TaskToken, Visit};
 use crate::workers::token::{TaskId, TaskSeal};
 
@@ -23,6 +25,9 @@ pub(super) struct Session {
     /// The shortest lease of its tools and tasks.
     pub(super) lease: Duration,
     pub(super) slots: usize,
+    /// Its free slots for the functions of workflows; `None` if it does not know them.
+    pub(super) workflow_slots: Option<usize>,
+    pub(super) group: Option<Arc<str>>,
     /// How many tasks of other nodes it holds.
     pub(super) held_elsewhere: usize,
     pub(super) since: Timestamp,
@@ -39,6 +44,9 @@ pub(super) struct Session {
     pub(super) held: BTreeSet<TaskId>,
     /// Those that its last question did not name.
     pub(super) missing: Vec<TaskId>,
+    /// The same for functions that have sent entries.
+    pub(super) omitted: HashSet<TaskId>,
+    pub(super) news: News,
     /// Tasks that it has to stop, each with whether a question has got that. They stay as long as it names them,
     /// since answers may be lost.
     pub(super) stops: HashMap<TaskToken, (StopReason, bool)>,
@@ -50,6 +58,19 @@ impl Session {
     pub(super) fn stop(&mut self, token: &TaskToken, reason: StopReason) {
         self.stops.entry(token.clone()).or_insert((reason, false));
         self.changed.notify_waiters();
+    }
+
+    /// How many more functions it can take, or how many more tasks of tools.
+    pub(super) fn room(&self, for_functions: bool) -> usize {
+        match for_functions {
+            true => self.workflow_slots.unwrap_or(0),
+            false => self.slots,
+        }
+    }
+
+    /// Whether it may take a task of a tool that it serves.
+    pub(super) fn may_take(&self, task: &Task) -> bool {
+        task.group.is_none() || task.group == self.group
     }
 
     pub(super) fn is_open(&self, question: &QuestionId) -> bool {
@@ -80,7 +101,7 @@ impl Session {
             }
             (self.number, self.open_until, self.cut_at) = (number, Some(now.after(wait)), None);
             self.door = Some(visit.door.clone());
-            self.slots = 1;
+            (self.slots, self.workflow_slots, self.group) = (1, None, visit.group.clone());
         }
         if let Some(tools) = &visit.tools {
             // Beside a question, an empty list is what a client sends that has nothing to change.
@@ -96,6 +117,8 @@ impl Session {
             true => 0,
             false => visit.slots.unwrap_or(self.slots),
         };
+        let functions = visit.workflow_slots.or(self.workflow_slots);
+        self.workflow_slots = functions.map(|slots| if self.is_closing { 0 } else { slots });
         self.changed.notify_waiters();
         true
     }
@@ -195,13 +218,30 @@ impl Board {
             .held
             .iter()
             .filter(|id| !holding.contains_key(id) && !ending.contains(id));
-        session.missing = missing.copied().collect();
-        let (missing, slots, is_closing) =
-            (session.missing.clone(), session.slots, session.is_closing);
-        for id in missing.into_iter().skip(slots) {
-            self.take_back(id, is_closing && visit.holding.is_some(), now);
-        }
+        let missing = missing.copied().collect();
+        self.miss(visit, missing, now);
         unknown
+    }
+
+    /// Keeps the tasks that never arrived for the question, as far as it has room for them.
+    fn miss(&mut self, visit: &Visit, missing: Vec<TaskId>, now: Timestamp) {
+        let missing = self.without_spoken(&visit.session, missing);
+        let Some(session) = self.sessions.get_mut(&visit.session) else {
+            return;
+        };
+        session.missing.clone_from(&missing);
+        let (mut room, is_closing) = (
+            [session.room(false), session.room(true)],
+            session.is_closing,
+        );
+        for id in missing {
+            let is_function = self.task(id).is_some_and(|task| task.is_function);
+            let room = &mut room[usize::from(is_function)];
+            match room.checked_sub(1) {
+                Some(left) => *room = left,
+                None => self.take_back(id, is_closing && visit.holding.is_some(), now),
+            }
+        }
     }
 
     /// A worker that closes and holds nothing is gone. Tasks that were on their way to it get the short lease.
@@ -219,6 +259,7 @@ impl Board {
     /// Puts a task that never arrived into its queue again. One that is at most once stays with its session until
     /// that closes: the question that does not name it may be an old one that was delayed.
     fn take_back(&mut self, id: TaskId, is_closing: bool, now: Timestamp) {
+        self.set_news(id, false);
         self.change(id, |task| {
             if !task.is_ending && (is_closing || !task.is_held_once()) {
                 (task.holder, task.is_recorded, task.due) = (None, false, now);
@@ -228,7 +269,7 @@ impl Board {
 
     /// Ends the question of a session that holds nothing, though the journal shows this task with it: the task never
     /// arrived, and the next question gets it.
-    pub(crate) fn ask_holder(&mut self, task: &super::task::Task) {
+    pub(crate) fn ask_holder(&mut self, task: &Task) {
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         if let Some(session) = session.filter(|session| session.held_elsewhere == 0) {
             session.open_until = None;

@@ -15,7 +15,7 @@ use crate::secrets::GivenSecret;
 use crate::term::ShardTerm;
 use crate::tools::entry::CallPermit;
 use crate::tools::gate::Verdict;
-use crate::workers::messages::{GivenTask, SessionId, StopReason, TaskToken};
+use crate::workers::messages::{GivenFunction, GivenTask, SessionId, StopReason, TaskToken};
 use crate::workers::token::TaskId;
 
 /// An attempt that waits for a worker, or that one holds.
@@ -24,6 +24,12 @@ pub(crate) struct Task {
     pub(crate) id: TaskId,
     pub(crate) term: Arc<ShardTerm>,
     pub(crate) tool: ToolName,
+    /// Only workers of this group may take it.
+    pub(crate) group: Option<Arc<str>>,
+    /// Whether it is the function of a workflow.
+    pub(crate) is_function: bool,
+    /// Whether its worker has sent an entry for that function.
+    pub(crate) has_spoken: bool,
     /// `None` while its input is being read or filled in.
     pub(crate) content: Option<TaskContent>,
     /// When the attempt started.
@@ -64,6 +70,10 @@ pub(crate) struct TaskContent {
     pub(crate) links: Vec<GivenSecret>,
     /// Whether it fits the schemas that were asked for, by hash.
     pub(crate) fits: Vec<(Arc<str>, bool)>,
+    /// What a function needs in addition.
+    pub(crate) function: Option<GivenFunction>,
+    /// The workflow that has called the tool.
+    pub(crate) called_by: Option<Address>,
 }
 
 impl std::fmt::Debug for TaskContent {
@@ -92,6 +102,9 @@ impl Task {
             id,
             term,
             tool,
+            group: None,
+            is_function: false,
+            has_spoken: false,
             content: None,
             since,
             timeout: None,
@@ -139,6 +152,7 @@ impl Task {
     /// When it has waited, or has been held, for longer than its step allows.
     pub(crate) fn deadline(&self) -> Option<Timestamp> {
         match &self.holder {
+            Some(_) if self.is_function => Some(Timestamp(i64::MAX)),
             Some(holder) => Some(holder.until),
             // A free worker gets its chance also with `0s`.
             None => Some(self.since.after(self.start_within?.max(limits::TASK_SWEEP))),
@@ -167,6 +181,8 @@ impl Task {
             timeout: self.holder.as_ref()?.until.since(now),
             trace_id: content.trace.map(|attempt| trace_id(attempt.trace).into()),
             traceparent: content.trace.map(|attempt| attempt.to_string()),
+            function: content.function.clone(),
+            called_by: content.called_by.clone(),
         })
     }
 }
@@ -185,6 +201,8 @@ impl<'a> AttemptEnd<'a> {
             Event::StepCompleted { .. } | Event::StepRepeats { .. } => {
                 (TaskOutcome::Completed, None)
             }
+            Event::CodeSuspended { .. } => (TaskOutcome::Suspended, None),
+            Event::CodeDiverged { .. } => (TaskOutcome::Diverged, None),
             Event::StepAttemptLost { .. } => (TaskOutcome::Lost, None),
             Event::StepCancelled { .. } => (TaskOutcome::Cancelled, None),
             Event::StepAttemptFailed { error, .. } | Event::StepFailed { error, .. } => {
@@ -220,7 +238,12 @@ impl TaskOutcome {
     /// As [`AttemptEnd::stop`].
     pub(crate) fn stop(self) -> Option<StopReason> {
         match self {
-            Self::Completed | Self::Failed | Self::Released | Self::GivenAgain => None,
+            Self::Completed
+            | Self::Failed
+            | Self::Released
+            | Self::GivenAgain
+            | Self::Suspended
+            | Self::Diverged => None,
             Self::TimedOut => Some(StopReason::Timeout),
             Self::Cancelled => Some(StopReason::RunCancelled),
             Self::Lost | Self::Stale => Some(StopReason::Stale),

@@ -25,7 +25,16 @@ impl Board {
             .sessions
             .values()
             .filter(move |session| session.is_alive(now) && !session.is_closing);
-        alive.filter(move |session| session.tools.iter().any(|served| served.name == *tool))
+        let is_workflow = self.is_workflow(tool);
+        alive
+            .filter(move |session| !is_workflow || session.workflow_slots.is_some())
+            .filter(move |session| session.tools.iter().any(|served| served.name == *tool))
+    }
+
+    fn is_workflow(&self, tool: &ToolName) -> bool {
+        self.queues
+            .get(tool)
+            .is_some_and(super::TaskQueue::is_workflow)
     }
 
     /// What the tasks of a tool wait for.
@@ -39,7 +48,7 @@ impl Board {
         }
     }
 
-    /// The same for one task: workers whose schema it is known to miss do not count.
+    /// The same for one task: workers of other groups do not count, nor those whose schema it is known to miss.
     pub(super) fn reason_of(&self, task: &Task, now: Timestamp) -> WaitKind {
         let tool = self
             .queues
@@ -52,6 +61,7 @@ impl Board {
         };
         let mut served = self
             .serving(&task.tool, now)
+            .filter(|session| session.may_take(task))
             .flat_map(|session| &session.tools);
         let is_served = served
             .any(|served| served.name == task.tool && served.schema.as_ref().is_none_or(may_fit));
@@ -78,7 +88,10 @@ impl Board {
     pub(crate) fn staffing(&self, tool: &ToolName, now: Timestamp) -> Staffing {
         Staffing {
             workers: self.serving(tool, now).count(),
-            slots: self.serving(tool, now).map(|session| session.slots).sum(),
+            slots: self
+                .serving(tool, now)
+                .map(|session| session.room(self.is_workflow(tool)))
+                .sum(),
             waiting: self.queues.get(tool).map_or(0, |queue| queue.waiting.len()),
         }
     }
@@ -105,6 +118,8 @@ impl Board {
                 holding,
                 since: session.since,
                 seen_at: session.seen_at,
+                workflow_slots: session.workflow_slots,
+                group: session.group.clone(),
             })
         });
         let mut views: Vec<_> = views.collect();
@@ -120,7 +135,7 @@ impl Board {
             let load = loads.entry(queue.metrics.label.clone()).or_default();
             load.busy += queue.held;
             load.waiting += queue.waiting.len();
-            let oldest = queue.waiting.first().map_or(now, |(since, _)| *since);
+            let oldest = queue.waiting.oldest().unwrap_or(now);
             load.oldest = load.oldest.max(now.since(oldest));
         }
         let sessions = self.sessions(now);
@@ -130,7 +145,11 @@ impl Board {
                 .iter()
                 .filter_map(|tool| self.queues.get(tool))
             {
-                loads.entry(queue.metrics.label.clone()).or_default().free += session.slots;
+                let free = match queue.is_workflow() {
+                    true => session.workflow_slots.unwrap_or(0),
+                    false => session.slots,
+                };
+                loads.entry(queue.metrics.label.clone()).or_default().free += free;
             }
         }
         let states: Vec<_> = sessions.iter().map(|session| session.state).collect();

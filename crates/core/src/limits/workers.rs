@@ -48,6 +48,20 @@ pub const TASK_LOOKUPS: usize = 16;
 pub const TASK_LOOKUP_WAIT: Duration = Duration::from_millis(250);
 /// How long a worker's request waits for another node to note it.
 pub const VISIT_WAIT: Duration = Duration::from_secs(1);
+/// Dismissed sessions that a node remembers for the runs that it loads later.
+pub const DISMISSED_SESSIONS: usize = 1_000;
+/// Entries of functions in one request.
+pub const REQUEST_ENTRIES: usize = 10_000;
+/// What such a request may have beside one value of the largest size, in bytes.
+pub const ENTRY_ROOM_BYTES: usize = 1 << 20;
+/// How long it waits for a run before that entry is answered with `later`.
+pub const ENTRY_WAIT: Duration = Duration::from_secs(2);
+/// The same if the request is large.
+pub const LARGE_ENTRY_WAIT: Duration = Duration::from_secs(30);
+/// Bytes of records in its response; the entries share them equally.
+pub const RESPONSE_RECORD_BYTES: usize = 4 << 20;
+/// A run whose function a worker holds stays in memory once more as long for each so many steps.
+pub const LINGER_STEPS: usize = 100;
 
 /// Tasks that a worker of the client crate, such as `crane work`, carries out at once.
 pub const WORKER_PARALLEL: usize = 256;

@@ -36,7 +36,7 @@ pub(super) async fn call(api: &dyn CraneApi, tool: Builtin, arguments: Value) ->
                 key: arguments["idempotency_key"].as_str().map(str::to_owned),
                 body: Some(pick(
                     &arguments,
-                    &["prompt", "plan", "plan_name", "input", "labels"],
+                    &["prompt", "plan", "plan_name", "workflow", "input", "labels"],
                 )),
                 ..ApiCall::new(Method::POST, "/runs".to_owned())
             };
@@ -55,20 +55,20 @@ pub(super) async fn call(api: &dyn CraneApi, tool: Builtin, arguments: Value) ->
             let tools = api::get(api, "/tools".to_owned()).await?;
             let tools = tools.as_array().into_iter().flatten();
             let tools: Value = tools
-                .map(|tool| pick(tool, &["name", "description", "input_schema"]))
+                .map(|tool| pick(tool, &["name", "description", "input_schema", "workflow"]))
                 .collect();
             Ok(json!({ "tools": tools }))
         }
     }
 }
 
-pub(super) async fn run_plan(api: &dyn CraneApi, name: &str, input: Value) -> Reply {
-    call(
-        api,
-        Builtin::Submit,
-        json!({ "plan_name": name, "input": input }),
-    )
-    .await
+/// Runs the stored plan or the workflow that this field of a run message names.
+pub(super) async fn run_named(
+    api: &dyn CraneApi,
+    (field, name): (&str, &str),
+    input: Value,
+) -> Reply {
+    call(api, Builtin::Submit, json!({ field: name, "input": input })).await
 }
 
 /// Waits until a run has ended or waits for a person. One that has failed or was cancelled is an error.
@@ -100,8 +100,9 @@ async fn wait(api: &dyn CraneApi, mut run: Value, limit: Duration) -> Reply {
 fn is_settled(run: &Value) -> bool {
     let asks = |of: &Value| {
         let wait = &of["waiting_for"];
-        matches!(wait["kind"].as_str(), Some("approval" | "ask" | "budget"))
-            && wait["text"].is_string()
+        wait["kind"] == "diverged"
+            || matches!(wait["kind"].as_str(), Some("approval" | "ask" | "budget"))
+                && wait["text"].is_string()
     };
     matches!(
         run["status"].as_str(),
@@ -118,7 +119,12 @@ async fn waits_of(api: &dyn CraneApi, run: &Value) -> Reply<Vec<Value>> {
     let all = api::entries(api, "/waits").await?;
     let own = all.iter().filter(|wait| wait["run_id"] == run["run_id"]);
     Ok(own
-        .map(|wait| pick(wait, &["step", "kind", "text", "schema", "expires_at"]))
+        .map(|wait| {
+            pick(
+                wait,
+                &["step", "kind", "text", "schema", "expires_at", "divergence"],
+            )
+        })
         .collect())
 }
 

@@ -1,4 +1,6 @@
-//! The tools that the server offers: its own, and one for each stored plan.
+//! The tools that the server offers: its own, and one for each stored plan and each workflow.
+
+use std::collections::HashSet;
 
 use crane_core::limits;
 use rmcp::model::{Tool, ToolAnnotations};
@@ -8,6 +10,8 @@ use super::api::{self, CraneApi, Reply};
 
 /// The prefix for a plan that has the name of a built-in tool. No plan has a dot in its name.
 const PLAN: &str = "plan.";
+/// The prefix for a workflow whose name would stand for a built-in tool or a plan.
+const WORKFLOW: &str = "workflow.";
 
 /// A tool that every node offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +30,7 @@ const BUILTINS: [(Builtin, &str, &str); 8] = [
     (
         Builtin::Submit,
         "submit_run",
-        "Starts a durable run from one of prompt, plan and plan_name, and waits for its result.",
+        "Starts a durable run from one of prompt, plan, plan_name and workflow, and waits for its result.",
     ),
     (
         Builtin::Wait,
@@ -81,6 +85,7 @@ impl Builtin {
                 "prompt": field("string", "The goal in words"),
                 "plan": field("object", r#"A plan, such as {"steps": [{"id": "a", "tool": "calculator", "input": {"expression": "${input.n} * 2"}}]}; later steps use ${steps.a.output}"#),
                 "plan_name": field("string", "The name of a stored plan"),
+                "workflow": field("string", "The name of a workflow"),
                 "input": field("object", "The input of the run"),
                 "labels": field("object", "Names and strings, to find the run later"),
                 "idempotency_key": key,
@@ -103,7 +108,7 @@ impl Builtin {
                 "signal": field("string", "The name of a signal, in place of step"),
             }),
             Self::ListWaits => json!({
-                "kind": field("string", "approval, ask or signal"),
+                "kind": field("string", "approval, ask, signal or diverged"),
                 "label": label, "limit": limit,
                 "before": field("string", "For the next page: `next` of the last result"),
             }),
@@ -156,17 +161,36 @@ pub(super) async fn list(api: &dyn CraneApi) -> Reply<Vec<Tool>> {
                 .map(|stored| of_plan(name, &stored["plan"])),
         );
     }
+    let taken: HashSet<_> = tools.iter().map(|tool| tool.name.to_string()).collect();
+    let declared = api::get(api, "/tools".to_owned()).await?;
+    let workflows = declared.as_array().into_iter().flatten();
+    let workflows = workflows.filter(|tool| tool["workflow"].is_object());
+    tools.extend(workflows.map(|workflow| of_workflow(workflow, &taken)));
     Ok(tools)
 }
 
-/// The name of the stored plan behind a tool, if there is one.
-pub(super) async fn plan_of<'a>(api: &dyn CraneApi, tool: &'a str) -> Reply<Option<&'a str>> {
-    let name = tool.strip_prefix(PLAN).unwrap_or(tool);
-    Ok(stored(api, name).await?.map(|_| name))
+/// The field of a run message that starts what a tool stands for, with its value; `None` for an unknown tool.
+pub(super) async fn target_of<'a>(
+    api: &dyn CraneApi,
+    tool: &'a str,
+) -> Reply<Option<(&'static str, &'a str)>> {
+    let plan = tool.strip_prefix(PLAN).unwrap_or(tool);
+    if stored(api, plan).await?.is_some() {
+        return Ok(Some(("plan_name", plan)));
+    }
+    let name = tool.strip_prefix(WORKFLOW).unwrap_or(tool);
+    let declared = find(api, format!("/tools/{}", api::escape(name))).await?;
+    Ok(declared
+        .filter(|tool| tool["workflow"].is_object())
+        .map(|_| ("workflow", name)))
 }
 
 async fn stored(api: &dyn CraneApi, name: &str) -> Reply<Option<Value>> {
-    match api::get(api, format!("/plans/{}", api::escape(name))).await {
+    find(api, format!("/plans/{}", api::escape(name))).await
+}
+
+async fn find(api: &dyn CraneApi, path: String) -> Reply<Option<Value>> {
+    match api::get(api, path).await {
         Err(error)
             if error["error_type"]
                 .as_str()
@@ -195,6 +219,28 @@ fn of_plan(name: &str, plan: &Value) -> Tool {
     let prefix = Builtin::named(name).map_or("", |_| PLAN);
     let schema = json!({ "type": "object", "properties": properties });
     tool(format!("{prefix}{name}"), description, &schema, false)
+}
+
+fn of_workflow(workflow: &Value, taken: &HashSet<String>) -> Tool {
+    let name = workflow["name"].as_str().unwrap_or_default();
+    let description = match workflow["description"].as_str() {
+        Some("") | None => format!("Runs the workflow {name}."),
+        Some(description) => description.to_owned(),
+    };
+    let is_ambiguous = taken.contains(name) || name.starts_with(PLAN) || name.starts_with(WORKFLOW);
+    let prefix = if is_ambiguous { WORKFLOW } else { "" };
+    // MCP requires that of the arguments of every tool.
+    let mut schema = workflow["input_schema"]
+        .as_object()
+        .cloned()
+        .unwrap_or_default();
+    schema.insert("type".to_owned(), "object".into());
+    tool(
+        format!("{prefix}{name}"),
+        description,
+        &schema.into(),
+        false,
+    )
 }
 
 fn tool(name: String, description: String, schema: &Value, only_reads: bool) -> Tool {

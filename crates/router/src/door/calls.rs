@@ -4,7 +4,9 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use crane_actors::workers::declaration::ToolRecord;
-use crane_actors::workers::messages::{QuestionId, TaskEnd, TaskProgress, TaskToken, Visit};
+use crane_actors::workers::messages::{
+    Dismissal, Entries, QuestionId, Taken, TaskEnd, TaskProgress, TaskToken, Visit,
+};
 use crane_cluster::gateway::envelope::{self, Reply, WAITS};
 use crane_core::{Epoch, NodeName, ToolName};
 use futures_util::future::join_all;
@@ -29,6 +31,10 @@ pub(super) enum WorkCall {
     Merge(Box<ToolRecord>),
     /// Return the declarations that are newer than these revisions.
     Records(HashMap<ToolName, i64>),
+    /// A claim of a question that has taken functions; earlier versions know only [`WorkCall::Claim`].
+    ClaimBeside(QuestionId, Taken),
+    Dismiss(Dismissal),
+    Enter(Entries),
 }
 
 /// Whether a request of another node comes from its door.
@@ -101,6 +107,12 @@ impl Door {
                 .await
                 == Ok(true))),
             Ok(WorkCall::Claim(id, taken)) => reply(desk.claim(&id, taken).await),
+            Ok(WorkCall::ClaimBeside(id, taken)) => reply(desk.claim_beside(&id, taken).await),
+            Ok(WorkCall::Enter(sent)) => reply(desk.enter(sent).await),
+            Ok(WorkCall::Dismiss(dismissal)) => {
+                desk.dismiss(&dismissal);
+                reply(Ok(()))
+            }
             Ok(WorkCall::Leave(id, is_cut)) => {
                 desk.leave(&id, is_cut);
                 reply(Ok(()))

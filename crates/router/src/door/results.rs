@@ -14,7 +14,7 @@ use crate::error::{ErrorKind, RouteError};
 
 impl Door {
     /// The node that has the run of a task; `None` while its shard has no owner.
-    fn owner_of(&self, task: &str) -> Option<NodeName> {
+    pub(super) fn owner_of(&self, task: &str) -> Option<NodeName> {
         let Some((run, _)) = parts_of(task) else {
             return Some(self.me().clone());
         };

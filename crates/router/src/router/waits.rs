@@ -165,8 +165,10 @@ impl Router {
         filling: &mut Filling,
     ) -> Result<(), RouteError> {
         let id = run.1;
+        let kinds = filling.kinds.iter().copied();
         let request = Request::Waits(Box::new(RunWaits {
-            kinds: filling.kinds.clone(),
+            kinds: kinds.filter(|kind| *kind != WaitKind::Diverged).collect(),
+            diverged: filling.kinds.contains(&WaitKind::Diverged),
             after,
             limit: filling.left(),
         }));

@@ -34,6 +34,10 @@ pub(super) struct SubmitBody<'a> {
     pub(super) by: By,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) fork_guard: Option<Box<submit::ForkGuard>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) workflow: Option<Box<submit::WorkflowRun>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) worker_group: Option<std::sync::Arc<str>>,
 }
 
 /// Any command. Those that earlier versions know are sent with the bodies below.

@@ -173,6 +173,8 @@ fn submit(new: &NewRun) -> Vec<u8> {
         stored_plan: submission.stored_plan.as_ref().map(Cow::Borrowed),
         used_plans: submission.used_plans.as_ref().map(Cow::Borrowed),
         by: submission.by.clone(),
+        workflow: submission.workflow.clone(),
+        worker_group: submission.worker_group.clone(),
     })
 }
 
@@ -278,6 +280,8 @@ impl Request {
                 plan: body.plan.map(Cow::into_owned),
                 parsed_plan: None,
                 stored_plan: body.stored_plan.map(Cow::into_owned),
+                workflow: body.workflow,
+                worker_group: body.worker_group,
                 used_plans: body.used_plans.map(Cow::into_owned),
                 input: body.input.map(Cow::into_owned),
                 derived: body.derived,

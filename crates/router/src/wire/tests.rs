@@ -37,6 +37,8 @@ fn sent(request: &Request) -> Request {
 #[test]
 fn a_submission_arrives_as_it_was_sent() {
     let submission = submit::Request {
+        workflow: Some(Box::default()),
+        worker_group: Some("red".into()),
         order: None,
         derived: None,
         parsed_plan: None,
@@ -119,6 +121,7 @@ fn questions_arrive_as_they_were_sent() {
             }),
         })),
         Request::Waits(Box::new(RunWaits {
+            diverged: false,
             kinds: vec![WaitKind::Ask],
             after: Some(Address::new("page.3.ask")),
             limit: 17,

@@ -1,0 +1,70 @@
+//! The functions of a run's workflows: their entries before a turn, and the answers and news after it.
+
+use crane_core::run::Input;
+use crane_core::workflow::{Answer, OverReason};
+use crane_core::{Attempt, StepIndex, StepStatus};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::RunState;
+use crate::queued::{Queued, Reply};
+use crate::workers::token::TaskId;
+
+impl RunState {
+    /// Gives the entries among the first `count` inputs the leases of their tasks. One for a running attempt that its
+    /// sender does not hold never reaches the run: two workers would run the same local calls.
+    pub(super) fn admit_entries(&mut self, count: usize) {
+        let is_entry = |queued: &&mut Queued| matches!(queued.reply, Reply::Entry(..));
+        let mut entries = self
+            .queue
+            .iter_mut()
+            .take(count)
+            .filter(is_entry)
+            .peekable();
+        if entries.peek().is_none() {
+            return;
+        }
+        self.worked_at = Some(Instant::now());
+        let (mut board, now) = (self.services.board.lock(), self.services.clock.now());
+        for queued in entries {
+            let (Input::Entry(sent), &Reply::Entry(id, _)) = (&mut queued.input, &queued.reply)
+            else {
+                continue;
+            };
+            let session = sent.lease.session.as_ref();
+            let held =
+                session.and_then(|session| board.admit((id, &sent.entry.task), session, now));
+            let is_running = self.run.step(id.step).is_some_and(|state| {
+                state.attempt == id.attempt && state.status == StepStatus::Running
+            });
+            match held {
+                Some(held) => (sent.worker, sent.lease) = held,
+                // The run knows why the attempt is over.
+                None if !is_running => {}
+                None => {
+                    let refused = std::mem::replace(queued, Queued::silent(Input::TimerFired));
+                    if let Reply::Entry(_, sender) = refused.reply {
+                        drop(sender.send(Answer::over(OverReason::Stale)));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Sends an answer whose events are durable. It has all news of its function.
+    pub(super) fn answer_entry(&self, id: TaskId, answer: Answer, sender: oneshot::Sender<Answer>) {
+        // A worker that has stopped waiting repeats its entry.
+        if sender.send(answer).is_ok() {
+            self.services.board.lock().set_news(id, false);
+        }
+    }
+
+    /// Wakes the workers of functions whose records have durable changes.
+    pub(super) fn raise_news(&self, news: Vec<(StepIndex, Attempt)>) {
+        let run = self.run.id;
+        for (step, attempt) in news {
+            let id = TaskId { run, step, attempt };
+            self.services.board.lock().set_news(id, true);
+        }
+    }
+}

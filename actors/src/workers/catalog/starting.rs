@@ -1,0 +1,96 @@
+//! How the runs of a declared workflow start: the check of its settings, and its schedule.
+
+use crane_core::plan::Finding;
+use crane_core::{Json, Plan, ToolName};
+use crane_store::{RowWrite, Table, Write};
+use serde_json::{Value, json};
+
+use crate::error::ReadError;
+use crate::runs::Hint;
+use crate::schedules::{state, ticker};
+use crate::services::Services;
+use crate::stored_plans;
+use crate::submit::{Checker, finding};
+use crate::tools::schema::Schema;
+use crate::workers::declaration::DeclareError;
+use crate::workers::workflow::{Workflow, as_setting};
+
+/// Refuses settings that a plan could not have, and a schedule whose ticks could not start a run.
+pub(super) async fn check(
+    services: &Services,
+    workflow: &Workflow,
+    name: &ToolName,
+    schema: &Value,
+) -> Result<(), DeclareError> {
+    let mut checker = Checker::new(services);
+    match Plan::load(&Json::from_value(&workflow.plan(name))) {
+        Ok(plan) => {
+            let most = &services.limits.max_budget;
+            checker
+                .findings
+                .extend(plan.budget.and_then(|budget| budget.above(most)));
+            ticker::check(services, name.as_str(), &plan, &mut checker);
+        }
+        Err(findings) => checker.findings = findings,
+    }
+    if workflow.schedule.is_some() {
+        if Schema::compile(schema).is_ok_and(|schema| !schema.accepts(&json!({}))) {
+            let problem = "a tick has no input; give every parameter of the workflow a default";
+            checker.add("schedule", problem);
+        }
+        if stored_plans::exists(services.store.as_ref(), name.as_str()).await? {
+            let problem = format!(
+                "a stored plan is named \"{name}\", and schedules go by name; rename one of them"
+            );
+            checker.add("schedule", problem);
+        }
+    }
+    match checker.findings.into_iter().next().map(as_setting) {
+        Some(Finding { path, message }) => Err(DeclareError::Invalid(finding(
+            &format!("workflow.{path}"),
+            message,
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Makes the schedule of this name agree with a declaration, unless it is that of a stored plan.
+pub(super) async fn keep_schedule(
+    services: &Services,
+    name: &ToolName,
+    written: Option<&Value>,
+) -> Result<(), ReadError> {
+    let (store, name) = (services.store.as_ref(), name.as_str());
+    while !stored_plans::exists(store, name).await? {
+        let mut write = RowWrite::new(Table::shared(state::TABLE), [].into());
+        state::replace(
+            store,
+            name,
+            written.zip(Some(services.clock.now())),
+            &mut write,
+        )
+        .await?;
+        if write.rows.is_empty() {
+            break;
+        }
+        match crane_store::commit(store, Write::Rows(write)).await {
+            Err(crane_store::Error::RowChanged { .. }) => continue,
+            committed => committed?,
+        }
+        break;
+    }
+    services.schedules_changed.notify_one();
+    services.hint(state::shard_of(name), Hint::Schedules);
+    Ok(())
+}
+
+impl From<ReadError> for DeclareError {
+    fn from(error: ReadError) -> Self {
+        Self::Store(match error {
+            ReadError::Store(error) => error,
+            ReadError::Damaged(_) | ReadError::NotOwner(_) => {
+                crane_store::Error::Schema(error.to_string())
+            }
+        })
+    }
+}

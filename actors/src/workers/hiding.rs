@@ -1,0 +1,135 @@
+//! Makes the values of an entry fit for the journal: written as Crane writes JSON, and with secrets and links hidden.
+//! None of them is parsed.
+
+use std::sync::Arc;
+
+use crane_core::tool::INVALID_OUTPUT;
+use crane_core::workflow::{Call, Entry, RaisedError, RaisedKind};
+use crane_core::{Json, json, limits, number};
+
+use crate::secrets::Secrets;
+
+/// Changes all that the journal would keep of an entry.
+pub(super) fn hide_in(secrets: &Secrets, entry: &mut Entry) {
+    for result in &mut entry.results {
+        result.is_changed = hide_end(secrets, &mut result.output, &mut result.error);
+    }
+    for recorded in &mut entry.values {
+        let text = || Json::from_value(&recorded.value.as_str().into());
+        recorded.value = exact(&recorded.value).unwrap_or_else(|_| text());
+    }
+    for call in &mut entry.calls {
+        hide_input(secrets, call);
+    }
+    if let Some(end) = &mut entry.end {
+        hide_end(secrets, &mut end.output, &mut end.error);
+    }
+}
+
+/// The data of an exception; `None` if it is too large, or cannot be stored.
+pub(super) fn error_data(secrets: &Secrets, sent: Option<Json>) -> Option<Json> {
+    let data = exact(&sent?).ok();
+    let data = data.filter(|data| data.size() <= limits::ERROR_DATA_BYTES)?;
+    Some(secrets.mask_json(data, &[]))
+}
+
+/// A text of an exception.
+pub(super) fn error_text(secrets: &Secrets, sent: Option<Arc<str>>) -> Option<Arc<str>> {
+    Some(secrets.mask_text(sent?.to_string()).into())
+}
+
+/// Returns whether a reader would get another output than the one that was sent.
+fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<RaisedError>) -> bool {
+    if let Some(error) = error {
+        error.message = error_text(secrets, error.message.take());
+        error.r#type = error_text(secrets, error.r#type.take());
+        error.data = error_data(secrets, error.data.take());
+    }
+    let Some(sent) = output.take() else {
+        return false;
+    };
+    match exact(&sent) {
+        Ok(written) => {
+            let is_rewritten = written != sent && loses_something(sent.as_str());
+            let hidden = secrets.mask_json(written.clone(), &[]);
+            let is_changed = is_rewritten || hidden != written;
+            *output = Some(hidden);
+            is_changed
+        }
+        Err(problem) => {
+            error.get_or_insert_with(|| RaisedError {
+                kind: RaisedKind::Permanent,
+                message: Some(format!("{INVALID_OUTPUT}{problem}").into()),
+                ..RaisedError::default()
+            });
+            true
+        }
+    }
+}
+
+/// The input of a local call is only shown. That of any other call is what its target gets, so it stays as it is.
+fn hide_input(secrets: &Secrets, call: &mut Call) {
+    for part in [&mut call.input, &mut call.wait] {
+        match part.take().as_ref().map(exact).transpose() {
+            Ok(written) => *part = written,
+            Err(problem) => {
+                call.refusal = Some(format!("the input cannot be stored: {problem}").into())
+            }
+        }
+    }
+    if let Some(repaired) = call
+        .options
+        .as_ref()
+        .and_then(|options| json::without_lone_surrogates(options.as_str()))
+    {
+        call.options = Some(Json::from_string(repaired));
+    }
+    if call.step.is_some() {
+        call.input = call.input.take().map(|input| secrets.mask_json(input, &[]));
+    }
+}
+
+fn exact(sent: &Json) -> serde_json::Result<Json> {
+    let mut text = String::new();
+    json::write_exact(sent.as_str(), &mut text)?;
+    Ok(match text == sent.as_str() {
+        true => sent.clone(),
+        false => Json::from_string(text),
+    })
+}
+
+/// Whether valid JSON has a lone surrogate, or a number that becomes a string.
+fn loses_something(text: &str) -> bool {
+    json::without_lone_surrogates(text).is_some() || number::quote_inexact(text).len() != text.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_output_counts_as_changed_only_if_its_value_is() {
+        for (sent, stored, is_changed) in [
+            (
+                r#"{"a": "\u00e9", "b": 1.0}"#,
+                Some(r#"{"a":"é","b":1.0}"#),
+                false,
+            ),
+            (
+                "[123456789012345678901]",
+                Some(r#"["123456789012345678901"]"#),
+                true,
+            ),
+            (r#""\ud83d""#, Some("\"\u{fffd}\""), true),
+            ("1e999", None, true),
+        ] {
+            let (mut output, mut error) = (Some(Json::from_trusted(sent)), None);
+            let changed = hide_end(&Secrets::default(), &mut output, &mut error);
+            assert_eq!(
+                (output.as_ref().map(Json::as_str), changed),
+                (stored, is_changed)
+            );
+            assert_eq!(error.is_some(), stored.is_none());
+        }
+    }
+}

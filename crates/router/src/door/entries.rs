@@ -1,0 +1,54 @@
+//! The entries of functions go to the nodes that have their runs, once: their workers repeat them.
+
+use std::collections::BTreeMap;
+
+use crane_actors::workers::messages::Entries;
+use crane_core::workflow::{Answer, Entry};
+use crane_core::{NodeName, limits};
+use futures_util::future::join_all;
+
+use super::Door;
+use super::calls::WorkCall;
+
+impl Door {
+    /// Has entries decided; one answer for each, in order. An entry whose run cannot be reached or written in time gets
+    /// `later`, and may have been stored or not.
+    pub async fn enter(&self, mut sent: Entries) -> Vec<Answer> {
+        let mut answers = vec![Answer::later(); sent.entries.len()];
+        let mut by_node: BTreeMap<NodeName, (Vec<usize>, Vec<Entry>)> = BTreeMap::new();
+        for (place, entry) in std::mem::take(&mut sent.entries).into_iter().enumerate() {
+            if let Some(node) = self.owner_of(&entry.task) {
+                let (places, entries) = by_node.entry(node).or_default();
+                places.push(place);
+                entries.push(entry);
+            }
+        }
+        let calls = by_node.into_iter().map(|(node, (places, entries))| {
+            let own = Entries {
+                entries,
+                ..sent.clone()
+            };
+            async move { (places, self.enter_at(&node, own).await.unwrap_or_default()) }
+        });
+        for (places, given) in join_all(calls).await {
+            for (place, answer) in places.into_iter().zip(given) {
+                answers[place] = answer;
+            }
+        }
+        if answers
+            .iter()
+            .any(|answer| answer.status == Answer::later().status)
+        {
+            self.routing.cluster().refresh();
+        }
+        answers
+    }
+
+    async fn enter_at(&self, node: &NodeName, sent: Entries) -> Option<Vec<Answer>> {
+        if node == self.me() {
+            return self.desk.enter(sent).await.ok();
+        }
+        let deadline = sent.wait + limits::VISIT_WAIT;
+        Box::pin(self.call(node, &WorkCall::Enter(sent), deadline)).await
+    }
+}
