@@ -66,6 +66,7 @@ export class Link implements Starter {
   #own: Serving | undefined
   #borrowed: Borrowed | undefined
   #workOnly: Promise<never> | undefined
+  readonly #declared = new Set<Definition>()
   /** What the functions of the latest failed runs have thrown. */
   readonly #thrown = new Map<string, unknown>()
 
@@ -148,7 +149,10 @@ export class Link implements Starter {
     const served = this.#test?.serving ?? this.#own
     await served?.ready
     // The declarations on a shared server belong to its workers, which may run newer code than this process.
-    if (embedded && !served) await declare()
+    if (embedded && !served && !this.#declared.has(definition)) {
+      await declare()
+      this.#declared.add(definition)
+    }
     const run = await submit().catch(async (error: unknown) => {
       if (!(error instanceof ApiError) || ![404, 422].includes(error.status)) throw error
       if (await isDeclared(connection, definition.name)) throw error

@@ -117,7 +117,7 @@ export class Bodies {
       const value = await scope.run(code.run)
       const ignored = scope.waits.find((call) => call.isForgotten)
       if (ignored) throw forgotten(ignored)
-      const written = code.write(value)
+      const written = scope.run(() => code.write(value))
       const output = typeof written === 'string' ? written : await written
       if (!scope.isOver && !this.pass.isClosed) this.#finish(scope, { output })
       else if (scope.call?.request.body?.isIdempotent === false) {

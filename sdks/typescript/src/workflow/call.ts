@@ -103,7 +103,8 @@ export class Call {
 
   succeed(output: unknown): void {
     try {
-      this.#resolve(this.request.read(output))
+      // A schema may call the user's code, and ends are handed over in the context of any workflow.
+      this.#resolve(this.scope.run(() => this.request.read(output)))
     } catch (error) {
       this.fail(error)
     }

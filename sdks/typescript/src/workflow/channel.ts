@@ -83,7 +83,7 @@ export class Channel {
     const node = this.nodes.current
     const body = `${this.#head}${letters.map(({ json }) => json).join(',')}]}`
     const timeoutMs = TIMEOUT_MS + Math.floor(body.length / BYTES_PER_MS)
-    let answers: Answer[] = []
+    let answers: Answer[]
     this.#open++
     try {
       const response = await node.request({ method: 'POST', path: '/work/calls', body, timeoutMs })

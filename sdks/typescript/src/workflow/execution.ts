@@ -7,7 +7,7 @@
 //   4. an entry is sent, if none is on its way
 //   5. a timer is set, for the guard or for suspension
 
-import { ApiError } from '../errors.js'
+import { ApiError, Permanent } from '../errors.js'
 import { encode } from '../json/encode.js'
 import { invalid, type Task } from '../worker/protocol.js'
 import type { Call, Code } from './call.js'
@@ -18,6 +18,8 @@ import type { Answer } from './protocol.js'
 
 // Branches that do I/O of their own get this long to reach their recorded calls.
 const GUARD_MS = 1_000
+// A task that cannot go on is released, but not so soon that workers would pass it around in a busy loop.
+const REFUSED_MS = 5_000
 const IDLE_MS = { waits: 5_000, calls: 600_000 }
 
 /** What an execution needs from its worker. */
@@ -113,8 +115,9 @@ export class Execution implements Sender {
     const isContent = error instanceof ApiError && [400, 413, 422].includes(error.status)
     if (!isContent || !piece || (pieces.length === 1 && !this.#replace(piece, error.message))) {
       this.host.log(`workflow ${this.task.tool} of run ${this.task.run_id} cannot go on here: ${error.message}`)
-      // Without a release, the attempt counts as lost, and so this cannot repeat for ever.
-      return this.stop('stale')
+      // The entry counts as open meanwhile, so nothing else is sent.
+      this.#entry = new Entry()
+      return void setTimeout(() => this.stop('refused', true), REFUSED_MS).unref()
     }
     // Halving finds the piece that the node refuses.
     this.#mostPieces = pieces.length > 1 ? pieces.length >> 1 : Infinity
@@ -295,7 +298,8 @@ export class Execution implements Sender {
       const json = encode({ id, attempt, error: invalid(`cannot send it: ${reason}`, isUnique) }, 'result')!
       if (piece.isAhead) [pass.outbox, this.#wantsReplay] = [[], true]
       pass.outbox.unshift({ list: 'results', json, id, attempt, isUnique })
-    } else return false
+    } else if (piece.list === 'end') return false
+    else pass.bodies.fail(pass.root, new Permanent(`cannot record what the workflow has done: ${reason}`))
     return true
   }
 }

@@ -53,7 +53,8 @@ export class Pass {
   #passed: Call[] = []
   /** How many awaited calls are neither steps nor waits. */
   #elsewhere = 0
-  #hasNewCall = false
+  /** Whether a call has been added or has ended during this pass. */
+  #hasNews = false
 
   constructor(
     readonly task: Task,
@@ -69,7 +70,7 @@ export class Pass {
 
   /** Whether the function is still going through what an earlier pass has done. */
   get isReplaying(): boolean {
-    return !this.#hasNewCall && this.record.unreached.size > 0
+    return !this.#hasNews && (this.record.unreached.size > 0 || this.#ended.size > 0)
   }
 
   get activity(): Activity {
@@ -197,7 +198,7 @@ export class Pass {
     const { target, name, isGuarded } = call.request
     const parent = call.scope.id
     if (call.isNew && parent) this.record.add({ id: call.id, parent, target, name, guarded: isGuarded })
-    this.#hasNewCall ||= call.isNew
+    this.#hasNews ||= call.isNew
     call.isNew = false
   }
 
@@ -223,6 +224,7 @@ export class Pass {
     if (item.seq !== undefined) this.#end(call, item)
     // A step is sent when it is ready.
     else if (item.again && !call.request.body) this.unsent.add(call)
+    this.#hasNews ||= item.seq !== undefined
     return item.seq !== undefined
   }
 

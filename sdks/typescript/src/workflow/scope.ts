@@ -58,7 +58,7 @@ export class Scope {
   /** Tells the scope's code to stop. */
   abort(reason: string): void {
     this.#abortReason ??= Object.assign(new Error(reason), { name: 'AbortError' })
-    this.#controller?.abort(this.#abortReason)
+    this.run(() => this.#controller?.abort(this.#abortReason))
   }
 
   /** Returns the calls so far with this target, label and canonical input. */

@@ -1,0 +1,82 @@
+// What the compiler and the definitions of steps and workflows accept. No server is needed.
+
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { type Approval, type Flow, type Handle, step, Worker } from 'crane-runtime'
+import { z } from 'zod'
+
+type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
+
+/** Compiles only if the promise has exactly this type. */
+function yields<Expected>(): <Actual>(
+  _: Promise<Actual>,
+  ...__: Same<Actual, Expected> extends true ? [] : [never]
+) => void {
+  return () => {}
+}
+
+const worker = new Worker()
+const tool = worker.tool('tool', { input: z.object({ n: z.int() }), run: ({ n }) => `${n}` })
+const find = step('find', async (id: number, kind?: string) => (id ? { id, kind } : undefined))
+const day = step('day', (ms: number) => new Date(ms), { output: z.date() })
+const flow = worker.workflow('flow', {
+  input: z.object({ n: z.int().default(1), s: z.string() }),
+  run: async ({ n }) => n,
+})
+const bare = worker.workflow('bare', { output: z.date(), run: (_, ctx) => ctx.now() })
+
+/** Never called: the compiler is the test. */
+export function inferred(ctx: Flow): void {
+  yields<{ id: number; kind: string | undefined } | null>()(find(1))
+  yields<Date>()(day.options({ name: 'a' })(1))
+  yields<string>()(ctx.call(tool, { n: 1 }))
+  yields<number>()(ctx.call(flow, { s: '' }))
+  yields<unknown>()(ctx.call('http', {}))
+  yields<boolean>()(ctx.plan('p', {}, { output: z.boolean() }))
+  yields<number>()(flow.run({ s: '' }))
+  yields<Handle<Date>>()(bare.start())
+  yields<string>()(ctx.llm('a', { prompt: '' }))
+  yields<{ a: number }>()(ctx.agent('a', { tools: [tool, 'http', { tool }], output: z.object({ a: z.int() }) }))
+  yields<Approval>()(ctx.approve(''))
+  yields<Approval | false>()(ctx.approve('', { timeout: 1, default: false }))
+  yields<string>()(ctx.ask('', z.string()))
+  yields<number | null>()(ctx.signal('', z.int(), { timeout: 1, default: null }))
+  yields<string | void>()(ctx.race([tool({ n: 1 }), ctx.sleep(1)]))
+  // @ts-expect-error: the check itself can fail
+  yields<unknown>()(ctx.ask('', z.string()))
+  // @ts-expect-error: a wrong argument
+  void find('1')
+  // @ts-expect-error: a missing input
+  void flow.run()
+  // @ts-expect-error: a wrong field
+  void ctx.call(tool, { n: '1' })
+  // @ts-expect-error: an undo must be a tool
+  void day.options({ undo: find })
+  // @ts-expect-error: the input of an undo gets the step's arguments
+  void day.options({ undo: { tool, input: (ms: string) => ({ ms }) } })
+  // @ts-expect-error: the result does not fit the schema
+  void step('a', () => 'today', { output: z.date() })
+  // @ts-expect-error: the result does not fit the schema
+  void worker.workflow('a', { output: z.date(), run: () => 'today' })
+}
+
+describe('a step', () => {
+  it('is a function outside of a workflow', async () => {
+    assert.deepEqual([await find(0), await day(5), find.name], [null, new Date(5), 'find'])
+    assert.equal(await step('pay', () => 1, { idempotent: false, approve: true })(), 1)
+  })
+
+  it('is refused with invalid options', () => {
+    // @ts-expect-error: a misspelled option
+    assert.throws(() => step('a', () => 1, { idempotant: false }), /unknown option "idempotant" of step "a"; use idem/)
+    assert.throws(() => step('a', () => 1, { timeout: '5 sec' }), /invalid timeout of step "a" "5 sec"/)
+    assert.throws(() => step('a', () => 1, { pure: true, idempotent: false }), /pure but not idempotent/)
+  })
+})
+
+describe('a workflow', () => {
+  it('is refused with a taken name, or an input that is no object', () => {
+    assert.throws(() => worker.workflow('tool', { run() {} }), /duplicate workflow "tool"/)
+    assert.throws(() => worker.workflow('a', { input: z.string(), run() {} }), /use z\.object/)
+  })
+})
