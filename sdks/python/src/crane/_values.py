@@ -61,6 +61,14 @@ def encode(value: object, serializer: Any = None) -> bytes:
     return data
 
 
+def encode_plain(value: object) -> bytes:
+    """Like `encode`, and faster, for a value that consists of nothing but JSON's own types."""
+    try:
+        return to_json(value)
+    except ValueError:
+        return encode(value)
+
+
 def _encode(value: object, serializer: Any) -> bytes:
     if serializer:
         return serializer.to_json(value, by_alias=True, warnings=False, fallback=plain)

@@ -49,7 +49,7 @@ def _read(function: "Function", answer: dict[str, Any]) -> None:
         for item in items:
             attempt.record.update(item)
         function.begin()
-    elif _starts_over(function, answer):
+    elif (attempt.host.replays or any("error" in item for item in items)) and _starts_over(function, answer):
         function.restart()
         return
     else:

@@ -95,10 +95,10 @@ class Attempt:
     def advance(self) -> bool:
         """Moves an idle function on, on the loop's thread. Returns whether it has work again. Takes the lock."""
         with self.host.lock:
-            call = self._next_ended()
+            call = self._next_ended() if self.ended else None
             if not call:
                 self.release()
-                call = self._next_ended()
+                call = self._next_ended() if self.ended else None
             if not call:
                 return False
             self._forget(call)
@@ -108,13 +108,13 @@ class Attempt:
 
     def release(self) -> None:
         """Sends the fresh calls, unless one of them can keep a recorded result that the function has to see first."""
-        fresh, self.fresh = [call for call in self.fresh if not call.is_settled and call.seq is None], []
+        fresh, self.fresh = self.fresh, []
         if self.record.unreached:
-            fresh = [call for call in fresh if not self._keep(call)]
+            fresh = [call for call in fresh if not call.is_settled and not self._keep(call)]
         if self.ended:
             self.fresh = fresh
             return
-        if self.unawaited and any(not call.form.is_wait for call in fresh):
+        if self.unawaited and any(not call.form.is_wait and not call.is_settled for call in fresh):
             self.fail(next(iter(self.unawaited.values())).error())
         for call in fresh:
             self._send(call)
@@ -275,7 +275,7 @@ class Attempt:
             self.push()
 
     def _send(self, call: Call) -> None:
-        if call.is_settled or call in self.bodies:
+        if call.is_settled or call.seq is not None or call in self.bodies:
             return
         if self.host.is_draining and not call.scope.id:
             self.has_withheld = True
@@ -326,7 +326,7 @@ class Attempt:
     def _close(self, scope: Scope) -> None:
         """Ends what is open in a scope whose code has returned, and reports each body that has nothing left inside."""
         scope.is_closed = True
-        for call in list(scope.open):
+        for call in list(scope.open) if scope.open else ():
             if call.seq is None or scope.call:
                 self.withdraw(call)
         while (call := scope.call) and scope.is_closed and not scope.running and self.bodies.get(call) is scope:

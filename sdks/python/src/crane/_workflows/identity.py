@@ -11,7 +11,7 @@ from pydantic import BaseModel, RootModel
 from pydantic_core import from_json, to_json
 
 from .._context import Context
-from .._values import encode
+from .._values import encode, encode_plain
 
 _EXACT = frozenset({str, int, bool, type(None)})
 _MISSING = inspect.Parameter.empty
@@ -55,9 +55,10 @@ class Parameters:
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """The arguments by name. Raises `TypeError` as the function itself would."""
-        given = dict(zip(self._positional, args, strict=False))
-        if kwargs:
-            given.update(kwargs)
+        given = dict(zip(self._positional, args))  # noqa: B905
+        if not kwargs and len(args) == len(given) == len(self.names):
+            return given
+        given.update(kwargs)
         if self._is_simple and len(given) == len(args) + len(kwargs) and self._required <= given.keys() <= self.names:
             return given
         try:
@@ -70,17 +71,23 @@ class Parameters:
         """The input as the node gets it, and as it is hashed. `advice` ends the message for a value without JSON."""
         input: dict[str, Any] = {}
         hashed: dict[str, Any] = {}
+        is_exact = True
         for name, value in given.items():
-            if name in self.ignored or isinstance(value, Unlisted | Context):
+            if name in self.ignored:
                 continue
             if type(value) in _EXACT:
                 input[name] = form = value
+            elif isinstance(value, Unlisted | Context):
+                continue
             else:
                 input[name], form = self._forms(name, value, advice)
+                is_exact = False
             if name not in self.defaults or not _is_default(value, self.defaults[name]):
                 hashed[name] = form
-        written = encode(input)
-        return written, encode(dict(sorted(hashed.items())) if len(hashed) > 1 else hashed)
+        written = encode_plain(input)
+        if is_exact and len(input) == len(hashed) < 2:
+            return written, written
+        return written, encode_plain(dict(sorted(hashed.items())))
 
     def with_defaults(self, given: Mapping[str, Any]) -> dict[str, Any]:
         """The arguments that are part of the call, and the defaults that have a JSON form."""

@@ -82,7 +82,7 @@ class Outbox:
         self.wants_news = False
         entry = Entry(b"", [], [], [], False, self._record.claims)
         parts = [b'{"task":%b,"n":%d,"after":%d' % (self._task, self.n, self.after)]
-        if not is_reading:
+        if not is_reading and not self._fill_whole(entry, parts):
             self._fill(entry, parts)
         entry.body = b",".join(parts) + b"}"
         return entry
@@ -96,6 +96,21 @@ class Outbox:
     def restore_calls(self, entry: Entry) -> None:
         """Takes back the calls of an entry that are still awaited."""
         self.calls = {call: None for call in entry.calls if not call.is_settled} | self.calls
+
+    def _fill_whole(self, entry: Entry, parts: list[bytes]) -> bool:
+        """The short way for the usual entry: one call, the result before it, and nothing for the guard."""
+        if self.values or self.cancels or self.doubted is not None or self.is_careful or self._record.unreached:
+            return False
+        if len(self.calls) != 1 or len(self.results) > 1:
+            return False
+        call = next(iter(self.calls))
+        result = self.results[0].encode() if self.results else b""
+        if len(result) + len(call.members) > ENTRY_BYTES:
+            return False
+        parts.append(b'"results":[%b],"calls":[%b],"tentative":true' % (result, call.encode()))
+        entry.results, entry.calls, self.results, self.calls = self.results, [call], [], {}
+        call.is_sent = True
+        return True
 
     def _fill(self, entry: Entry, parts: list[bytes]) -> None:
         room = ENTRY_BYTES

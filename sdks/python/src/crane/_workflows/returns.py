@@ -11,9 +11,10 @@ from .._callables import Described
 from .._inputs import Misnamed, masks, with_accepted_names
 from .._outputs import Output, Unwritable
 from .._shapes import Path, dotted
-from .._values import encode
+from .._values import encode, encode_plain
 
 _SCALARS = frozenset({str, int, bool, type(None)})
+_BY_SCHEMA: dict[str, tuple[type]] = {"str": (str,), "int": (int,), "bool": (bool,), "none": (type(None),)}
 
 
 class Returns:
@@ -23,15 +24,20 @@ class Returns:
         self._what = what
         self._output = output
         self._advice = advice
+        schema = output.adapter.core_schema if output else None
+        # Pydantic has nothing to add to a value of exactly such a type, unless the type has constraints.
+        self._exact = _SCALARS if not schema else _BY_SCHEMA.get(schema["type"], ()) if len(schema) == 1 else ()
 
     def write(self, value: object) -> bytes:
         """Encodes what a body has returned. Raises `Unwritable`."""
+        if type(value) in self._exact:
+            return encode_plain(value)
         if output := self._output:
             return output.write(output.fitted(value) if output.layout.shape else value)
-        if type(value) not in _SCALARS and (found := not_plain(value, ("output",))):
+        if found := not_plain(value, ("output",)):
             path, kind = found
             raise Unwritable(f"{dotted(path)} is a {kind}, which would not come back from JSON as one; {self._advice}")
-        return encode(value)
+        return encode_plain(value)
 
     def read(self, data: bytes) -> Any:
         """Builds the value from a recorded output. Raises `TypeError` if it does not fit the type."""
