@@ -45,18 +45,21 @@ def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | N
     """The exception for a recorded error. The `original`, if this process has raised it, only lends its traceback."""
     kind, name, message = error.get("kind", "permanent"), error.get("type"), error.get("message", "")
     data = cast(dict[str, Any], error["data"]) if isinstance(error.get("data"), dict) else {}
-    if original and _name(type(original)) != name:
+    if original is not None and _name(type(original)) != name:
         original = None
     built = _build(name, data, message, original) if name and kind not in _BY_KIND else None
-    if built is not None and original:
-        built.__cause__ = original.__cause__ or (None if original.__suppress_context__ else original.__context__)
-        return without_retry(built.with_traceback(own_traceback(original)))
+    cause: BaseException | None = None
+    if original is None:
+        cause = RecordedTraceback(f"in step {step}\n{data['traceback']}".rstrip()) if data.get("traceback") else None
+    elif built is None:
+        cause = original.with_traceback(own_traceback(original))
+    else:
+        cause = original.__cause__ or (None if original.__suppress_context__ else original.__context__)
+        built.with_traceback(own_traceback(original))
     if built is None:
         built = _BY_KIND.get(kind, CallFailed)(message, kind=kind, type=name, step=step)
-    if original:
-        built.__cause__ = original.with_traceback(own_traceback(original))
-    elif text := data.get("traceback"):
-        built.__cause__ = RecordedTraceback(f"in step {step}\n{text}".rstrip())
+    # A frozen dataclass refuses an assignment.
+    BaseException.__setattr__(built, "__cause__", cause)
     return without_retry(built)
 
 
@@ -102,7 +105,7 @@ def _state(error: BaseException) -> dict[str, Any] | None:
 
 
 def _build(name: str, data: dict[str, Any], message: str, original: BaseException | None) -> Exception | None:
-    cls = type(original) if original else _find(name)
+    cls = _find(name) if original is None else type(original)
     if cls is None or not issubclass(cls, Exception):
         return None
     with suppress(Exception):

@@ -19,6 +19,7 @@ from ._tool import Tool
 from ._values import Duration, duration
 from ._workflows import flow, sync_flow
 from ._workflows.options import check
+from ._workflows.serving import used_loop
 from ._workflows.workflow import Decorator, Definition, Workflow, WorkflowSettings
 
 if TYPE_CHECKING:
@@ -221,7 +222,11 @@ class Worker:
             # On Windows, Ctrl-C cancels `serve` instead.
             with suppress(NotImplementedError):
                 asyncio.get_running_loop().add_signal_handler(number, self.stop)
-        await self.serve()
+        # Clients that an earlier `run` of a workflow has used are bound to its loop.
+        if self.workflows and (loop := used_loop()):
+            await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self.serve(), loop))
+        else:
+            await self.serve()
 
     def _check_name(self, name: str) -> None:
         if name in self.tools or name in self.workflows:

@@ -277,7 +277,8 @@ class Attempt:
     def _send(self, call: Call) -> None:
         if call.is_settled or call.seq is not None or call in self.bodies:
             return
-        if self.host.is_draining and not call.scope.id:
+        # A worker needs its loop to stop.
+        if self.host.is_draining and not call.scope.id and not call.holds_loop:
             self.has_withheld = True
         else:
             self.is_live = self.is_live or not call.is_sent

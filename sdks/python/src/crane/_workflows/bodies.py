@@ -85,15 +85,15 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
     if attempt.is_over or attempt.root.is_closed:
         return
     end = b""
-    if not error and attempt.unawaited:
+    if error is None and attempt.unawaited:
         error = next(iter(attempt.unawaited.values())).error()
-    if not error:
+    if error is None:
         definition = attempt.host.hosting.workflows[attempt.task["tool"]]
         try:
             end = b'{"output":%b}' % definition.output.write(definition.output.fitted(value))
         except Exception as unwritable:
             error = TypeError(f'cannot record the output of workflow "{definition.name}": {unwritable}')
-    if error:
+    if error is not None:
         end = b'{"error":%b}' % encode(function_failure(attempt, error))
     with attempt.host.lock:
         attempt.conclude(end)

@@ -179,7 +179,7 @@ def _fields(value: Any) -> Iterator[tuple[str, Any]]:
     for name, written, hint, default, factory in declared:
         item = getattr(value, name, None)
         # Other factories, such as that of an id, give no value to compare with.
-        if factory is not None and any(factory is empty for empty in (list, dict, set)):
+        if factory is not None and any((get_origin(factory) or factory) is empty for empty in (list, dict, set)):
             default = factory()
         # A tag is all that tells some members of a union apart.
         is_tag = get_origin(hint) is Literal or (isinstance(hint, str) and "Literal[" in hint)

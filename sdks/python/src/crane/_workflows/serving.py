@@ -3,7 +3,6 @@
 import asyncio
 import concurrent.futures
 import contextvars
-import functools
 import logging
 import os
 import sys
@@ -37,6 +36,8 @@ class _Shared:
 
 
 _lock = threading.Lock()
+# By process, since a fork does not copy the thread of a loop.
+_loops: dict[int, asyncio.AbstractEventLoop] = {}
 _shared: "dict[tuple[Worker, asyncio.AbstractEventLoop], _Shared]" = {}
 
 
@@ -145,14 +146,15 @@ def _logging() -> Generator[None, None, None]:
         log.setLevel(level)
 
 
+def used_loop() -> asyncio.AbstractEventLoop | None:
+    """The loop of `run`, if this process has one."""
+    return _loops.get(os.getpid())
+
+
 def _background_loop() -> asyncio.AbstractEventLoop:
-    with _lock:
-        return _loop_of(os.getpid())
-
-
-@functools.cache
-def _loop_of(_process: int) -> asyncio.AbstractEventLoop:
     """One loop for all calls of `run`: the clients that a module has made stay bound to the first that they meet."""
-    loop = asyncio.new_event_loop()
-    threading.Thread(target=loop.run_forever, name="crane-loop", daemon=True).start()
-    return loop
+    with _lock:
+        if not (loop := used_loop()):
+            loop = _loops[os.getpid()] = asyncio.new_event_loop()
+            threading.Thread(target=loop.run_forever, name="crane-loop", daemon=True).start()
+        return loop

@@ -45,9 +45,10 @@ class Turns:
         if not self._is_probing:
             self._schedule()
 
-    def _noting(self, callback: Callable[..., object], /, *args: Any, context: Any = None) -> asyncio.Handle:
+    def _noting(self, callback: Callable[..., object], *args: Any, context: Any = None) -> asyncio.Handle:
         scope = current.get() if context is None else context.get(current)
-        if scope is not None:
+        # A task that outlives its step, such as that of a connection pool, is not the function's.
+        if scope is not None and not scope.is_closed:
             scope.attempt.stirred = self._clock = self._clock + 1
         return self._call_soon(callback, *args, context=context)
 

@@ -114,6 +114,9 @@ def _insist(function: "Function", now: float) -> None:
     if not attempt.outbox.is_doubted or function.doubted != attempt.outbox.doubted:
         function.doubted, function.doubted_since = attempt.outbox.doubted, now
     elif now >= function.doubted_since + GUARD_SECONDS:
-        if not any(call.form.is_once and not _is_waiting(scope) for call, scope in attempt.bodies.items()):
+        working = [call for call, scope in attempt.bodies.items() if call.form.is_once and not _is_waiting(scope)]
+        # An async body cannot end while the doubted call blocks its loop.
+        is_blocking = attempt.host.blocking in attempt.outbox.calls
+        if all(call.is_async and is_blocking for call in working):
             attempt.outbox.insists = True
             attempt.push()

@@ -1,0 +1,500 @@
+"""Workflows against a real server: results, errors and advice. sdks/tests has the cases with crashes."""
+
+import asyncio
+import contextvars
+import functools
+import json
+import logging
+import threading
+import time
+import traceback
+import uuid
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from datetime import date
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from typing import Any
+
+import pytest
+
+import crane
+from harness import eventually
+
+worker = crane.Worker()
+programs: dict[str, Callable[..., Any]] = {}
+ran = Counter[str]()
+
+
+@worker.workflow
+async def awaiting(ctx: crane.Flow, program: str) -> Any:
+    return await programs[program](ctx)
+
+
+@worker.workflow
+def blocking(ctx: crane.sync.Flow, program: str) -> Any:
+    return programs[program](ctx)
+
+
+def register(program: Callable[[Any], object]) -> str:
+    programs[name := uuid.uuid4().hex] = program
+    return name
+
+
+def start(program: Callable[[crane.Flow], Awaitable[object]]) -> crane.sync.RunHandle[Any]:
+    return awaiting.start(register(program))
+
+
+def run(program: Callable[[crane.Flow], Awaitable[object]]) -> Any:
+    return start(program).result()
+
+
+def run_blocking(program: Callable[[crane.sync.Flow], object]) -> Any:
+    return blocking.run(register(program))
+
+
+@pytest.fixture(scope="module")
+def server() -> Iterator[crane.testing.Server]:
+    with HTTPServer(("127.0.0.1", 0), Model) as model:
+        threading.Thread(target=model.serve_forever, daemon=True).start()
+        config = f'[models.m]\nwire = "openai"\nurl = "http://127.0.0.1:{model.server_port}/v1"\nmodel = "m"'
+        with crane.testing.server(worker, config=config + '\n[limits]\npayload_bytes = "2MiB"') as server:
+            yield server
+        model.shutdown()
+
+
+@pytest.fixture(autouse=True)
+def client(server: crane.testing.Server) -> Iterator[crane.sync.Client]:
+    ran.clear()
+    with server.client() as client:
+        yield client
+
+
+def question(client: crane.sync.Client, handle: crane.sync.RunHandle[Any]) -> crane.OpenWait:
+    def find() -> list[crane.OpenWait]:
+        return [wait for wait in client.waits() if wait.run_id == handle.run_id]
+
+    eventually(find)
+    return find()[0]
+
+
+@dataclass
+class Stay:
+    day: date
+    rooms: set[int]
+
+
+@crane.step
+async def double(n: int) -> int:
+    return 2 * n
+
+
+@crane.step
+def thread_name() -> str:
+    return threading.current_thread().name
+
+
+@worker.tool
+def shout(text: str, ctx: crane.Context | None = None) -> str:
+    if not text:
+        raise KeyError("empty")
+    return text.upper()
+
+
+def test_result_is_rebuilt_in_the_first_attempt():
+    original = Stay(date(2027, 1, 31), {1, 2})
+
+    @crane.step
+    def stay() -> Stay:
+        return original
+
+    async def program(_: crane.Flow) -> object:
+        return [(got := stay()) == original, got is original]
+
+    assert run(program) == [True, False]
+
+
+def test_explains_a_result_that_does_not_come_back():
+    def untyped():
+        return {"days": [date(2027, 1, 31)]}
+
+    def mistyped() -> int:
+        return "many"  # pyright: ignore[reportReturnType]
+
+    with pytest.raises(TypeError, match=r'step "untyped": output.days\[0\] is a date.*declare the return type'):
+        run_blocking(lambda _: crane.step(untyped)())
+    with pytest.raises(crane.OutcomeUnknown, match="is a date"):
+        run_blocking(lambda _: crane.step(untyped, idempotent=False)())
+    with pytest.raises(TypeError, match='output of step "mistyped" does not fit .* recorded as "many"'):
+        run_blocking(lambda _: crane.step(mistyped)())
+
+
+def nested(depth: int) -> object:
+    return [nested(depth - 1)] if depth else 1
+
+
+@pytest.mark.parametrize("make", [lambda: "x" * 5_000_000, lambda: nested(190)], ids=["large", "deep"])
+def test_value_that_the_node_refuses_fails_only_its_call(make: Callable[[], object]):
+    @crane.step
+    async def produce() -> object:
+        return make()
+
+    @crane.step
+    async def consume(value: object) -> None: ...
+
+    async def program(_: crane.Flow) -> object:
+        outcomes: list[object] = []
+        for call in (produce, lambda: consume(make())):
+            try:
+                await call()
+            except crane.CallFailed:
+                outcomes.append(await double(len(outcomes) + 1))
+        return outcomes
+
+    assert run(program) == [2, 4]
+
+
+def test_large_values_pass():
+    @crane.step
+    async def echo(text: str) -> str:
+        return text
+
+    async def program(_: crane.Flow) -> object:
+        return [len(text) for text in await asyncio.gather(*(echo(letter * 700_000) for letter in "abc"))]
+
+    assert run(program) == [700_000] * 3
+
+
+def test_failed_run_raises_with_the_traceback_of_the_step():
+    @crane.step(retry={"max_attempts": 2, "initial": 0.01})
+    def divide(by: int) -> float:
+        ran[crane.current().key] += 1
+        return 1 / by
+
+    handles: list[str] = []
+    with pytest.raises(ZeroDivisionError) as raised:
+        run_blocking(lambda ctx: [handles.append(ctx.run_id), divide(0)])
+    assert list(ran.values()) == [2]
+    frames = traceback.extract_tb(raised.tb)
+    assert [frame.name for frame in frames[-3:]] == ["blocking", "<lambda>", "divide"]
+
+    with pytest.raises(ZeroDivisionError) as raised:
+        blocking.handle(handles[0]).result()
+    assert "return 1 / by" in str(raised.value.__cause__)
+
+
+def test_tool_is_called_with_its_own_exceptions():
+    async def program(ctx: crane.Flow) -> object:
+        with pytest.raises(KeyError, match="empty"):
+            await ctx.call(shout.options(retry=1), "")
+        with pytest.raises(crane.CallFailed) as unknown:
+            await ctx.call("missing")
+        return [await ctx.call(shout, "a"), await ctx.call("echo", n=1), unknown.value.kind]
+
+    assert run(program) == ["A", {"n": 1}, "invalid_input"]
+
+
+def test_step_without_async_runs_where_it_is_called():
+    async def program(ctx: crane.Flow) -> object:
+        here = threading.current_thread().name
+        return [thread_name() == here, await ctx.call(thread_name) == here]
+
+    assert run(program) == [True, False]
+
+
+def test_step_on_the_loop_is_retried_and_approved(client: crane.sync.Client):
+    @crane.step(approve=True, retry={"initial": 0.01})
+    def refund(order: str, cents: int = 500) -> int:
+        ran["refund"] += 1
+        return cents // (crane.current().attempt - 1)
+
+    async def program(_: crane.Flow) -> int:
+        return refund("A-17")
+
+    handle = start(program)
+    wait = question(client, handle)
+    assert "A-17" in str(wait.text) and "500" in str(wait.text)
+    assert run(lambda _: double(1)) == 2
+    client.approve(wait, wait.step)
+    assert (handle.result(), ran["refund"]) == (500, 2)
+
+
+@crane.step
+def nap() -> None:
+    crane.sync.current().sleep(1)
+
+
+async def tool_on_loop(_: crane.Flow) -> object:
+    return shout("a")
+
+
+async def wait_on_loop(_: crane.Flow) -> object:
+    return nap()
+
+
+async def dropped_wait(ctx: crane.Flow) -> object:
+    ctx.approve("Pay?")  # pyright: ignore[reportUnusedCoroutine]
+    return await crane.step(ran.update, name="pay")(["pay"])  # pyright: ignore
+
+
+async def kept_wait(ctx: crane.Flow) -> object:
+    @crane.step
+    async def pay() -> None:
+        ran["pay"] += 1
+
+    approval = ctx.approve("Pay?")
+    return [await pay(), approval]
+
+
+async def run_in_workflow(_: crane.Flow) -> object:
+    return await blocking.run_async("x")
+
+
+ADVICE: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {
+    r"would block the event loop; use `await ctx.call\(shout": tool_on_loop,
+    r'step "nap" has no `async` .* `await ctx.call\(nap': wait_on_loop,
+    r'"approval" at .*test_workflows.py:\d+ is not awaited': dropped_wait,
+    "is not awaited; put `await` before it": kept_wait,
+    r"call blocking\(...\) like a function": run_in_workflow,
+    "make @crane.step its outermost decorator": lambda ctx: ctx.call(functools.wraps(nap)(lambda: None)),
+    "has a default but no timeout": lambda ctx: ctx.signal("paid", default=None),
+    "ctx.llm has no prompt": lambda ctx: ctx.llm("What is 2 + 2?"),
+    "decorate it with @worker.tool": lambda ctx: ctx.agent("a", prompt="x", tools=[nap]),  # pyright: ignore
+    'the undo "shout" needs "text"': lambda _: double.options(undo=shout)(1),
+    r'argument "n" of step "double" .*ignore=\["n"\]': lambda _: double(threading.Lock()),  # pyright: ignore
+}
+
+
+@pytest.mark.parametrize("advice", ADVICE)
+def test_gives_advice(advice: str):
+    with pytest.raises((TypeError, ValueError, RuntimeError), match=advice):
+        awaiting.run(register(ADVICE[advice]))
+    assert not ran
+
+
+class Account:
+    @crane.step
+    async def balance(self) -> int:
+        return 1
+
+
+def closure(customer: str) -> Awaitable[str]:
+    @crane.step
+    async def whose() -> str:
+        return customer
+
+    return whose()
+
+
+def test_refuses_equal_calls_that_differ_in_what_is_not_recorded():
+    async def allowed(_: crane.Flow) -> object:
+        labelled = [await Account().balance.options(name=name)() for name in "ab"]
+        return [labelled, await closure("a"), await closure("b"), await asyncio.gather(closure("c"), closure("c"))]
+
+    assert run(allowed) == [[1, 1], "a", "b", ["c", "c"]]
+    with pytest.raises(TypeError, match="on different objects"):
+        run(lambda _: asyncio.gather(Account().balance(), Account().balance()))
+    with pytest.raises(TypeError, match="in closures with different variables"):
+        run(lambda _: asyncio.gather(closure("a"), closure("b")))
+
+
+def test_protected_step_needs_the_context_of_its_workflow():
+    @crane.step(idempotent=False)
+    def pay() -> str:
+        return "paid"
+
+    def program(_: crane.sync.Flow) -> object:
+        with ThreadPoolExecutor(1) as pool:
+            error = pool.submit(pay).exception()
+            return [str(error), pool.submit(contextvars.copy_context().run, pay).result()]
+
+    error, paid = run_blocking(program)
+    assert "outside of a workflow" in error and "pay.function" in error
+    assert paid == pay.function() == "paid"
+
+
+def test_timeout_ends_both_kinds_of_step():
+    cancelled, over = threading.Event(), threading.Event()
+
+    @crane.step(timeout=0.05, retry=1)
+    async def slow() -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            cancelled.set()
+
+    @crane.step(timeout="50ms", retry=1)
+    def stuck() -> None:
+        while not crane.current().cancelled:
+            time.sleep(0.01)
+        over.set()
+
+    def program(ctx: crane.sync.Flow) -> object:
+        kinds: list[str] = []
+        for call in (lambda: ctx.call(slow), stuck):
+            with pytest.raises(crane.CallFailed, match="timeout of 0.05s") as raised:
+                call()
+            kinds.append(raised.value.kind)
+        return kinds
+
+    assert run_blocking(program) == ["timeout", "timeout"]
+    assert cancelled.wait() and over.wait()
+
+
+def test_step_outlives_a_cancelled_caller():
+    async def program(_: crane.Flow) -> object:
+        started, may_end = asyncio.Event(), asyncio.Event()
+
+        @crane.step(idempotent=False)
+        async def pay() -> None:
+            started.set()
+            await may_end.wait()
+            ran["pay"] += 1
+
+        task = asyncio.create_task(pay())
+        await started.wait()
+        task.cancel()
+        await double(1)
+        asyncio.get_running_loop().call_later(0.05, may_end.set)
+        return task.cancelled()
+
+    assert run(program) is True
+    assert ran["pay"] == 1
+
+
+def test_task_that_spins_does_not_keep_calls_from_being_sent():
+    async def program(_: crane.Flow) -> int:
+        task = asyncio.create_task(double(4))
+        while not task.done():
+            await asyncio.sleep(0)
+        return task.result()
+
+    assert run(program) == 8
+
+
+def test_blocking_code_makes_calls_side_by_side():
+    async def on_own_loop() -> list[int]:
+        return list(await asyncio.gather(double(2), double(3)))
+
+    def program(ctx: crane.sync.Flow) -> object:
+        signal, doubled = ctx.start(ctx.signal, "never"), ctx.start(double, 1)
+        assert ctx.first([signal, doubled]) is doubled
+        signal.cancel()
+        return [
+            doubled.result(),
+            asyncio.run(on_own_loop()),
+            shout("a"),
+            ctx.call(awaiting, register(lambda _: double(5))),
+        ]
+
+    assert run_blocking(program) == [2, [4, 6], "A", 10]
+
+
+def test_waits_have_types_and_defaults(server: crane.testing.Server, client: crane.sync.Client):
+    async def program(ctx: crane.Flow) -> object:
+        day = await ctx.ask("When?", date)
+        approval = await ctx.approve("Go?", timeout="1d", default=False)
+        return [day.month, bool(approval), await ctx.signal("paid", int, timeout="1d", default=None)]
+
+    handle = start(program)
+    wait = question(client, handle)
+    with pytest.raises(crane.ApiError):
+        client.answer(wait, wait.step, 7)
+    client.answer(wait, wait.step, "2027-03-01")
+    server.skip(handle)
+    server.skip(handle)
+    assert handle.result() == [3, False, None]
+    with pytest.raises(crane.Error, match="which is completed"):
+        server.skip(handle)
+
+
+def test_handle_streams_times_out_and_cancels():
+    handle = awaiting.options(labels={"team": "red"}).start(register(lambda ctx: ctx.signal(ctx.labels["team"])))
+    waiting = next(one for one in handle.stream() if isinstance(one, crane.Event) and one.data.get("kind") == "signal")
+    assert waiting.data["text"] == "red"
+    with pytest.raises(TimeoutError, match="it continues"):
+        handle.result(timeout=0.05)
+    handle.cancel()
+    with pytest.raises(crane.CallFailed, match="was cancelled"):
+        handle.result()
+
+
+def test_calls_a_stored_plan(client: crane.sync.Client):
+    stay = {"day": "${input.day}", "rooms": [1]}
+    client.put_plan("stay", {"input": {"day": ""}, "steps": [{"id": "a", "tool": "echo", "input": stay}]})
+    assert run_blocking(lambda ctx: ctx.plan("stay", {"day": date(2027, 5, 1)}, output=Stay).day.month) == 5
+
+
+class Model(BaseHTTPRequestHandler):
+    """Calls its first tool if it has one, and otherwise answers with the last message."""
+
+    def do_POST(self):
+        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        last = request["messages"][-1]
+        delta: object = {"content": last["content"]}
+        if request.get("tools") and last["role"] != "tool":
+            function = {"name": request["tools"][0]["function"]["name"], "arguments": '{"text": "hi"}'}
+            delta = {"tool_calls": [{"index": 0, "id": "c", "function": function}]}
+        chunk = json.dumps({"choices": [{"index": 0, "delta": delta, "finish_reason": "stop"}]})
+        self.wfile.write(f"HTTP/1.0 200 OK\r\ncontent-type: text/event-stream\r\n\r\ndata: {chunk}\n\n".encode())
+        self.wfile.write(b"data: [DONE]\n\n")
+
+
+def test_asks_models():
+    async def program(ctx: crane.Flow) -> object:
+        stay = await ctx.llm("stay", prompt={"day": "2027-05-01", "rooms": [7]}, output=Stay)
+        answer = await ctx.agent("loud", prompt="Shout.", tools=[shout.options(timeout=5)], budget={"model_calls": 2})
+        return [await ctx.llm("text", prompt="${input} stays"), stay.rooms == {7}, "HI" in answer]
+
+    assert run(program) == ["${input} stays", True, True]
+
+
+def test_key_gives_the_same_run():
+    keyed, program = awaiting.options(key=uuid.uuid4().hex), register(lambda _: double(1))
+    assert keyed.start(program).run_id == keyed.start(program).run_id != awaiting.start(program).run_id
+
+
+@pytest.fixture(scope="module")
+def replayed() -> Iterator[crane.Workflow[[str], Any]]:
+    replaying = crane.Worker()
+    workflow = replaying.workflow(awaiting.function)
+    with crane.testing.server(replaying, replay=True):
+        yield workflow
+
+
+def test_replay_runs_the_function_again_and_steps_once(
+    replayed: crane.Workflow[[str], Any], caplog: pytest.LogCaptureFixture
+):
+    @crane.step
+    async def count(mark: str) -> None:
+        ran[mark] += 1
+
+    async def program(ctx: crane.Flow) -> None:
+        ran["function"] += 1
+        for _ in range(3):
+            ctx.logger.warning("counting")
+            await count(f"{ctx.uuid()} {ctx.now()} {ctx.random()}")
+
+    with caplog.at_level(logging.WARNING, "crane.workflow"):
+        replayed.run(register(program))
+    assert ran.pop("function") == 4
+    assert list(ran.values()) == [1, 1, 1]
+    assert caplog.messages.count("counting") == 3
+
+
+def test_replay_finds_arguments_that_differ(replayed: crane.Workflow[[str], Any]):
+    async def program(_: crane.Flow) -> int:
+        ran["function"] += 1
+        return await double(ran["function"])
+
+    with pytest.raises(crane.CallFailed, match=r'(?s)recorded: double {"n": 1}.*new: +double {"n": 2}'):
+        replayed.run(register(program))
+
+
+def test_replay_ends_although_pure_calls_differ(replayed: crane.Workflow[[str], Any]):
+    async def program(_: crane.Flow) -> int:
+        ran["function"] += 1
+        return await double.options(pure=True)(ran["function"])
+
+    assert replayed.run(register(program)) == 4

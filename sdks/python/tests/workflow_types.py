@@ -1,0 +1,91 @@
+"""The types that users of workflows see. Pyright checks this file, and reports each `ignore` that is not needed."""
+
+# pyright: reportUnnecessaryTypeIgnoreComment=true
+
+import asyncio
+from collections.abc import Coroutine
+from dataclasses import dataclass
+from datetime import date, datetime
+from typing import Any
+
+from typing_extensions import assert_type
+
+import crane
+
+worker = crane.Worker()
+
+
+@dataclass
+class Room:
+    cents: int
+
+
+@crane.step
+async def book(city: str) -> Room:
+    return Room(len(city))
+
+
+@crane.step(idempotent=False, retry={"max_attempts": 2})
+def charge(cents: int) -> str:
+    return str(cents)
+
+
+@worker.tool
+def lookup(city: str) -> float:
+    return len(city)
+
+
+class Shop:
+    @crane.step
+    def price(self, item: str) -> int:
+        return len(item)
+
+
+@worker.workflow
+def plain(city: str) -> int:
+    return len(city)
+
+
+@worker.workflow(strict=True)
+async def trip(ctx: crane.Flow, city: str) -> Room:
+    assert_type(await book.options(name="hotel")(city), Room)
+    assert_type(await ctx.call(book, city), Room)
+    assert_type(await ctx.call(charge, cents=1), str)
+    assert_type(await ctx.call(lookup.options(timeout="1m"), city), float)
+    assert_type(await ctx.call(plain, city), int)
+    assert_type(await ctx.call("http", url="x"), Any)
+    assert_type(await ctx.call("http", {"url": "x"}, output=Room, retry=1), Room)
+    assert_type(await ctx.llm("notes", prompt="x"), str)
+    assert_type(await ctx.agent("find", prompt="x", tools=[lookup, "http"], output=list[Room]), list[Room])
+    assert_type(await ctx.plan("order", {"n": 1}, output=int, child=True), int)
+    assert_type(await ctx.ask("When?", date), date)
+    assert_type(await ctx.signal("paid", int, timeout="1d", default=None), int | None)
+    assert_type(await asyncio.create_task(crane.current().approve("Pay?")), crane.Approval)
+    assert_type(ctx.now(), datetime)
+    assert_type(Shop().price.options(name="x")("pen"), int)
+    charge("1")  # pyright: ignore[reportArgumentType]
+    await ctx.call(book, town=city)  # pyright: ignore[reportCallIssue]
+    await ctx.llm("notes", promt="x")  # pyright: ignore[reportCallIssue]
+    return await trip(city)
+
+
+@worker.workflow
+def blocking(ctx: crane.sync.Flow) -> str:
+    handles = [ctx.start(book, city) for city in "ab"]
+    assert_type(ctx.first(handles).result(), Room)
+    assert_type(ctx.call(trip, "Rome"), Room)
+    assert_type(ctx.ask("When?", date, timeout=5, default="never"), date | str)
+    return ctx.llm("notes", prompt="x")
+
+
+async def callers() -> None:
+    assert_type(trip.run("Rome"), Room)
+    assert_type(trip.options(key="k").start(city="Rome").result(), Room)
+    assert_type(await trip.run_async("Rome"), Room)
+    assert_type(await (await plain.start_async("Rome")).result(), int)
+    assert_type(await trip.handle_async("id").result(), Room)
+    assert_type(blocking.run(), str)
+    later: Coroutine[Any, Any, Room] = trip("Rome")
+    await crane.Client().cancel(blocking.start())
+    await later
+    trip.run(1)  # pyright: ignore[reportCallIssue, reportArgumentType]
