@@ -335,7 +335,8 @@ impl Tail {
             self.plan = self.services.load_plan(source);
             self.graph = Arc::new(self.plan.as_deref().map(Graph::of).unwrap_or_default());
         }
-        if let Some(plan) = &self.plan {
+        if let Some(plan) = &mut self.plan {
+            crane_core::Plan::follow(plan, record);
             Graph::follow(&mut self.graph, plan, record);
         }
     }

@@ -18,6 +18,7 @@ mod driver;
 mod duration;
 mod fields;
 pub(crate) mod findings;
+mod forms;
 pub mod graph;
 mod hints;
 mod ids;
@@ -65,10 +66,12 @@ pub use definition::{
 pub use driver::Driver;
 pub use duration::parse_duration;
 pub use findings::nearest;
+pub(crate) use forms::LOCAL;
 pub use ids::check_id;
 pub use known::Answers;
 pub use resolve::{PlanResolver, with_plans};
 pub use schema::schema;
+pub(crate) use workflow::check_workflow;
 
 /// One thing that is wrong with a plan or a request.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -93,7 +96,7 @@ impl fmt::Display for Finding {
 }
 
 /// A plan that passed every check.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Plan {
     /// The plan as written, as JSON text; what is stored.
     pub source: Json,
@@ -127,6 +130,8 @@ pub struct Plan {
     pub concurrency: Option<Box<Concurrency>>,
     /// What cannot be evaluated in a plan of an earlier version.
     refusals: outdated::Refusals,
+    /// What the run that has this copy has added for the calls of its workflows.
+    forms: forms::Forms,
     pub(crate) derived: derived::Derived,
 }
 
@@ -203,7 +208,7 @@ impl Plan {
     pub(crate) fn is_output_inside(&self, step: &Step) -> bool {
         let has_own = |body| self.body(body).output.is_some() && step.repeat.is_none();
         step.body().is_some_and(|body| !has_own(body))
-            && step.driver().is_none()
+            && (step.driver().is_none() || step.is_workflow())
             && self.slice_size(step) == 1
     }
 

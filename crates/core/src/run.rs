@@ -12,7 +12,7 @@
 //!
 //! ```text
 //!   readers    view
-//!   features   agent  budget  calls  child  fork  retry  undo  waits
+//!   features   agent  budget  calls  child  fork  retry  undo  waits  workflow
 //!   machine    machine  state  graph  values
 //! ```
 //!
@@ -34,6 +34,7 @@ mod undo;
 mod values;
 pub mod view;
 mod waits;
+mod workflow;
 
 use std::sync::Arc;
 
@@ -183,10 +184,11 @@ impl Run {
         self.facts.graph.definition(self.plan.as_deref()?, step)
     }
 
-    /// The tool that a step calls, be it in a loop or chosen by a model.
+    /// The tool that a step calls, be it in a loop or chosen by a model. Of a [local](Run::is_local) call it is any name.
     pub fn tool(&self, step: StepIndex) -> Option<&ToolName> {
         match self.facts.graph.call(step) {
             Some(call) => (!call.is_plan).then_some(&call.name),
+            None if self.is_local(step) => Some(&self.recorded_call(step)?.target),
             None => self.plan.as_deref()?.tool(self.definition(step)?),
         }
     }
@@ -240,10 +242,16 @@ impl Run {
         self.part(PartIndex(0)).failed
     }
 
-    /// The calls that are running, in the order of their steps.
+    /// The calls that are running, in the order of their steps. Local ones are a part of the attempt of their function,
+    /// and are left out.
     pub fn running_calls(&self) -> impl Iterator<Item = (StepIndex, &StepState)> {
         let running = self.steps_that_are(StepStatus::Running);
-        running.filter(|(step, _)| !self.facts.groups.contains_key(step))
+        running.filter(|(step, _)| self.has_own_attempts(*step))
+    }
+
+    /// Whether the attempts of a step that has begun are carried out by an actor or as a task.
+    fn has_own_attempts(&self, step: StepIndex) -> bool {
+        !self.facts.groups.contains_key(&step) && !self.is_local(step)
     }
 
     /// The steps with this status, in their order.

@@ -66,7 +66,7 @@ pub enum Guard {
 }
 
 /// The target and the label of a call, which stay the same when its input changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CallSite {
     /// What it calls.
     pub target: ToolName,
@@ -143,6 +143,16 @@ pub struct ShownCall {
     pub input: Json,
 }
 
+impl ShownCall {
+    /// Its target and label.
+    pub fn site(&self) -> CallSite {
+        CallSite {
+            target: self.target.clone(),
+            name: self.name.clone(),
+        }
+    }
+}
+
 /// What a person decides about a [`Divergence`]. The third answer, `fail`, is recorded as the failure that it causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -168,14 +178,6 @@ pub struct RememberedCall {
 }
 
 impl RecordedCall {
-    /// Its target and label.
-    pub fn site(&self) -> CallSite {
-        CallSite {
-            target: self.target.clone(),
-            name: self.name.clone(),
-        }
-    }
-
     /// Bytes of its strings, without its input.
     pub(super) fn content_bytes(&self) -> usize {
         let optional = [&self.parent, &self.name, &self.replaces];

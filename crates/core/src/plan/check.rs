@@ -127,6 +127,7 @@ fn checked(
         schedule,
         concurrency,
         refusals: Default::default(),
+        forms: Default::default(),
         derived: Default::default(),
     })
 }

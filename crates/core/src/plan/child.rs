@@ -263,21 +263,20 @@ impl Plan {
     /// The plan that a step carries out, as written.
     pub(crate) fn written_plan(&self, step: &Step) -> Option<Value> {
         let name = &*self.called_by(step)?.name;
-        let mut plan = self.written_plans.as_ref()?.get(name)?.clone();
+        let mut plan = self.plans_around(step)?.get(name)?.clone();
         if plan["name"].is_null() {
             plan["name"] = json!(name);
         }
         Some(plan)
     }
 
-    /// The plan of a child with those of this file that it uses.
-    pub(crate) fn with_used_plans(&self, child: Value) -> Value {
+    /// The plan of the child of a step, with those of this file that it uses.
+    pub(crate) fn with_used_plans(&self, step: &Step, child: Value) -> Value {
         let (mut wanted, mut used) = (BTreeSet::new(), Map::new());
         references(&child, &mut wanted);
         while let Some(name) = wanted.pop_first() {
             if let Some(plan) = self
-                .written_plans
-                .as_ref()
+                .plans_around(step)
                 .and_then(|plans| plans.get(name))
                 .filter(|_| !used.contains_key(name))
             {

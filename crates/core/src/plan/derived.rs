@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 use super::{Plan, Step};
 
 /// What a plan keeps for its runs.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Derived {
     uses: OnceLock<Uses>,
     /// The plan as the view of a run shows it.
@@ -21,6 +21,8 @@ pub(crate) struct Uses {
     pub(crate) secrets: bool,
     /// Whether an expression may make a link.
     pub(crate) links: bool,
+    /// Whether it has a workflow, which may wait for any signal.
+    pub(crate) workflows: bool,
     /// Whether the spending of any step is counted on its own.
     pub(crate) step_accounts: bool,
 }
@@ -29,7 +31,8 @@ impl Plan {
     pub(crate) fn uses(&self) -> Uses {
         *self.derived.uses.get_or_init(|| Uses {
             secrets: self.source.as_str().contains("secret://"),
-            links: self.source.as_str().contains("signals"),
+            links: self.texts().any(|text| text.as_str().contains("signals")),
+            workflows: self.steps().any(Step::is_workflow),
             step_accounts: self.steps().any(|step| self.has_account(step)),
         })
     }

@@ -46,6 +46,12 @@ impl Driver {
         }
     }
 
+    pub(super) fn body_mut(&mut self) -> &mut BodyIndex {
+        match self {
+            Self::Agent(body) | Self::Workflow(body) => body,
+        }
+    }
+
     /// The list with the driver's own step, with which each turn begins.
     pub fn body(self) -> BodyIndex {
         match self {

@@ -25,7 +25,7 @@ use crate::tool::{ErrorKind, ToolError};
 impl Run {
     /// The limit that the next attempt of a tool would pass.
     pub(super) fn tool_shortfall(&self, step: StepIndex, now: Timestamp) -> Option<Shortfall> {
-        if !self.may_have_budget() || self.is_undoing() {
+        if !self.may_have_budget() || self.is_undoing() || self.is_code(step) {
             return None;
         }
         let calls = Amounts::of(
@@ -248,7 +248,7 @@ impl Run {
         let attempt = state.attempt;
         decision.note(self.exhaustion(step, owner, kind, action));
         self.give_up(&self.active_inside(step), decision);
-        if state.status == StepStatus::Running && !self.facts.groups.contains_key(&step) {
+        if state.status == StepStatus::Running && self.has_own_attempts(step) {
             decision.effects.push(Effect::AbortStep { step, attempt });
         }
         decision.note(failed(

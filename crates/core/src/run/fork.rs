@@ -14,12 +14,13 @@ mod items;
 mod keep;
 mod key;
 mod preview;
+mod records;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::event::{Event, Remembered};
+use crate::event::{Event, Remembered, RememberedCall};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Step;
@@ -29,6 +30,7 @@ use crate::time::Timestamp;
 pub use from::Forgotten;
 use items::ItemPool;
 pub use preview::Preview;
+use records::{Inherited, note_records};
 
 /// What a new fork takes over. Its values are whole, and never references.
 #[derive(Clone, Debug)]
@@ -36,6 +38,8 @@ pub struct Inheritance {
     source: RunId,
     /// The steps of each source.
     steps: Vec<Vec<Remembered>>,
+    /// The records of their workflows, one behind the other.
+    records: Vec<Inherited>,
     /// The addresses of the source's calls with an unknown outcome. Only a [`Preview`] uses them.
     unknown_outcomes: Vec<String>,
 }
@@ -44,13 +48,18 @@ impl Inheritance {
     /// Adds the steps of another slice of the same loop. The fork names the first one.
     pub fn join(mut self, other: Self) -> Self {
         self.steps.extend(other.steps);
+        self.records.extend(other.records);
         self
     }
 
-    pub(super) fn note(self, decision: &mut Decision) {
+    /// A fork that has no plan yet cannot take forms, and so no records.
+    pub(super) fn note(self, has_plan: bool, decision: &mut Decision) {
         decision.note(Event::RunForked {
             source: self.source,
         });
+        if has_plan {
+            note_records(self.records, decision);
+        }
         // An agent finds its later turns and its calls by address, and items of different sources can have the same
         // index. The later of these get the number of their source in front, which leaves their place as it is.
         let mut owners = BTreeMap::new();
@@ -77,6 +86,10 @@ pub(super) struct Memory {
     by_address: BTreeMap<Arc<str>, Seq>,
     /// The items of slices, by the key of their loop.
     pools: BTreeMap<u128, ItemPool>,
+    /// The calls and values in the records of workflows, by their events.
+    calls: BTreeMap<Seq, RememberedCall>,
+    /// The records that are not used yet: the key and the first event of each.
+    records: BTreeSet<(u128, Seq)>,
     kept: BTreeMap<StepIndex, Seq>,
     /// The steps that the fork has begun anew, and those around them.
     fresh: BTreeSet<StepIndex>,
@@ -159,6 +172,7 @@ impl Run {
     fn is_keepable(&self, step: StepIndex) -> bool {
         self.definition(step).and_then(Step::body).is_none()
             || self.facts.graph.call(step).is_some()
+            || self.recorded_call(step).is_some()
     }
 
     /// The part of a step, and those around it.
@@ -174,6 +188,8 @@ impl Run {
             by_key: BTreeSet::new(),
             by_address: BTreeMap::new(),
             pools: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            records: BTreeSet::new(),
             kept: BTreeMap::new(),
             fresh: BTreeSet::new(),
             is_preview: false,

@@ -14,17 +14,33 @@ mod grow;
 pub(super) mod places;
 pub(super) mod record;
 pub(super) mod slices;
+mod track;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::event::{AddedCall, Event, Numbers, Record};
+use crate::event::{AddedCall, Event, Numbers, Record, RecordedCall};
 use crate::ids::{Address, BodyIndex, PartIndex, StepIndex};
 use crate::plan::{Body, BodyKind, Plan, Repeat, Step};
 use dynamic::{NAME_WORDS, NewStep, drive};
 
 /// The end of the address of an undo.
 const UNDO: &str = ":undo";
+/// The end of the address of the step that runs the function of a workflow.
+pub(super) const CODE: &str = ":code";
+
+/// What the step of a part is to the workflow around it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It is not directly inside of a workflow.
+    Other,
+    /// It runs the function.
+    Code,
+    /// It is a call that runs in the process of the function.
+    Local,
+    /// It is any other call of the function.
+    Call,
+}
 
 /// Steps that came into a run as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +57,7 @@ pub struct Part {
     pub first: StepIndex,
     /// The step that it takes back, if it is an undo.
     pub undoes: Option<StepIndex>,
+    role: Role,
 }
 
 /// A step that a driver has added.
@@ -51,6 +68,8 @@ struct Added {
     /// As [`NewStep::name`].
     name: Arc<str>,
     call: Option<AddedCall>,
+    /// What a function has asked for.
+    recorded: Option<Arc<RecordedCall>>,
 }
 
 /// The parts of a run.
@@ -98,17 +117,72 @@ impl Graph {
             body,
             first: StepIndex(self.steps),
             undoes: None,
+            role: Role::Other,
         });
         let steps = StepIndex::from_position(plan.body(body).steps.len());
         self.steps = self.steps.saturating_add(steps.0);
     }
 
-    fn push_added(&mut self, plan: &Plan, by: StepIndex, turn: u32, new: NewStep) {
+    fn push_added(
+        &mut self,
+        plan: &Plan,
+        by: StepIndex,
+        turn: u32,
+        new: NewStep,
+        recorded: Option<Arc<RecordedCall>>,
+    ) {
         let (step, NewStep { name, body, call }) = (StepIndex(self.steps), new);
         let (position, call) = call.unzip();
         self.named.insert((by, name.clone()), step);
-        self.added.insert(step, Added { by, name, call });
+        let role = match &recorded {
+            Some(_) if plan.body(body).steps.iter().any(Step::is_local) => Role::Local,
+            Some(_) => Role::Call,
+            None if &*name == CODE => Role::Code,
+            None => Role::Other,
+        };
+        self.added.insert(
+            step,
+            Added {
+                by,
+                name,
+                call,
+                recorded,
+            },
+        );
         self.push(plan, Some(by), (turn, position.unwrap_or(0)), body);
+        if let Some(part) = self.parts.last_mut() {
+            part.role = role;
+        }
+    }
+
+    /// Adds a call of the function of a workflow. Returns its part and its step.
+    fn add_call(
+        &mut self,
+        plan: &Plan,
+        workflow: StepIndex,
+        call: &Arc<RecordedCall>,
+    ) -> Option<(PartIndex, StepIndex)> {
+        let (added, (_, body)) = (
+            (PartIndex(self.part_count()), StepIndex(self.steps)),
+            plan.form(call.form)?,
+        );
+        let new = NewStep {
+            name: call.step.clone(),
+            body,
+            call: None,
+        };
+        self.push_added(plan, workflow, 1, new, Some(call.clone()));
+        Some(added)
+    }
+
+    fn role(&self, step: StepIndex) -> Role {
+        self.part(self.part_of(step))
+            .map_or(Role::Other, |part| part.role)
+    }
+
+    /// What a function has asked for in a step.
+    pub fn recorded(&self, step: StepIndex) -> Option<&RecordedCall> {
+        self.added.get(&step)?.recorded.as_deref()
     }
 
     fn part_count(&self) -> u32 {
@@ -128,7 +202,7 @@ impl Graph {
         let definition = self.definition(plan, parent);
         if let Some((step, driver)) = definition.zip(definition.and_then(Step::driver)) {
             for new in drive(driver).new_steps(plan, step, numbers.first, calls) {
-                self.push_added(plan, parent, numbers.first, new);
+                self.push_added(plan, parent, numbers.first, new, None);
             }
         } else if let Some(body) = definition.and_then(Step::body) {
             for number in numbers.iter() {
@@ -146,7 +220,7 @@ impl Graph {
     }
 
     /// Adds the steps that a record brings into its run, for a reader that follows the graph and not the whole run.
-    /// The graph is only copied if the record changes it.
+    /// The graph is only copied if the record changes it. The plan must have [followed](Plan::follow) the run, too.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn follow(graph: &mut Arc<Self>, plan: &Plan, record: &Record) {
         let Some((step, _)) = record.step else { return };
@@ -154,6 +228,7 @@ impl Graph {
             Event::StepsAdded { numbers, calls } => {
                 _ = Arc::make_mut(graph).add(plan, step, *numbers, calls)
             }
+            Event::CallAdded(call) => _ = Arc::make_mut(graph).add_call(plan, step, call),
             Event::StepUndoing => _ = Arc::make_mut(graph).add_undo(plan, step),
             Event::RunAccepted(_)
             | Event::RunPlanned { .. }
@@ -193,7 +268,6 @@ impl Graph {
             | Event::RunAdmitted { .. }
             | Event::StepRetryRequested
             | Event::FormAdded { .. }
-            | Event::CallAdded(_)
             | Event::CallRepeated
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
@@ -288,11 +362,22 @@ impl Graph {
 
     /// The part that a step is in.
     pub fn part_of(&self, step: StepIndex) -> PartIndex {
-        if self.parts.len() <= 1 {
+        if self.parts.get(1).is_none_or(|second| step < second.first) {
             return PartIndex(0);
         }
-        let after = self.parts.partition_point(|part| part.first <= step);
-        PartIndex(u32::try_from(after.saturating_sub(1)).unwrap_or(u32::MAX))
+        // The parts that drivers add have one step each, so theirs are found without a search.
+        let guess = self
+            .parts
+            .len()
+            .wrapping_sub(self.steps.wrapping_sub(step.0) as usize);
+        let position = match self.parts.get(guess) {
+            Some(part) if part.first == step => guess,
+            _ => self
+                .parts
+                .partition_point(|part| part.first <= step)
+                .saturating_sub(1),
+        };
+        PartIndex(u32::try_from(position).unwrap_or(u32::MAX))
     }
 
     /// A part.
@@ -365,7 +450,7 @@ impl Graph {
         if let Some(parent) = part.parent {
             self.write_address(plan, parent, any_turn, text)?;
             if let Some(added) = self.added.get(&step) {
-                text.extend([".", &added.name]);
+                text.extend([if part.role == Role::Code { "" } else { "." }, &added.name]);
                 return Some(());
             }
             match self.definition(plan, parent)?.repeat.as_deref() {
@@ -414,6 +499,15 @@ impl Graph {
             .filter(|undone| !undone.ends_with(UNDO))
         {
             return self.undo_of(self.find(plan, undone)?);
+        }
+        if let Some(workflow) = address
+            .strip_suffix(CODE)
+            .filter(|workflow| !workflow.contains(':'))
+        {
+            return self
+                .named
+                .get(&(self.find(plan, workflow)?, CODE.into()))
+                .copied();
         }
         let mut words = address.split('.').peekable();
         let mut part = PartIndex(0);

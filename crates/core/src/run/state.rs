@@ -11,3 +11,4 @@ pub(super) mod step;
 pub(super) mod storage;
 pub(super) mod undos;
 pub(super) mod wait;
+pub(super) mod workflows;

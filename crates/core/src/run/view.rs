@@ -15,6 +15,7 @@ mod step;
 mod summary;
 mod values;
 mod wait;
+mod workflow;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -76,6 +77,8 @@ pub struct RunView<'a> {
     outcomes_checked: Option<&'a OutcomeCheck>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     outcome_checks: &'a [OutcomeCheck],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unmatched_calls: Vec<&'a Address>,
     result: Option<&'a Json>,
     #[serde(flatten)]
     footer: Footer<'a>,
@@ -120,8 +123,8 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         labels: accepted.map_or(&NO_LABELS, |accepted| &accepted.labels),
         plan: run
             .plan
-            .as_deref()
-            .map(|plan| ShownPlan::Built(PlanView(plan))),
+            .as_ref()
+            .map(|plan| ShownPlan::Built(PlanView(Plan::without_forms(plan)))),
         input: accepted.map(|accepted| &accepted.input),
         execution_log: ExecutionLog(run),
         waiting_for: run_waits_for(run, status),
@@ -129,6 +132,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         unknown_outcomes: Vec::from_iter(run.unknown_calls().filter_map(|step| run.address(step))),
         outcomes_checked: run.outcomes_checked(),
         outcome_checks: &run.outcome_checks,
+        unmatched_calls: run.unmatched_calls().collect(),
         result: run.result.as_ref(),
         parent: run.parent().map(|order| order.parent),
         undo: run.undo_counts(),
@@ -222,19 +226,17 @@ impl Serialize for Names<'_> {
     }
 }
 
-/// The plan's own steps that started in this round, in the order of the plan.
+/// The plan's own steps that started in this round, in the order of the plan, with the calls of its workflows.
 #[derive(Debug)]
 struct ExecutionLog<'a>(&'a Run);
 
 impl Serialize for ExecutionLog<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let steps = self
-            .0
-            .plan
-            .as_deref()
-            .map_or(0, |plan| plan.root.steps.len());
-        let steps = (0..steps).map(StepIndex::from_position);
-        serializer.collect_seq(steps.filter_map(|step| step_view(self.0, step)))
+        let view = |step| match self.0.recorded_call(step) {
+            Some(_) => any_step_view(self.0, step),
+            None => step_view(self.0, step),
+        };
+        serializer.collect_seq(self.0.listed_steps().into_iter().filter_map(view))
     }
 }
 

@@ -126,6 +126,20 @@ pub(crate) struct Options {
     pub(crate) undo: Option<UndoOptions>,
 }
 
+impl Options {
+    /// Those that steps of plans have, too, by their names there.
+    pub(crate) fn of_plans(&self) -> [(&'static str, Option<&Value>); 6] {
+        [
+            ("timeout", self.timeout.as_ref()),
+            ("start_within", self.start_within.as_ref()),
+            ("retry", self.retry.as_ref()),
+            ("delivery", self.delivery.as_ref()),
+            ("budget", self.budget.as_ref()),
+            ("child_runs", self.child_runs.as_ref()),
+        ]
+    }
+}
+
 /// What happens when a new call seems to stand for a recorded one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -88,11 +88,12 @@ impl Drive for AgentDriver {
     /// The input, and the plans that the agent may call.
     fn fork_terms(&self, run: &Run, step: StepIndex, digest: &str) -> Option<Value> {
         let plan = run.plan.as_deref()?;
-        let calls_plans = !plan.agent(run.definition(step)?)?.plans.is_empty();
+        let definition = run.definition(step)?;
+        let calls_plans = !plan.agent(definition)?.plans.is_empty();
         Some(json!([
             "agent",
             digest,
-            plan.written_plans.as_ref().filter(|_| calls_plans)
+            plan.plans_around(definition).filter(|_| calls_plans)
         ]))
     }
 

@@ -127,7 +127,10 @@ impl Run {
     ) {
         self.facts.calls.running += 1;
         self.facts.calls.outside += 1;
-        self.facts.agenda.deadlines.insert((until, step));
+        // A function takes as long as its calls do.
+        if !self.is_code(step) {
+            self.facts.agenda.deadlines.insert((until, step));
+        }
         self.change(step, |state| {
             (state.until, state.lease) = (Some(until), lease)
         });
@@ -156,16 +159,19 @@ impl Run {
     /// Whether as many calls run as the run may have, and none of them on this node.
     pub fn is_full_elsewhere(&self, limits: &Limits) -> bool {
         self.phase == Phase::Running
-            && self.facts.calls.running >= limits.parallel_steps
+            && self.calls_with_place() >= limits.parallel_steps
             && self.facts.calls.running == self.facts.calls.outside + self.facts.calls.queued
             && self.facts.agenda.unsettled.is_empty()
     }
 
     /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers or tools,
-    /// since their queues are in memory; if it has children to ask; and if calls ran during its pause.
+    /// since their queues are in memory; if it has children to ask or functions to watch; and if calls ran during its pause.
     pub fn restore_at(&self) -> Option<Timestamp> {
         let was_busy = self.is_paused() && (self.rest() == Rest::Busy || self.is_queued());
-        match self.facts.calls.queued > 0 || self.facts.children.are_open() || was_busy {
+        match self.facts.calls.queued + self.facts.workflows.running > 0
+            || self.facts.children.are_open()
+            || was_busy
+        {
             true => Some(self.created_at),
             false => self.wake_at(),
         }

@@ -124,7 +124,7 @@ impl Run {
             .plan_of_slice(step)
             .or_else(|| plan.written_plan(self.definition(step)?))?;
         Some(NewChild {
-            plan: plan.with_used_plans(written),
+            plan: plan.with_used_plans(self.definition(step)?, written),
             input: child.input.clone(),
             source: match &*child.sources {
                 [only] if only.items.is_none() && only.from.is_empty() => Some(only.run),

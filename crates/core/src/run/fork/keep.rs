@@ -33,7 +33,8 @@ impl Run {
         let is_new = self.step(step)?.status == StepStatus::Pending
             && !self.is_fresh(step)
             && !self.is_kept(step);
-        if !is_new || !self.is_keepable(step) {
+        // A workflow takes its calls over with its record.
+        if !is_new || !self.is_keepable(step) || self.recorded_input(step).is_some() {
             return None;
         }
         if let Some(around) = self.added_by(step) {

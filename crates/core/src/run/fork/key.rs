@@ -56,23 +56,30 @@ impl Run {
         self.key_at(step, work)
     }
 
-    fn turns_around(&self, step: StepIndex) -> Vec<u32> {
+    pub(super) fn turns_around(&self, step: StepIndex) -> Vec<u32> {
         self.outward_parts(step)
             .filter(|part| part.parent.is_some_and(|around| self.has_turns(around)))
             .map(|part| part.number)
             .collect()
     }
 
-    fn items_around(&self, step: StepIndex) -> Vec<String> {
+    /// The items that a step belongs to, and the calls of functions: these tell it from others at its place.
+    pub(super) fn items_around(&self, step: StepIndex) -> Vec<String> {
         let item = |step| {
             self.digest(&Json::from_trusted(
                 Inside::step(self, step).word(Word::Item)?,
             ))
         };
-        self.outward_steps(step).filter_map(item).collect()
+        let calls = self
+            .outward_steps(step)
+            .filter_map(|step| Some(self.recorded_call(step)?.id.to_string()));
+        self.outward_steps(step)
+            .filter_map(item)
+            .chain(calls)
+            .collect()
     }
 
-    fn key_at(&self, step: StepIndex, mut work: Value) -> Option<u128> {
+    pub(super) fn key_at(&self, step: StepIndex, mut work: Value) -> Option<u128> {
         work.sort_all_objects();
         let text = json!([place(self.address(step)?.as_str()), work]).to_string();
         Some(u128::from_le_bytes(
@@ -92,7 +99,7 @@ impl Run {
     fn terms_of_child(&self, step: StepIndex) -> Option<Value> {
         let (plan, definition) = (self.plan.as_deref()?, self.definition(step)?);
         let Some(slices) = definition.slices() else {
-            return Some(plan.with_used_plans(plan.written_plan(definition)?));
+            return Some(plan.with_used_plans(definition, plan.written_plan(definition)?));
         };
         let child = slices.plan(0, 1, 0);
         let is_fixed = slices.size > 1 || child["steps"].to_string().contains("index");
@@ -103,7 +110,7 @@ impl Run {
             .number
             .saturating_mul(slices.size);
         Some(json!([
-            plan.with_used_plans(child),
+            plan.with_used_plans(definition, child),
             is_fixed.then_some(first)
         ]))
     }

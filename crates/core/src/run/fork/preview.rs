@@ -110,8 +110,8 @@ impl Run {
                 preview.called.push(name.clone());
                 preview.uncertain.push(name);
             } else if state.is_active() && !self.facts.groups.contains_key(&step) {
-                // Its own memory decides what a child run calls.
-                if self.facts.children.is_forked(step) {
+                // Its own memory decides what a child run calls, and its code what a function does.
+                if self.facts.children.is_forked(step) || self.is_code(step) {
                     preview.uncertain.push(name.clone());
                 }
                 preview.called.push(name);

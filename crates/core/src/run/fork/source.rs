@@ -36,6 +36,7 @@ impl Run {
             in_children.entry(*step).or_default().extend(inside.clone());
         }
         let (mut forgotten, mut changed) = self.behind(from);
+        let cuts = self.forget_later_calls(&changed, &mut forgotten);
         for step in self
             .taken_back()
             .filter(|step| !self.facts.children.has_undone_itself(*step))
@@ -43,21 +44,32 @@ impl Run {
             forgotten.insert(step);
             changed.extend(self.outward_steps(step));
         }
+        self.spread_over_callers(&mut changed, &mut forgotten);
         let (mut steps, mut missing, mut whole) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut workflows = Vec::new();
         for step in (0..self.steps.len()).map(StepIndex::from_position) {
             let is_covered = self
                 .outward_steps(step)
                 .any(|step| forgotten.contains(&step) || whole.contains(&step));
-            let inside = in_children.get(&step).map_or(&[][..], Vec::as_slice);
-            let is_changed = changed.contains(&step) && inside.is_empty();
-            let is_wanted = items.is_none_or(|items| self.is_in_items(step, items));
-            if is_covered || is_changed || !is_wanted || !self.is_keepable(step) {
+            if is_covered || items.is_some_and(|items| !self.is_in_items(step, items)) {
                 continue;
             }
-            steps.extend(
-                self.remembered(step, inside)
-                    .inspect(|_| _ = whole.insert(step)),
-            );
+            let inside = in_children.get(&step).map_or(&[][..], Vec::as_slice);
+            if self.is_inherited(step) && !changed.contains(&step) {
+                whole.insert(step);
+            } else if self.is_workflow(step) {
+                workflows.push(step);
+            } else if self.is_keepable(step) && !(changed.contains(&step) && inside.is_empty()) {
+                steps.extend(
+                    self.remembered(step, inside)
+                        .inspect(|_| _ = whole.insert(step)),
+                );
+                missing.extend(self.take_missing());
+            }
+        }
+        let mut records = Vec::new();
+        for workflow in workflows {
+            records.extend(self.inherited_record(workflow, &whole, cuts.get(&workflow).copied()));
             missing.extend(self.take_missing());
         }
         let hash = |value: &Json| value.reference().map(|payload| payload.hash);
@@ -68,6 +80,7 @@ impl Run {
             .then_some(Inheritance {
                 source: self.id,
                 steps: vec![steps],
+                records,
                 unknown_outcomes: Vec::from_iter(
                     self.unknown_calls().map(|step| self.name_of(step)),
                 ),
@@ -90,6 +103,10 @@ impl Run {
             self.facts.graph.undone_by(step).is_none() && self.find(address.as_str()) == Some(step)
         })?;
         let error = match state.status {
+            // Functions and their calls are taken over with a record, or not at all.
+            _ if self.recorded_input(step).is_some() => {
+                return self.remembered_for_child(step, address.as_str(), from);
+            }
             StepStatus::Completed
                 if from.is_empty() && !self.facts.children.has_undone_itself(step) =>
             {
@@ -161,6 +178,6 @@ impl Run {
         let repeat = self
             .definition(step)
             .and_then(|step| step.repeat.as_deref());
-        self.is_dynamic(step) || matches!(repeat, Some(Repeat::Until { .. }))
+        self.begins_anew(step) || matches!(repeat, Some(Repeat::Until { .. }))
     }
 }

@@ -8,7 +8,8 @@
 //! Each turn begins with a step of the driver's own, and may go on with calls. From the moment when they are added, these
 //! are steps like all others. The rest of the machine, the features and the views only ask the general questions here.
 //!
-//! Architecture Invariant: [`drive`] is the only place in a run that tells drivers apart.
+//! Architecture Invariant: [`drive`] is the only place in a run that tells drivers apart. What the record of a workflow
+//! needs beyond that is in [`super::record`].
 
 use std::sync::Arc;
 
@@ -17,9 +18,10 @@ use serde_json::Value;
 use crate::event::{AddedCall, Event, Numbers};
 use crate::ids::{BodyIndex, StepId, StepIndex};
 use crate::json::Json;
-use crate::limits::Limits;
+use crate::limits::{Limits, WORKFLOW_LEVELS};
 use crate::plan::{Delivery, Driver, Plan, Step};
 use crate::run::agent::driver::AgentDriver;
+use crate::run::workflow::driver::WorkflowDriver;
 use crate::run::{Decision, Run};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
@@ -43,8 +45,8 @@ pub(in crate::run) struct NewStep {
     pub(in crate::run) call: Option<(u32, AddedCall)>,
 }
 
-/// Most words in the name of an added step.
-pub(super) const NAME_WORDS: usize = 2;
+/// Most words in the name of an added step: a word and a number for each level of local calls.
+pub(super) const NAME_WORDS: usize = 2 * WORKFLOW_LEVELS;
 
 /// What a driver does in a run. `step` is always the dynamic step, and `added` one that it has added.
 pub(in crate::run) trait Drive {
@@ -92,7 +94,8 @@ pub(in crate::run) trait Drive {
 /// The behavior of a driver.
 pub(in crate::run) fn drive(driver: Driver) -> &'static dyn Drive {
     match driver {
-        Driver::Agent(_) | Driver::Workflow(_) => &AgentDriver,
+        Driver::Agent(_) => &AgentDriver,
+        Driver::Workflow(_) => &WorkflowDriver,
     }
 }
 
@@ -119,7 +122,15 @@ impl Run {
 
     /// Whether this is the step with which a driver begins a turn, and not a call that it has asked for.
     pub(in crate::run) fn begins_turn(&self, step: StepIndex) -> bool {
-        self.added_by(step).is_some() && self.facts.graph.call(step).is_none()
+        self.added_by(step).is_some()
+            && self.facts.graph.call(step).is_none()
+            && self.recorded_call(step).is_none()
+    }
+
+    /// Whether the step is dynamic, and does without all that it has added when it begins again after undos. A workflow
+    /// keeps its record instead.
+    pub(in crate::run) fn begins_anew(&self, step: StepIndex) -> bool {
+        self.is_dynamic(step) && !self.is_workflow(step)
     }
 
     /// Asks the driver what comes next, and returns the event of its answer if that is within the limits of the run.

@@ -6,6 +6,7 @@
 //!        └─ failed ──> the part is stopped: nothing new begins in it, what waits is given up, calls end
 //! ```
 
+use super::Role;
 use super::dynamic::drive;
 use crate::event::{AddedCall, Numbers};
 use crate::ids::{PartIndex, StepIndex};
@@ -46,13 +47,19 @@ impl Run {
         if !is_call || part.is_stopped {
             self.note(step);
         } else if !part.is_held {
-            self.facts.agenda.ready.push_back(step);
+            match self.role(step) {
+                // It needs no place, and the calls in the queue may be many.
+                Role::Code => self.facts.agenda.ready.push_front(step),
+                // It starts when its function sends it.
+                Role::Local => {}
+                Role::Call | Role::Other => self.facts.agenda.ready.push_back(step),
+            }
         }
     }
 
     /// Takes the calls from the front of the queue that cannot start any more. Those behind one that can are left
     /// for later: so what ends or is stopped costs no search, and the queue is empty when nothing can start.
-    fn trim_ready(&mut self) {
+    pub(super) fn trim_ready(&mut self) {
         while let Some(step) = self.facts.agenda.ready.front().copied()
             && !self.can_start(step)
         {
@@ -67,7 +74,7 @@ impl Run {
     }
 
     /// A group, a loop or another plan begins.
-    pub(in crate::run) fn begin_group(&mut self, step: StepIndex, input: &Json) {
+    pub(in crate::run) fn begin_group(&mut self, step: StepIndex, input: &Json, at: Timestamp) {
         let repeat = self
             .definition(step)
             .and_then(|step| step.repeat.as_deref());
@@ -84,8 +91,12 @@ impl Run {
         self.facts.groups.insert(step, group);
         // It has parts already if it begins again after undos.
         match self.is_dynamic(step) {
+            true if self.record(step).is_some() => {}
             true => self.facts.graph.detach(step),
             false => self.facts.graph.rewind(step),
+        }
+        if self.is_workflow(step) {
+            self.begin_workflow(step, at);
         }
         self.facts.promised += self.promised_by(step);
         self.limit_group(step);
@@ -137,6 +148,9 @@ impl Run {
         self.change(step, |state| state.status = StepStatus::Running);
         if let Some(group) = self.facts.groups.get_mut(&step) {
             group.open += u32::try_from(parts.len()).unwrap_or(u32::MAX);
+        }
+        if let Some(part) = parts.first().filter(|_| self.record(step).is_some()) {
+            self.enter_code(step, *part);
         }
         for part in parts {
             match (part.0 as usize) < self.facts.parts.len() {
@@ -221,8 +235,8 @@ impl Run {
             ) => false,
             (Action::Call(_), StepStatus::Waiting) => is_stopped,
             (Action::Call(_), StepStatus::Pending) => is_stopped && state.is_lost(),
-            (Action::Call(_), StepStatus::Running)
-            | (Action::Child(..), StepStatus::Running | StepStatus::Waiting) => false,
+            (Action::Call(_), StepStatus::Running) => self.must_end(step, is_stopped),
+            (Action::Child(..), StepStatus::Running | StepStatus::Waiting) => false,
             (
                 Action::Wait(_) | Action::Steps(_) | Action::Dynamic(_) | Action::Child(..),
                 StepStatus::Pending,

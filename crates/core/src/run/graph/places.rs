@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::event::WaitKind;
 use crate::ids::{BodyIndex, Seq, StepIndex};
 use crate::plan::{BodyKind, Plan, Step};
 use crate::run::waits::signals::Given;
@@ -84,7 +85,20 @@ impl Run {
             .into_iter()
             .filter(is_here);
         let names = linked.cloned().chain([name.into()]);
-        names.min_by_key(|name| self.facts.signals.oldest(name).unwrap_or(Seq(u64::MAX)))
+        let oldest =
+            names.min_by_key(|name| self.facts.signals.oldest(name).unwrap_or(Seq(u64::MAX)))?;
+        // Nobody has checked whether the sender of a mere signal may answer a question, so it stays where it is.
+        let is_question = || {
+            self.wait(step)
+                .is_some_and(|wait| wait.kind() != WaitKind::Signal)
+        };
+        Some(
+            if self.facts.signals.is_mere_signal(&oldest) && is_question() {
+                "".into()
+            } else {
+                oldest
+            },
+        )
     }
 
     /// What was sent for this step, if it waits for that.

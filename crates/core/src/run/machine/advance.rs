@@ -10,8 +10,8 @@
 
 use serde_json::{Map, Value};
 
-use super::messages::Decision;
-use super::report::{bounded, cancelled};
+use super::messages::{Decision, Outcome};
+use super::report::bounded;
 use crate::cause::NOT_DONE;
 use crate::event::{Event, Numbers};
 use crate::expr::items;
@@ -42,7 +42,15 @@ impl Run {
             return self.fail_with(step, state, cause, decision);
         }
         if self.part_of(step).is_stopped {
-            return decision.note(cancelled(step, state.attempt));
+            return self.give_up(&[step], decision);
+        }
+        if let Some(was_lost) = self.was_orphaned_by_loss(step) {
+            let outcome = if was_lost {
+                Outcome::Lost
+            } else {
+                Outcome::Released
+            };
+            return self.reported(step, outcome, 0, now, limits, decision);
         }
         if let Some(hold) = self.hold(step) {
             return self.follow_hold(step, hold, limits, decision);
@@ -56,6 +64,7 @@ impl Run {
             }
             (Action::Child(..), _) => {}
             (Action::Wait(wait), _) => self.answered(step, wait, state, decision),
+            (Action::Dynamic(_), _) if self.inherit_next(step, decision) => {}
             (Action::Dynamic(driver), _) => {
                 decision.note(match self.advance_dynamic(step, *driver, now, limits) {
                     Ok(event) => event.of(step, state.attempt),
@@ -106,9 +115,10 @@ impl Run {
             }
             Action::Dynamic(driver) => {
                 self.check_growth(1, driver.body(), limits)?;
-                let resolved = self.resolve(step, "input", &definition.input)?;
+                let resolved = self.resolve_input(step, definition)?;
                 let input = drive(*driver).input(self, step, resolved)?;
                 self.check_value("input", &input, limits)?;
+                decision.events.extend(self.declared_budget(step, limits));
                 Event::StepStarted { input }
             }
             Action::Child(..) => return self.begin_child(step, now, limits, decision),
@@ -176,8 +186,12 @@ impl Run {
         more: usize,
         limits: &Limits,
     ) -> Result<(), ToolError> {
+        // The limit is for calls: functions do not count, and neither does the outermost workflow.
+        let workflows = self.facts.workflows.all.len();
         let others = self.steps.len().saturating_add(self.facts.promised);
-        let total = more.saturating_add(others);
+        let total = more
+            .saturating_add(others)
+            .saturating_sub(workflows + workflows.min(1));
         if total <= limits.steps {
             return Ok(());
         }

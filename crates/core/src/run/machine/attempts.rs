@@ -104,6 +104,14 @@ impl Run {
         failed(step, self.last_attempt(step), error)
     }
 
+    /// Whether another attempt would follow if the running one failed with this error.
+    pub(in crate::run) fn is_tried_again(&self, step: StepIndex, error: &ToolError) -> bool {
+        let found = self.definition(step).zip(self.step(step));
+        found.is_some_and(|(definition, state)| {
+            self.retry_delay(step, definition, state, error).is_some()
+        })
+    }
+
     /// How long to wait for the next attempt; `None` when no attempt follows.
     pub(super) fn retry_delay(
         &self,

@@ -6,6 +6,7 @@ use super::waiting::WaitingFor;
 use crate::event::{Event, Record};
 use crate::ids::{Attempt, PartIndex, Seq, StepIndex};
 use crate::plan::{Finding, Step};
+use crate::run::state::workflows::Stage;
 use crate::run::{Phase, Run, StepState, StepStatus};
 
 /// Why a record does not fit the run; the run is as it was.
@@ -121,7 +122,12 @@ impl Run {
                 self.phase == Phase::Pending && self.plan.is_none()
             }
             Event::RunForked { .. } => self.phase == Phase::Pending && self.facts.memory.is_none(),
-            Event::RunRemembered(_) => self.phase == Phase::Pending && self.facts.memory.is_some(),
+            Event::FormAdded { .. } => {
+                self.plan.is_some() && matches!(self.phase, Phase::Pending | Phase::Running)
+            }
+            Event::RunRemembered(_) | Event::CallRemembered(_) => {
+                self.phase == Phase::Pending && self.facts.memory.is_some()
+            }
             Event::RunAdmitted { .. } => self.is_queued(),
             Event::RunStarted => {
                 !self.is_queued() && self.phase == Phase::Pending && self.plan.is_some()
@@ -172,7 +178,6 @@ impl Run {
             | Event::ChildAccepted
             | Event::ChildEnded(_)
             | Event::StepRetryRequested
-            | Event::FormAdded { .. }
             | Event::CallAdded(_)
             | Event::CallRepeated
             | Event::ValueRecorded { .. }
@@ -181,13 +186,14 @@ impl Run {
             | Event::CodeDiverged(_)
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
-            | Event::CallRemembered(_)
             | Event::RecordInherited { .. } => false,
         }
     }
 
     /// The same for an event of a step.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn may_follow_step(&self, event: &Event, step: Standing) -> bool {
+        let is_workflow = || step.running && self.record(step.index).is_some();
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
         match event {
             Event::StepStarted { .. } => {
@@ -216,7 +222,11 @@ impl Run {
             Event::StepSkipped => self.phase == Phase::Running && step.released,
             Event::StepCancelled { .. } => {
                 let idle = step.current
-                    && (step.waiting || (step.released && (step.tried || !step.reopened)));
+                    && (step.waiting
+                        || (step.released
+                            && (step.tried
+                                || !step.reopened
+                                || self.call_state(step.index).is_some())));
                 (open || self.phase == Phase::Cancelling) && (step.running || idle)
             }
             Event::StepsAdded { .. } => {
@@ -227,7 +237,8 @@ impl Run {
                 self.may_wait(self.waiting_for(step.index, *kind, text.is_some()), step)
             }
             Event::StepReleased { .. } => {
-                let is_named_by_retry = step.tried && !step.running;
+                let is_named_by_retry =
+                    (step.tried || self.call_state(step.index).is_some()) && !step.running;
                 open && step.current && (step.waiting || is_named_by_retry)
             }
             Event::StepRetryRequested => open && step.waiting && step.current,
@@ -242,6 +253,25 @@ impl Run {
             }
             Event::StepRepeats { .. } => open && step.running,
             Event::SignalReceived { .. } => open && step.waiting,
+            Event::CallAdded(call) => {
+                let has_form = self
+                    .plan
+                    .as_ref()
+                    .is_some_and(|plan| call.form < plan.form_count());
+                self.phase == Phase::Running && is_workflow() && has_form
+            }
+            Event::ValueRecorded { .. } | Event::RecordInherited { .. } => open && is_workflow(),
+            Event::CallRepeated => {
+                let stage = self.call_state(step.index).map(|call| call.stage);
+                self.phase == Phase::Running && stage == Some(Stage::Dormant)
+            }
+            Event::ErrorRaised(_) => open && step.running,
+            Event::CodeSuspended { .. } | Event::CodeDiverged(_) | Event::CallsUnmatched { .. } => {
+                open && step.running && self.is_code(step.index)
+            }
+            Event::DivergenceResolved { .. } => {
+                open && step.current && self.divergence(step.index).is_some()
+            }
             // These are about the run.
             Event::RunAccepted(_)
             | Event::RunPlanned { .. }
@@ -259,16 +289,7 @@ impl Run {
             | Event::ParentOrdered(_)
             | Event::RunAdmitted { .. }
             | Event::FormAdded { .. }
-            | Event::CallAdded(_)
-            | Event::CallRepeated
-            | Event::ValueRecorded { .. }
-            | Event::ErrorRaised(_)
-            | Event::CodeSuspended { .. }
-            | Event::CodeDiverged(_)
-            | Event::DivergenceResolved { .. }
-            | Event::CallsUnmatched { .. }
-            | Event::CallRemembered(_)
-            | Event::RecordInherited { .. } => false,
+            | Event::CallRemembered(_) => false,
         }
     }
 

@@ -72,8 +72,12 @@ impl Run {
             (_, Input::ChildReported(step, order, report)) => {
                 self.child_reported(step, order, report, now, limits, decision)
             }
-            (_, Input::Entry(_)) => return self.refuse("entry"),
-            (_, Input::Signal(signal)) => self.arrived(*signal, limits, decision)?,
+            // Its parts depend on each other, so the turn decides and applies them one by one.
+            (_, Input::Entry(_)) => {}
+            (_, Input::Signal(signal)) => {
+                self.check_answer(&signal)?;
+                self.arrived(*signal, limits, decision)?
+            }
 
             // A timer may fire after what it was set for is gone; that is nobody's mistake.
             (
@@ -236,7 +240,7 @@ fn submit(submission: Submission, decision: &mut Decision) {
     let written = accepted.plan.is_some();
     decision.note(Event::RunAccepted(Box::new(accepted)));
     if let Some(inheritance) = submission.inheritance {
-        inheritance.note(decision);
+        inheritance.note(written, decision);
     }
     if written {
         return;

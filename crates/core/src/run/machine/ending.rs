@@ -144,6 +144,9 @@ impl Run {
         let reason = match cause.map(|error| error.kind) {
             Some(ErrorKind::Poisoned) => FailureReason::Poisoned,
             Some(ErrorKind::Budget) => FailureReason::Budget,
+            Some(ErrorKind::Limit) if step.is_some_and(|step| self.is_workflow(step)) => {
+                FailureReason::Limit
+            }
             _ => FailureReason::Step,
         };
         Event::run_failed(reason, error)

@@ -66,7 +66,12 @@ impl Run {
     /// does not load. The run is then as it was.
     pub fn apply(&mut self, record: &Record) -> Result<(), FoldError> {
         self.check(record)?;
-        if let Some(text) = record.event.plan()
+        let form = if let Event::FormAdded { form } = &record.event {
+            Some(form)
+        } else {
+            None
+        };
+        if let Some(text) = form.or(record.event.plan())
             && !self.has_attached(text)
         {
             let plan = Plan::load(text).map_err(|findings| FoldError::Plan {
@@ -108,6 +113,8 @@ impl Run {
             Event::ModelSettled(end) => self.settle_planning(end),
             Event::RunForked { source } => self.begin_memory(*source),
             Event::RunRemembered(step) => self.remember(record.seq, step),
+            Event::CallRemembered(call) => self.remember_call(record.seq, call),
+            Event::FormAdded { form } => self.adopt_form(form),
             Event::RunPlanned { plan } => self.adopt_plan(plan),
             Event::RunAdmitted { .. } => {
                 self.facts.open_claims -= 1;
@@ -125,7 +132,10 @@ impl Run {
                 self.end_pause(at);
             }
             Event::RunPaused => self.begin_pause(at),
-            Event::RunResumed => self.end_pause(at),
+            Event::RunResumed => {
+                self.end_pause(at);
+                self.offer_ready_calls(at);
+            }
             Event::RunUndoing { reason, error } => {
                 self.begin_undoing(reason.zip(error.clone()), false)
             }
@@ -178,7 +188,6 @@ impl Run {
             | Event::ChildAccepted
             | Event::ChildEnded(_)
             | Event::StepRetryRequested
-            | Event::FormAdded { .. }
             | Event::CallAdded(_)
             | Event::CallRepeated
             | Event::ValueRecorded { .. }
@@ -187,7 +196,6 @@ impl Run {
             | Event::CodeDiverged(_)
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
-            | Event::CallRemembered(_)
             | Event::RecordInherited { .. } => {}
         }
     }
@@ -212,8 +220,28 @@ impl Run {
             return;
         };
         self.facts.graph = Graph::of(&plan);
-        self.plan = Some(plan);
+        // The caller may have it from another run.
+        self.plan = Some(if plan.form_count() == 0 {
+            plan
+        } else {
+            Plan::without_forms(&plan).clone()
+        });
         self.enter(PartIndex(0));
+    }
+
+    /// The forms of a fork's source come without a compiled one, and have loaded there.
+    fn adopt_form(&mut self, text: &Json) {
+        let attached = self
+            .live
+            .attached
+            .take()
+            .filter(|form| form.source == *text);
+        let form = attached
+            .map(Arc::unwrap_or_clone)
+            .or_else(|| Plan::load(text).ok());
+        if let Some((plan, form)) = self.plan.as_mut().zip(form) {
+            Plan::add_form(plan, form);
+        }
     }
 
     fn end(&mut self, phase: Phase, at: Timestamp) {

@@ -43,13 +43,13 @@ impl Run {
             Action::Call(_) | Action::Steps(_) | Action::Dynamic(_) | Action::Child(..) => {
                 (self.facts.agenda.asking.contains_key(&step)
                     || self.facts.signals.answer(step).is_some())
-                .then(|| &*APPROVAL)
+                .then(|| self.wait_of_code(step).unwrap_or(&APPROVAL))
             }
         }
     }
 
     /// The fold of a call that begins to wait.
-    pub(super) fn begin_hold(
+    pub(in crate::run) fn begin_hold(
         &mut self,
         step: StepIndex,
         kind: WaitKind,
@@ -61,19 +61,28 @@ impl Run {
         };
         let hold = match kind {
             WaitKind::Budget => self.facts.ledger.question.take().unwrap_or(Hold::Room),
+            WaitKind::Diverged => Hold::Diverged,
             _ => Hold::Approval,
         };
         state.ask(StepWait::Held(hold), state.attempt, question, None, at);
         self.facts.agenda.held.insert(step);
         if hold != Hold::Room {
             self.facts.signals.ask_again(step);
-            self.facts.agenda.asking.insert(step, WaitKind::Approval);
+            let asks = if hold == Hold::Diverged {
+                kind
+            } else {
+                WaitKind::Approval
+            };
+            self.facts.agenda.asking.insert(step, asks);
         }
     }
 
     /// The fold of a call that may start now. Its approval holds for all attempts and rounds.
     pub(super) fn end_hold(&mut self, step: StepIndex, input: Option<&Json>) {
-        if self.facts.graph.call(step).is_some() {
+        // A local call is also released when its next attempt is due.
+        let is_answered =
+            || self.call_state(step).is_some() && self.facts.signals.sent_to(step).is_some();
+        if self.facts.graph.call(step).is_some() || is_answered() {
             self.facts
                 .approved
                 .entry(step)
@@ -87,7 +96,7 @@ impl Run {
         self.release(step);
     }
 
-    /// Whether a person has let this call of an agent start.
+    /// Whether a person has let this call of an agent or a workflow start.
     pub fn is_call_approved(&self, step: StepIndex) -> bool {
         self.facts.approved.contains_key(&step)
     }
@@ -138,7 +147,7 @@ impl Run {
                     failure,
                 ]
             }
-            (Hold::Diverged, _) => Vec::new(),
+            (Hold::Diverged, _) => vec![self.follow_answer(step, &said, given.by.as_deref())],
             (Hold::Approval | Hold::Room, true) => vec![release(input.map(Json::from_value))],
             (Hold::Approval | Hold::Room, false) => vec![self.failure(step, error)],
         };

@@ -93,7 +93,7 @@ impl Run {
             let Some(state) = self.step(*step) else {
                 continue;
             };
-            if state.status == StepStatus::Running && !self.facts.groups.contains_key(step) {
+            if state.status == StepStatus::Running && self.has_own_attempts(*step) {
                 decision.effects.push(Effect::AbortStep {
                     step: *step,
                     attempt: state.attempt,

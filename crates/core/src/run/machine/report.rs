@@ -52,6 +52,8 @@ impl Run {
             decision.note(Event::StepCancelled { late }.of(step, attempt));
             return;
         }
+        let failure =
+            |error| self.attempt_failure(step, (definition, state), error, duration_us, now);
         match outcome {
             Outcome::Completed(output) => {
                 let done = self.completed(step, output, duration_us, now, limits, decision);
@@ -60,19 +62,14 @@ impl Run {
                     decision.note(event.of(step, attempt));
                 }
             }
-            Outcome::Failed(error) | Outcome::Raised(error, _) => {
-                let error = bounded(of_tool(error));
-                let event = match self.retry_delay(step, definition, state, &error) {
-                    Some(delay) => Event::StepAttemptFailed {
-                        error,
-                        retry_at: now.after(delay),
-                        duration_us,
-                    },
-                    None => Event::StepFailed {
-                        error: for_good(self.delivery(step), error),
-                        duration_us,
-                    },
-                };
+            Outcome::Failed(error) => decision.note(failure(error).of(step, attempt)),
+            Outcome::Raised(error, detail) => {
+                let event = failure(error);
+                // Only a function reads it, and only that of the last attempt.
+                if matches!(event, Event::StepFailed { .. }) && self.recorded_input(step).is_some()
+                {
+                    decision.note(Event::ErrorRaised(detail).of(step, attempt));
+                }
                 decision.note(event.of(step, attempt));
             }
             Outcome::Refused(error) | Outcome::Withdrawn(error) => {
@@ -92,6 +89,29 @@ impl Run {
             Outcome::Interrupted => {
                 decision.note(self.interrupted(step, STOPPED, attempt, now, duration_us))
             }
+        }
+    }
+
+    /// The end of an attempt that has failed, which is that of its step unless another follows.
+    fn attempt_failure(
+        &self,
+        step: StepIndex,
+        (definition, state): (&Step, &StepState),
+        error: ToolError,
+        duration_us: u64,
+        now: Timestamp,
+    ) -> Event {
+        let error = bounded(of_tool(error));
+        match self.retry_delay(step, definition, state, &error) {
+            Some(delay) => Event::StepAttemptFailed {
+                error,
+                retry_at: now.after(delay),
+                duration_us,
+            },
+            None => Event::StepFailed {
+                error: for_good(self.delivery(step), error),
+                duration_us,
+            },
         }
     }
 
@@ -129,6 +149,14 @@ impl Run {
             }
             Some(error) => {
                 let text = self.blame(step, &error.message);
+                // Its function must not take it for a call that has done nothing.
+                let is_once =
+                    self.call_state(step).is_some() && self.delivery(step) == Delivery::AtMostOnce;
+                let error = if is_once {
+                    ToolError::invalid_output(error)
+                } else {
+                    error
+                };
                 let event = Event::StepFailed { error, duration_us };
                 decision.note(event.of(step, attempt));
                 if whole_run {

@@ -45,13 +45,11 @@ impl Run {
                     || (step == StepIndex(0) && self.has_failed_items());
                 over.extend(has_failed.then_some(step));
                 if stale.contains_key(&step) {
-                    parts.extend(
-                        self.facts
-                            .graph
-                            .inside(step)
-                            .iter()
-                            .filter(|_| !self.is_dynamic(step)),
-                    );
+                    parts.extend(self.facts.graph.inside(step).iter().filter(|part| {
+                        let first = self.facts.graph.part(**part).map(|part| part.first);
+                        !self.is_dynamic(step)
+                            || first.is_some_and(|first| stale.contains_key(&first))
+                    }));
                 } else if has_failed {
                     parts.extend(self.open_parts(step));
                 }
@@ -62,9 +60,14 @@ impl Run {
     }
 
     /// The items or turns of a step that had not come to a good end.
-    pub(in crate::run) fn open_parts(&self, step: StepIndex) -> impl Iterator<Item = PartIndex> {
+    pub(in crate::run) fn open_parts(&self, step: StepIndex) -> Vec<PartIndex> {
+        if self.is_workflow(step) {
+            return self.parts_to_repeat(step);
+        }
         let parts = self.facts.graph.inside(step).iter().copied();
-        parts.filter(|part| !self.part(*part).is_completed())
+        parts
+            .filter(|part| !self.part(*part).is_completed())
+            .collect()
     }
 
     /// The steps that must not be repeated and may have had their effect, though they failed or were
@@ -90,7 +93,7 @@ impl Run {
         })
     }
 
-    /// The stale steps, each with whether its effect was taken back. A dynamic step counts as one step.
+    /// The stale steps, each with whether its effect was taken back. An agent counts as one step.
     pub(in crate::run) fn stale_steps(
         &self,
         restart: Option<&Restart>,
@@ -104,10 +107,16 @@ impl Run {
         let mut open = Vec::from_iter(own.map_while(|step| restart.map(|_| (step, false))));
         let is_all_undone = restart.is_some_and(|restart| restart.is_undone);
         undone.extend(self.facts.children.asked_to_undo());
+        undone.extend(self.calls_made_in(|step| undone.contains(&step)));
+        let mut affected = BTreeSet::new();
         for step in &undone.clone() {
             undone.extend(
                 self.outward_steps(*step)
-                    .filter(|step| self.is_dynamic(*step)),
+                    .filter(|step| self.begins_anew(*step)),
+            );
+            affected.extend(
+                self.outward_steps(*step)
+                    .flat_map(|step| self.callers(step).chain([step])),
             );
             open.extend(self.outward_steps(*step).last().map(|step| (step, false)));
         }
@@ -128,18 +137,34 @@ impl Run {
                 .into_iter()
                 .flat_map(|step| &step.dependents);
             open.extend(dependents.map(|step| (*step, false)));
-            let parts = self
-                .facts
-                .graph
-                .ever_inside(step)
-                .iter()
-                .filter(|_| !self.is_dynamic(step));
-            for part in parts.filter_map(|part| self.facts.graph.part(*part)) {
+            let parts = self.stale_parts(step, is_undone, &affected);
+            for part in parts.iter().filter_map(|part| self.facts.graph.part(*part)) {
+                // The earlier end of a function is never kept.
+                let is_undone = is_undone || self.is_code(part.first);
                 let steps = (part.first.0..).take(plan.body(part.body).steps.len());
                 open.extend(steps.map(|step| (StepIndex(step), is_undone)));
             }
         }
         stale
+    }
+
+    /// The parts of a stale step that are stale with it. A workflow that is not undone as a whole keeps its record, but for
+    /// the calls that start over and those that undos have `affected`.
+    fn stale_parts(
+        &self,
+        step: StepIndex,
+        is_undone: bool,
+        affected: &BTreeSet<StepIndex>,
+    ) -> Vec<PartIndex> {
+        match self.record(step).filter(|_| !is_undone) {
+            Some(record) => {
+                let calls = record.calls.keys().filter(|call| affected.contains(call));
+                let parts = calls.map(|call| self.facts.graph.part_of(*call));
+                parts.chain(self.parts_to_repeat(step)).collect()
+            }
+            None if self.is_dynamic(step) => Vec::new(),
+            None => self.facts.graph.ever_inside(step).to_vec(),
+        }
     }
 
     /// The completion of a stale step that has had this input before.
@@ -228,6 +253,9 @@ impl Run {
     pub(in crate::run) fn forget_stale(&mut self, step: StepIndex, is_undone: bool) {
         self.release_kept(step, is_undone);
         self.facts.groups.remove(&step);
+        if is_undone && self.record(step).is_some() {
+            self.facts.workflows.all.remove(&step);
+        }
         self.forget_tries(step, false);
     }
 }

@@ -23,14 +23,63 @@ pub enum Mark {
 
 impl Mark {
     /// That of an event.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn of(event: &Event) -> Self {
         match event {
             Event::RunReopened { round, .. } => Self::Reopened(*round),
-            other => Self::named(other.name(), Round(1)),
+            Event::RunAccepted(_) => Self::Accepted,
+            Event::RunCompleted { .. } => Self::Ended(RunStatus::Completed),
+            Event::RunFailed { .. } => Self::Ended(RunStatus::Failed),
+            Event::RunCancelled => Self::Ended(RunStatus::Cancelled),
+            Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::StepStarted { .. }
+            | Event::StepAttemptFailed { .. }
+            | Event::StepAttemptLost { .. }
+            | Event::StepCompleted { .. }
+            | Event::StepFailed { .. }
+            | Event::StepSkipped
+            | Event::StepCancelled { .. }
+            | Event::RunCancelRequested
+            | Event::StepTaken { .. }
+            | Event::StepsAdded { .. }
+            | Event::StepWaiting { .. }
+            | Event::StepRepeats { .. }
+            | Event::SignalReceived { .. }
+            | Event::ModelCalled(_)
+            | Event::ModelSettled(_)
+            | Event::BudgetSet { .. }
+            | Event::BudgetExhausted { .. }
+            | Event::StepReleased { .. }
+            | Event::DeliverySet { .. }
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::StepKept { .. }
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. }
+            | Event::StepRetryRequested
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => Self::Within,
         }
     }
 
-    /// That of an event of the type `name`, as users read it, in `round`.
+    /// That of an event of the type `name`, as users read it, in `round`. It must agree with [`Mark::of`].
     pub fn named(name: &str, round: Round) -> Self {
         match name {
             "run_accepted" => Self::Accepted,

@@ -44,8 +44,17 @@ impl Run {
     /// Whether another call may start in this turn.
     pub(in crate::run) fn has_place(&self, limits: &Limits, turn: &Turn) -> bool {
         self.may_begin_work()
-            && self.facts.calls.running < limits.parallel_steps
+            && self.calls_with_place() < limits.parallel_steps
             && !self.must_pause(turn)
+    }
+
+    /// The running calls that count against `parallel_steps`. Functions do not, or they could keep their own calls from
+    /// starting.
+    pub(in crate::run) fn calls_with_place(&self) -> usize {
+        self.facts
+            .calls
+            .running
+            .saturating_sub(self.facts.workflows.running)
     }
 
     /// Whether the run as a whole lets steps begin.
@@ -88,6 +97,17 @@ impl Run {
             return Ok(());
         }
         let definition = self.definition(step);
+        if definition.is_some_and(Step::is_local) {
+            // It has waited for its next attempt or for a budget. Its function is told that it may send it.
+            self.let_local(
+                step,
+                Event::StepReleased { input: None },
+                now,
+                limits,
+                decision,
+            );
+            return Ok(());
+        }
         if definition.is_some_and(Step::is_child) {
             return self.begin_child(step, now, limits, decision);
         }
@@ -123,6 +143,46 @@ impl Run {
             });
         }
         Ok(())
+    }
+
+    /// Starts a local call that its function has sent. Its input is the recorded one.
+    pub(in crate::run) fn start_local(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        match self.refused_repeat(step) {
+            Some(error) => decision.note(self.failure(step, error)),
+            None => self.let_local(
+                step,
+                Event::StepStarted {
+                    input: Json::null(),
+                },
+                now,
+                limits,
+                decision,
+            ),
+        }
+    }
+
+    /// Notes the release or the start of a local call, if its budgets have room for it.
+    fn let_local(
+        &self,
+        step: StepIndex,
+        event: Event,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        match self.tool_shortfall(step, now) {
+            Some(short) => self.lack_budget(step, short, now, limits, decision),
+            None if matches!(event, Event::StepStarted { .. }) => {
+                decision.note(event.of(step, self.last_attempt(step).next()))
+            }
+            None => decision.note(self.about(step, event)),
+        }
     }
 
     /// Starts a step whose work a child run does, unless it has to wait for room in a budget.
@@ -211,7 +271,7 @@ impl Run {
             return Ok(None);
         }
         self.definition(step)
-            .map(|definition| self.resolve(step, "input", &definition.input))
+            .map(|definition| self.resolve_input(step, definition))
             .transpose()
     }
 

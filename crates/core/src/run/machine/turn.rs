@@ -76,6 +76,7 @@ impl Run {
         // The next turn continues when this one is on disk, so that no batch grows without end.
         turn.eager |= turn.is_full();
         self.revise(timer, now, &mut turn);
+        self.answer_functions(&mut turn);
         self.close_ended(&mut turn);
         (turn, answers)
     }
@@ -129,7 +130,11 @@ impl Run {
             self.live.recalled.insert(*agent, messages.clone());
             self.live.payloads.loaded(Vec::new(), self.seq.next());
         }
-        self.note_child_input(&input, now);
+        match &input {
+            Input::Entry(entry) => self.take_entry(entry, now, limits, decision, turn),
+            Input::Recovered { .. } => self.raise_all_news(),
+            _ => self.note_child_input(&input, now),
+        }
         let aside = self.prepare(&input)?;
         self.decide_into(input, now, limits, decision)?;
         if let Some(by) = by {
@@ -242,7 +247,7 @@ impl Run {
 
     /// Turns what was decided into records of the turn and leaves the decision empty. Returns false if it was
     /// decided without a payload that it needs: then the turn asks for that instead.
-    pub(super) fn commit(
+    pub(in crate::run) fn commit(
         &mut self,
         decision: &mut Decision,
         now: Timestamp,
@@ -266,6 +271,7 @@ impl Run {
             {
                 turn.input_bytes += input.size();
             }
+            self.shorten_start(&mut record);
             let inline_bytes = self.inline_bytes(&record, limits);
             self.live.payloads.set_apart(&mut record, inline_bytes);
             // What is decided on a state always fits it; the tests hold this for every event.

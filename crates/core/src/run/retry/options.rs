@@ -16,7 +16,9 @@ use crate::tool::ErrorKind;
 impl Run {
     /// Whether the run failed because of its plan or input, so that a retry would fail again.
     pub fn fails_again(&self) -> bool {
-        let failed = self.first_failure().and_then(|step| self.step(step));
+        // The code of a workflow can be corrected meanwhile.
+        let failed = self.first_failure().filter(|step| !self.is_workflow(*step));
+        let failed = failed.and_then(|step| self.step(step));
         let error = failed.and_then(|state| state.error.as_ref());
         error.is_some_and(|error| {
             // A retry gives a loop all its turns again.
@@ -44,7 +46,12 @@ impl Run {
             if options.assume.contains_key(id) {
                 return refuse(format!("step {id:?} is in \"assume\" and in \"repeat\""));
             }
-            if !self.find(id).is_some_and(|step| releasing.contains(&step)) {
+            if let Some(step) = self
+                .find(id)
+                .filter(|step| self.may_repeat_handled(*step, &over))
+            {
+                assumed.push(self.release_of(step));
+            } else if !self.find(id).is_some_and(|step| releasing.contains(&step)) {
                 self.named(id, &over)?;
             }
         }
@@ -68,6 +75,18 @@ impl Run {
             true => Ok(assumed),
             false => Err(Rejected::OutcomeUnknown(unnamed)),
         }
+    }
+
+    /// Whether the step is a failed call that would stay in the record of a function which runs again.
+    fn may_repeat_handled(&self, step: StepIndex, over: &[StepIndex]) -> bool {
+        let starts_over = |step: StepIndex| over.binary_search(&step).is_ok();
+        let runs_again = |workflow| {
+            let stale = self.stale_steps(None).get(&workflow).copied();
+            stale.map_or(starts_over(workflow), |is_undone| !is_undone)
+        };
+        self.is_failure_handled(step)
+            && !starts_over(step)
+            && self.parent_of(step).is_some_and(runs_again)
     }
 
     /// The releases that these names cause, and the named steps that cause any. A group or loop stands for the steps in

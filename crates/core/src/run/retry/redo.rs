@@ -23,7 +23,7 @@ impl Run {
             .map(|(step, is_undone)| (*step, *is_undone))
         {
             let is_group =
-                self.definition(step).and_then(Step::body).is_some() && !self.is_dynamic(step);
+                self.definition(step).and_then(Step::body).is_some() && !self.begins_anew(step);
             let completed = self.step(step).filter(|state| {
                 state.status == StepStatus::Completed
                     && !is_group
@@ -44,8 +44,11 @@ impl Run {
                 .children
                 .mark_stale(step, is_undone, is_around_undone);
             for part in self.facts.graph.ever_inside(step).to_vec() {
-                if let Some((first, body)) =
-                    self.facts.graph.steps_of(plan, part).filter(|_| is_group)
+                if let Some((first, body)) = self
+                    .facts
+                    .graph
+                    .steps_of(plan, part)
+                    .filter(|(first, _)| is_group && stale.contains_key(first))
                 {
                     self.recount(part, first, body);
                 }

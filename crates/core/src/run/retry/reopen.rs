@@ -43,6 +43,26 @@ impl Run {
         self.reset_stale(&plan, ended, restart);
         self.reopen_part(&plan, PartIndex(0), ended);
         self.admit(PartIndex(0), at);
+        self.restage_all(at);
+    }
+
+    /// Opens the part of a function's call that was withdrawn, or whose failure a retry has named. The call is dormant
+    /// until the function asks for it.
+    pub(in crate::run) fn reopen_call(&mut self, step: StepIndex, at: Timestamp) {
+        let part = self.facts.graph.part_of(step);
+        let Some((plan, workflow)) = self
+            .plan
+            .clone()
+            .zip(self.parent_of(step))
+            .filter(|_| self.part(part).is_over)
+        else {
+            return;
+        };
+        self.reopen_part(&plan, part, Round(self.round.0.max(2) - 1));
+        if let Some(group) = self.facts.groups.get_mut(&workflow) {
+            group.open += 1;
+        }
+        self.restage(workflow, step, at);
     }
 
     /// Opens a part: what is done in it is kept. Nothing of it begins before it is admitted.
@@ -70,7 +90,19 @@ impl Run {
     /// Opens the parts of a step that had not come to a good end; its turns count anew.
     fn reopen_group(&mut self, plan: &Plan, step: StepIndex, ended: Round) {
         self.reopen_slices(step);
-        let open: VecDeque<PartIndex> = self.open_parts(step).collect();
+        let open = VecDeque::from(self.open_parts(step));
+        let code = self.code_of(step);
+        if let Some(code) = code {
+            // Also a function that has returned runs again: only it can ask for the calls that start over.
+            self.change(code, |state| state.status = StepStatus::Cancelled);
+        }
+        let held = match self.is_workflow(step) {
+            true => code
+                .iter()
+                .map(|code| self.facts.graph.part_of(*code))
+                .collect(),
+            false => open.clone(),
+        };
         for part in &open {
             self.reopen_part(plan, *part, ended);
         }
@@ -81,7 +113,7 @@ impl Run {
                 open: count(open.len()),
                 turns_before: count(begun - open.len()),
                 items: group.items.take(),
-                held: open,
+                held,
                 ..Group::default()
             };
         }

@@ -8,6 +8,7 @@ use super::ledger::Ledger;
 use super::part::{Group, Progress};
 use super::storage::Sparse;
 use super::undos::Undos;
+use super::workflows::Workflows;
 use crate::event::{ParentOrder, WaitKind};
 use crate::ids::StepIndex;
 use crate::json::Json;
@@ -52,6 +53,7 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) undos: Sparse<Undos>,
     pub(in crate::run) models: Sparse<ModelCalls>,
     pub(in crate::run) signals: Sparse<Signals>,
+    pub(in crate::run) workflows: Sparse<Workflows>,
 }
 
 /// The steps by what happens to them next, so that no turn has to search for them.

@@ -259,7 +259,11 @@ impl Run {
     /// Counts the first attempt of a tool's call.
     pub(in crate::run) fn count_call(&mut self, step: StepIndex, at: Timestamp) {
         let is_new = self.step(step).is_some_and(|state| !state.is_counted);
-        if is_new && !self.is_undoing() && !self.definition(step).is_some_and(Step::is_model_call) {
+        if is_new
+            && !self.is_undoing()
+            && !self.is_code(step)
+            && !self.definition(step).is_some_and(Step::is_model_call)
+        {
             self.change(step, |state| state.is_counted = true);
             self.charge(step, at, |account| {
                 account.spent[BudgetKind::ToolCalls] += 1
@@ -270,8 +274,8 @@ impl Run {
     /// Whether the time of the budgets around a step runs because of it.
     pub(in crate::run) fn takes_time(&self, step: StepIndex) -> bool {
         match self.step(step).map(|state| state.status) {
-            // No budget limits an undo, and a child has a clock of its own.
-            _ if self.is_undoing() => false,
+            // No budget limits an undo or a function, and a child has a clock of its own.
+            _ if self.is_undoing() || self.is_code(step) => false,
             Some(StepStatus::Waiting) if self.definition(step).is_some_and(Step::is_child) => false,
             Some(StepStatus::Running) => !self.facts.groups.contains_key(&step),
             Some(StepStatus::Waiting) => {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use super::workflows::Functions;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::model::Message;
@@ -21,7 +22,7 @@ pub(in crate::run) struct Live {
     pub(in crate::run) slot: bool,
     /// The last event that may not be durable yet and that steps with effects must wait for; 0 without one.
     pub(in crate::run) unsaved: Seq,
-    /// The compiled form of the plan that the next event brings, if the caller has it at hand.
+    /// The compiled form of the plan or form that the next event brings, if the caller has it at hand.
     pub(in crate::run) attached: Option<Arc<Plan>>,
     pub(in crate::run) catalog: TurnCatalog,
     /// Whether turns return spans.
@@ -37,6 +38,7 @@ pub(in crate::run) struct Live {
     pub(in crate::run) due_children: BTreeMap<StepIndex, bool>,
     /// When all children get it again.
     pub(in crate::run) check_children_at: Option<Timestamp>,
+    pub(in crate::run) functions: Functions,
 }
 
 /// The tools and models that a turn sees. The fold never does: what a decision takes from them is in its events.

@@ -5,9 +5,11 @@ use crate::expr::{Condition, ExprError, Scope, SecretRef, Template};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::limits::READ_PAYLOAD_BYTES;
+use crate::plan::Step;
 use crate::run::Run;
 use crate::run::machine::advance::with_defaults;
 use crate::tool::{ErrorKind, ToolError};
+use crate::workflow::{UndoOptions, UndoWord};
 
 impl Run {
     /// Whether the step is to run: its `when` is true.
@@ -27,6 +29,45 @@ impl Run {
     ) -> Result<Json, ToolError> {
         self.check_refusal(Some(step))?;
         self.fill(&Inside::step(self, step), what, template)
+    }
+
+    /// The input of a step: what its template comes to, or what a function has given its call or the undo of that.
+    pub(in crate::run) fn resolve_input(
+        &self,
+        step: StepIndex,
+        definition: &Step,
+    ) -> Result<Json, ToolError> {
+        let given = self.facts.workflows.is_used().then(|| {
+            let recorded = self.recorded_input(step);
+            let recorded =
+                recorded.map(|input| self.payload(input).cloned().unwrap_or_else(Json::null));
+            recorded.or_else(|| self.input_of_undo(step))
+        });
+        given
+            .flatten()
+            .map_or_else(|| self.resolve(step, "input", &definition.input), Ok)
+    }
+
+    /// The input of the undo of a function's call.
+    fn input_of_undo(&self, undo: StepIndex) -> Option<Json> {
+        let call = self.facts.graph.undone_by(undo)?;
+        let written = self.recorded_call(call)?.undo.as_ref()?;
+        let UndoOptions {
+            mut input, with, ..
+        } = serde_json::from_str(written.as_str()).ok()?;
+        for word in with {
+            let (name, value) = match word {
+                UndoWord::Key => ("key", self.key_to_undo(call).into()),
+                UndoWord::Output => {
+                    let output = self
+                        .output_to_undo(call)
+                        .and_then(|output| self.payload(output));
+                    ("output", output.map(Json::to_value).unwrap_or_default())
+                }
+            };
+            input.insert(name.to_owned(), value);
+        }
+        Some(Json::from_value(&input.into()))
     }
 
     /// Fails a step, or (`None`) the output, that only an earlier version could evaluate.
@@ -160,11 +201,11 @@ impl Run {
             .plan
             .as_ref()
             .zip(self.definition(step))
-            .and_then(|(plan, step)| Some((plan.called_by(step)?, &step.input)));
-        if let Some((plan, input)) = called {
+            .and_then(|(plan, step)| Some((plan.called_by(step)?, step)));
+        if let Some((plan, definition)) = called {
             return Ok(with_defaults(
                 &plan.input,
-                &self.resolve(step, "input", input)?,
+                &self.resolve_input(step, definition)?,
             ));
         }
         let input = self.input_of_slice(step).unwrap_or_else(Json::null);

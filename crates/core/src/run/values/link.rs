@@ -209,11 +209,8 @@ impl Run {
         let Some(definition) = self.definition(step) else {
             return Vec::new();
         };
-        // No link goes to a model, or comes from one.
-        if !definition.is_call()
-            || definition.is_model_call()
-            || self.facts.graph.call(step).is_some()
-        {
+        // No link goes to a model, or comes from one or from a function.
+        if !definition.is_call() || definition.is_model_call() || self.added_by(step).is_some() {
             return Vec::new();
         }
         let marked = self.marked(step, &definition.input);

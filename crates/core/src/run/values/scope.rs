@@ -125,6 +125,10 @@ impl ScopeSource for Inside<'_> {
             if matches!(kind, Some(BodyKind::Plan(_))) {
                 break self.run.step(parent).and_then(|state| state.input.as_ref());
             }
+            // The form of a wait reads its time or its question there.
+            if let Some(call) = body.and_then(|(first, _)| self.run.recorded_call(first)) {
+                break Some(&call.input);
+            }
             part = self.run.facts.graph.part_of(parent);
         };
         self.value(input).unwrap_or(&*NOTHING)
@@ -226,8 +230,11 @@ impl Run {
         Some(group.output.get_or_init(|| self.joined(step)))
     }
 
-    /// The results of the parts of a step: a list for a `for_each`, else that of the last.
+    /// The results of the parts of a step: a list for a `for_each`, that of its function for a workflow, else that of the last.
     fn joined(&self, step: StepIndex) -> Json {
+        if let Some(code) = self.code_of(step) {
+            return self.output(code).cloned().unwrap_or_else(Json::null);
+        }
         let parts = self.facts.graph.inside(step);
         let repeat = self
             .definition(step)

@@ -50,6 +50,8 @@ struct AttemptView<'a> {
 }
 
 impl<'a> AttemptView<'a> {
+    #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn apply(&mut self, record: &'a Record) {
         let (status, duration_us) = match &record.event {
             Event::StepTaken { worker, .. } => {
@@ -71,9 +73,50 @@ impl<'a> AttemptView<'a> {
             Event::StepFailed { error, duration_us } => (self.fail(error), Some(*duration_us)),
             Event::StepCompleted { duration_us, .. } => ("completed", Some(*duration_us)),
             Event::StepRepeats { .. } => ("completed", None),
+            Event::CodeSuspended { .. } => ("suspended", None),
+            Event::CodeDiverged(_) => ("diverged", None),
             Event::StepAttemptLost { .. } => ("lost", None),
             Event::StepCancelled { .. } => ("cancelled", None),
-            _ => return,
+            Event::RunAccepted(_)
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::StepStarted { .. }
+            | Event::StepSkipped
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled
+            | Event::StepsAdded { .. }
+            | Event::StepWaiting { .. }
+            | Event::SignalReceived { .. }
+            | Event::ModelSettled(_)
+            | Event::BudgetSet { .. }
+            | Event::BudgetExhausted { .. }
+            | Event::StepReleased { .. }
+            | Event::DeliverySet { .. }
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::StepKept { .. }
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. }
+            | Event::StepRetryRequested
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::DivergenceResolved { .. }
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => return,
         };
         self.status = status;
         self.completed_at = Some(record.at);
@@ -175,7 +218,8 @@ pub fn step_detail_view<'a>(
     let ran_ms = of_round.fold(0.0, |sum, attempt| sum + attempt.duration_ms.unwrap_or(0.0));
     history.drain(..history.len().saturating_sub(limits::SHOWN_ATTEMPTS));
     // The rules of an item are written at its loop.
-    let is_item = matches!(run.plan.as_ref()?.body(part.body).kind, BodyKind::Single);
+    let is_item = matches!(run.plan.as_ref()?.body(part.body).kind, BodyKind::Single)
+        && run.recorded_call(step).is_none();
     let written = run.definition(part.parent.filter(|_| is_item).unwrap_or(step))?;
     let rounded = |millis: f64| (millis.max(0.0) * 1e3).round() / 1e3;
     Some(DetailView {

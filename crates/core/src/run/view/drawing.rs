@@ -22,6 +22,7 @@ use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::layout::{self, Block, ROW};
 use crate::limits;
 use crate::plan::{Body, BodyKind, Driver, Plan, Repeat, Step};
+use crate::run::graph::CODE;
 use crate::run::{Run, StepStatus};
 pub use shape::Drawing;
 use shape::{Shape, Siblings};
@@ -30,6 +31,8 @@ use shape::{Shape, Siblings};
 const ALIKE: usize = 6;
 /// Turns that the frame of an agent shows one by one; earlier ones share a box.
 const TURNS: usize = 4;
+/// Calls that the frame of a workflow shows one by one; earlier ones share a box.
+const CALLS: usize = 8;
 /// A box has the first of these statuses that one of its steps has.
 const URGENCY: [StepStatus; 7] = [
     StepStatus::Failed,
@@ -100,6 +103,9 @@ impl<'a> Painter<'a> {
         let definition = run.definition(step)?;
         Some(match definition.body() {
             None => Siblings::chain([vec![self.single(step)]]),
+            Some(_) if definition.is_workflow() => {
+                self.calls(address, &[step], limits::DRAWN_INNER_STEPS)
+            }
             Some(_) if definition.driver().is_some() => self.turns(address, &[step], true),
             Some(_) if definition.repeat.is_some() => {
                 let parts = run
@@ -197,8 +203,11 @@ impl<'a> Painter<'a> {
             if shape.id.contains('*') {
                 return shape;
             }
-            let turns = self.turns(&shape.id, steps, false);
-            return shape.around(turns);
+            let inside = match step.is_workflow() {
+                true => self.calls(&shape.id, steps, CALLS),
+                false => self.turns(&shape.id, steps, false),
+            };
+            return shape.around(inside);
         }
         let mut firsts = self.firsts(steps);
         if let (BodyKind::Single, [item]) = (&body.kind, &body.steps[..]) {
@@ -277,6 +286,46 @@ impl<'a> Painter<'a> {
             });
         }
         Siblings::chain(columns)
+    }
+
+    /// The function of a workflow and its calls in one row, of which the last `most` have boxes of their own.
+    fn calls(&self, id: &str, workflow: &[StepIndex], most: usize) -> Siblings {
+        let record = workflow.first().and_then(|step| self.run.record(*step));
+        let code = Vec::from_iter(record.and_then(|record| record.code));
+        let calls = Vec::from_iter(
+            record
+                .into_iter()
+                .flat_map(|record| record.calls.keys().copied()),
+        );
+        let (early, late) = calls.split_at(if calls.len() > most + 1 {
+            calls.len() - most
+        } else {
+            0
+        });
+        let code = Shape {
+            label: "code".to_owned(),
+            ..self.shape(format!("{id}{CODE}"), "tool", &code)
+        };
+        let early = (!early.is_empty()).then(|| Shape {
+            label: format!("{} calls", early.len()),
+            under: Some(id.to_owned()),
+            ..self.shape(format!("{id}.*"), "calls", early)
+        });
+        let late = late.iter().map(|call| {
+            let shape = self.single(*call);
+            let label = self
+                .run
+                .recorded_call(*call)
+                .map_or(shape.label, |call| call.step.to_string());
+            Shape { label, ..shape }
+        });
+        Siblings::chain(
+            [code]
+                .into_iter()
+                .chain(early)
+                .chain(late)
+                .map(|shape| vec![shape]),
+        )
     }
 
     /// One box for an item or turn of a loop.

@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::Names;
 use super::step::{Situation, duration_ms, shown_status};
 use super::summary::{SummaryView, summary_view};
+use crate::event::CallKind;
 use crate::ids::{Address, Attempt, StepId, StepIndex, ToolName};
 use crate::limits::OUTLINE_ERROR_CHARS;
 use crate::plan::{Plan, StepKind};
@@ -18,6 +19,8 @@ struct OutlineView<'a> {
     prompt: Option<&'a str>,
     plan: Option<PlanShape<'a>>,
     execution_log: Vec<StepLine<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unmatched_calls: Vec<&'a Address>,
 }
 
 #[derive(Serialize)]
@@ -83,6 +86,7 @@ pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
             .and_then(|accepted| accepted.prompt.as_deref()),
         plan: run.plan.as_deref().map(plan_shape),
         execution_log: steps.filter_map(|step| line(run, step)).collect(),
+        unmatched_calls: run.unmatched_calls().collect(),
     }
 }
 
@@ -139,11 +143,18 @@ pub(super) fn dependencies(run: &Run, step: StepIndex) -> Option<Vec<Address>> {
         .collect()
 }
 
-/// The plan that an agent calls in this step.
+/// The plan that an agent or a function calls in this step.
 pub(super) fn called_plan(run: &Run, step: StepIndex) -> Option<&ToolName> {
     run.facts
         .graph
         .call(step)
         .filter(|call| call.is_plan)
         .map(|call| &call.name)
+        .or_else(|| {
+            Some(
+                &run.recorded_call(step)
+                    .filter(|call| call.kind == CallKind::Plan)?
+                    .target,
+            )
+        })
 }

@@ -32,11 +32,8 @@ impl Run {
 
     /// The first round is the root. It was sent when it ended, so each retry is a child of it.
     fn round_span(&self, record: &Record) -> Option<Span> {
-        let outcome = match &record.event {
-            Event::RunCompleted { .. } => SpanOutcome::Completed,
-            Event::RunFailed { reason, .. } => SpanOutcome::Failed(reason.as_str()),
-            Event::RunCancelled => SpanOutcome::Cancelled,
-            _ => return None,
+        let Ends::Round(outcome) = Ends::of(&record.event) else {
+            return None;
         };
         let accepted = self.accepted.as_ref()?;
         // A planner may name its plan after the prompt.
@@ -99,7 +96,7 @@ impl Run {
                 key,
                 state.attempted_at,
                 Operation::Wait(kind),
-                end_of_wait(&record.event)?,
+                end_of_wait(kind, &record.event)?,
             )
         } else if let Event::StepFailed { error, .. } = &record.event {
             (
@@ -174,33 +171,106 @@ impl Run {
     }
 }
 
+/// The largest thing that an event ends.
+#[derive(Clone, Copy)]
+enum Ends {
+    Round(SpanOutcome),
+    /// With its attempt or its wait.
+    Step(SpanOutcome),
+    Attempt(SpanOutcome),
+    /// The attempt or the wait of a step that repeats.
+    Turn,
+    Wait,
+    Nothing,
+}
+
+impl Ends {
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn of(event: &Event) -> Self {
+        use SpanOutcome::{Cancelled, Completed, Failed};
+        match event {
+            Event::RunCompleted { .. } => Self::Round(Completed),
+            Event::RunFailed { reason, .. } => Self::Round(Failed(reason.as_str())),
+            Event::RunCancelled => Self::Round(Cancelled),
+            Event::StepCompleted { .. } => Self::Step(Completed),
+            Event::StepFailed { error, .. } => Self::Step(Failed(error.kind.as_str())),
+            Event::StepCancelled { .. } => Self::Step(Cancelled),
+            Event::StepAttemptFailed { error, .. } => match error.kind == ErrorKind::Unavailable {
+                // The tool was not called: the next attempt has the same number, and this time belongs to a wait.
+                true => Self::Nothing,
+                false => Self::Attempt(Failed(error.kind.as_str())),
+            },
+            Event::StepAttemptLost { .. } => Self::Attempt(Failed("lost")),
+            Event::CodeSuspended { .. } => Self::Attempt(Completed),
+            Event::CodeDiverged(_) => Self::Attempt(Failed(WaitKind::Diverged.as_str())),
+            Event::StepRepeats { .. } => Self::Turn,
+            Event::StepStarted { .. }
+            | Event::StepReleased { .. }
+            | Event::StepWaiting { .. }
+            | Event::DivergenceResolved { .. } => Self::Wait,
+            Event::RunAccepted(_)
+            | Event::RunPlanned { .. }
+            | Event::RunStarted
+            | Event::StepSkipped
+            | Event::RunCancelRequested
+            | Event::RunReopened { .. }
+            | Event::StepTaken { .. }
+            | Event::StepsAdded { .. }
+            | Event::SignalReceived { .. }
+            | Event::ModelCalled(_)
+            | Event::ModelSettled(_)
+            | Event::BudgetSet { .. }
+            | Event::BudgetExhausted { .. }
+            | Event::DeliverySet { .. }
+            | Event::RunForked { .. }
+            | Event::RunRemembered(_)
+            | Event::StepKept { .. }
+            | Event::RunPaused
+            | Event::RunResumed
+            | Event::RunUndoing { .. }
+            | Event::StepUndoing
+            | Event::ChildRequested { .. }
+            | Event::ChildAccepted
+            | Event::ChildEnded(_)
+            | Event::ParentOrdered(_)
+            | Event::RunAdmitted { .. }
+            | Event::StepRetryRequested
+            | Event::FormAdded { .. }
+            | Event::CallAdded(_)
+            | Event::CallRepeated
+            | Event::ValueRecorded { .. }
+            | Event::ErrorRaised(_)
+            | Event::CallsUnmatched { .. }
+            | Event::CallRemembered(_)
+            | Event::RecordInherited { .. } => Self::Nothing,
+        }
+    }
+}
+
 fn end_of_step(event: &Event) -> Option<SpanOutcome> {
-    match event {
-        Event::StepCompleted { .. } => Some(SpanOutcome::Completed),
-        Event::StepFailed { error, .. } => Some(SpanOutcome::Failed(error.kind.as_str())),
-        Event::StepCancelled { .. } => Some(SpanOutcome::Cancelled),
-        _ => None,
+    match Ends::of(event) {
+        Ends::Step(outcome) => Some(outcome),
+        Ends::Round(_) | Ends::Attempt(_) | Ends::Turn | Ends::Wait | Ends::Nothing => None,
     }
 }
 
 fn end_of_attempt(event: &Event) -> Option<SpanOutcome> {
-    match event {
-        // The tool was not called: the next attempt has the same number, and this time belongs to a wait.
-        Event::StepAttemptFailed { error, .. } if error.kind == ErrorKind::Unavailable => None,
-        Event::StepAttemptFailed { error, .. } => Some(SpanOutcome::Failed(error.kind.as_str())),
-        Event::StepAttemptLost { .. } => Some(SpanOutcome::Failed("lost")),
-        Event::StepRepeats { .. } => Some(SpanOutcome::Completed),
-        event => end_of_step(event),
+    match Ends::of(event) {
+        Ends::Step(outcome) | Ends::Attempt(outcome) => Some(outcome),
+        Ends::Turn => Some(SpanOutcome::Completed),
+        Ends::Round(_) | Ends::Wait | Ends::Nothing => None,
     }
 }
 
-fn end_of_wait(event: &Event) -> Option<SpanOutcome> {
-    match event {
-        Event::StepStarted { .. }
-        | Event::StepReleased { .. }
-        | Event::StepWaiting { .. }
-        | Event::StepRepeats { .. } => Some(SpanOutcome::Completed),
-        event => end_of_step(event),
+fn end_of_wait(kind: WaitKind, event: &Event) -> Option<SpanOutcome> {
+    match Ends::of(event) {
+        Ends::Step(outcome) => Some(outcome),
+        Ends::Turn | Ends::Wait => Some(SpanOutcome::Completed),
+        // For all others, try-now only moves the time of the next attempt.
+        Ends::Nothing if kind == WaitKind::Diverged && *event == Event::StepRetryRequested => {
+            Some(SpanOutcome::Completed)
+        }
+        Ends::Round(_) | Ends::Attempt(_) | Ends::Nothing => None,
     }
 }
 

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use serde::Serialize;
 
 use super::origin::http_origin;
+use super::workflow::FunctionView;
 use crate::budget::Budget;
 use crate::event::WaitKind;
 use crate::ids::{Address, Attempt, PartIndex, RunId, StepIndex, ToolName};
@@ -43,7 +44,7 @@ pub struct StepView<'a> {
     model: Option<&'a ModelUse>,
 }
 
-/// What goes on around a step: its wait, its parts, its child run and its undo. Most steps have none of these.
+/// What goes on around a step: its wait, its parts, its child run, its undo and its function. Most steps have none of these.
 #[derive(Debug, Serialize)]
 pub(super) struct Situation<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,6 +55,8 @@ pub(super) struct Situation<'a> {
     child_run: Option<RunId>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     undone: bool,
+    #[serde(flatten)]
+    function: Option<FunctionView<'a>>,
 }
 
 impl<'a> Situation<'a> {
@@ -63,6 +66,7 @@ impl<'a> Situation<'a> {
             parts: PartCounts::of(run, step),
             child_run: run.child(step),
             undone: run.is_undone(step),
+            function: FunctionView::of(run, step),
         }
     }
 
@@ -123,7 +127,7 @@ impl Waiting<'_> {
     }
 }
 
-/// The items or turns of a step, or the calls of an agent, by how far they are.
+/// The items or turns of a step, or the calls of an agent or a workflow, by how far they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct PartCounts {
     /// Of a `for_each` all items, also those that have not begun.
@@ -197,12 +201,19 @@ pub fn step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
 /// A step of the run, also if it has not started.
 pub fn any_step_view(run: &Run, step: StepIndex) -> Option<StepView<'_>> {
     let (plan, definition, state) = (run.plan.as_deref()?, run.definition(step)?, run.step(step)?);
+    let asked = || {
+        Some(
+            &run.recorded_call(step)
+                .filter(|_| !run.is_wait(step))?
+                .input,
+        )
+    };
     Some(StepView {
         step_number: step.0.saturating_add(1),
         id: run.address(step)?,
         kind: plan.kind(definition),
         tool_name: run.tool(step),
-        tool_input: state.input.as_ref().map(without_credentials),
+        tool_input: state.input.as_ref().or_else(asked).map(without_credentials),
         status: shown_status(run, step).as_str(),
         success: state.status == StepStatus::Completed,
         output: run.output(step),
@@ -294,6 +305,7 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
         return Some(Waiting::of_run(WaitKind::Paused, since));
     }
     let waiting = run.steps_that_are(StepStatus::Waiting);
+    let waiting = waiting.filter(|(_, state)| state.wait_kind().is_some());
     let first = waiting.min_by_key(|(_, state): &(StepIndex, &StepState)| {
         let is_asked = state.question.is_some();
         let end = state.until.or(state.retry_at());
@@ -313,8 +325,14 @@ impl PartCounts {
     /// Those of a group or loop.
     pub(super) fn of(run: &Run, step: StepIndex) -> Option<Self> {
         let group = run.facts.groups.get(&step)?;
-        let parts = run.facts.graph.inside(step);
-        let begun = u32::try_from(parts.len()).unwrap_or(u32::MAX);
+        let code = run.code_of(step).map(|code| run.facts.graph.part_of(code));
+        let parts = run
+            .facts
+            .graph
+            .inside(step)
+            .iter()
+            .filter(|part| Some(**part) != code);
+        let begun = u32::try_from(parts.clone().count()).unwrap_or(u32::MAX);
         let mut counts = Self {
             total: group.items.as_ref().map_or(begun, |items| items.length()),
             ..Self::default()
@@ -368,7 +386,8 @@ fn first_wait(run: &Run, around: StepIndex) -> Option<StepIndex> {
         .iter()
         .flat_map(|part| steps_in(run, *part));
     let first = |step| match run.step(step)?.status {
-        StepStatus::Waiting => Some(step),
+        // A suspended function waits for its calls.
+        StepStatus::Waiting => run.step(step)?.wait_kind().map(|_| step),
         _ => first_wait(run, step),
     };
     steps.filter_map(first).min()

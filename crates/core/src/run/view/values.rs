@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::{RESPONSE_VALUE_BYTES, SHOWN_VALUE_BYTES, SMALL_VALUE_BYTES};
-use crate::run::Run;
+use crate::run::{Run, StepState};
 
 /// The bytes of values that a response still has room for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,16 +51,15 @@ impl ValueBudget {
 impl Run {
     /// The values of [`run_view`](super::run_view), in its order. Only for a reader's copy of the run.
     pub fn shown_values(&mut self) -> Vec<&mut Json> {
-        let own = self.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
-        for step in (0..own).map(StepIndex::from_position) {
-            self.keep_output(step);
+        let listed = self.listed_steps();
+        for step in &listed {
+            self.keep_output(*step);
         }
         let input = self
             .accepted
             .as_mut()
             .map(|accepted| &mut Arc::make_mut(accepted).input);
-        let steps = self.steps.iter_mut().take(own);
-        let steps = steps.flat_map(|state| state.input.iter_mut().chain(&mut state.output));
+        let steps = values_of(&mut self.steps, &listed);
         input
             .into_iter()
             .chain(steps)
@@ -73,13 +72,7 @@ impl Run {
         for step in steps {
             self.keep_output(*step);
         }
-        let mut states: Vec<_> = self.steps.iter_mut().map(Some).collect();
-        let states = steps
-            .iter()
-            .filter_map(|step| states.get_mut(step.position())?.take());
-        states
-            .flat_map(|state| state.input.iter_mut().chain(&mut state.output))
-            .collect()
+        values_of(&mut self.steps, steps)
     }
 
     /// Gives a group or loop its output, so that it does not follow from the steps inside any more.
@@ -87,4 +80,16 @@ impl Run {
         let output = self.output(step).cloned();
         self.change(step, |state| state.output = output);
     }
+}
+
+/// The inputs and outputs of these steps, in their order.
+fn values_of<'a>(states: &'a mut [StepState], steps: &[StepIndex]) -> Vec<&'a mut Json> {
+    let count = steps.iter().max().map_or(0, |last| last.position() + 1);
+    let mut states: Vec<_> = states.iter_mut().take(count).map(Some).collect();
+    let states = steps
+        .iter()
+        .filter_map(|step| states.get_mut(step.position())?.take());
+    states
+        .flat_map(|state| state.input.iter_mut().chain(&mut state.output))
+        .collect()
 }

@@ -4,6 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::NO_LABELS;
+use super::workflow::DivergenceView;
 use crate::event::{Labels, WaitKind};
 use crate::ids::{Address, RunId, StepIndex};
 use crate::run::Run;
@@ -20,6 +21,8 @@ pub struct WaitView<'a> {
     since: Timestamp,
     expires_at: Option<Timestamp>,
     labels: &'a Labels,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    divergence: Option<DivergenceView<'a>>,
 }
 
 /// The wait of a step, whose kind [`Run::open_waits`] gives; `None` for a step that does not wait.
@@ -34,5 +37,6 @@ pub fn wait_view(run: &Run, step: StepIndex, kind: WaitKind) -> Option<WaitView<
         since: state.attempted_at,
         expires_at: state.until,
         labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
+        divergence: run.divergence(step).map(DivergenceView::of),
     })
 }

@@ -13,9 +13,11 @@ use crate::event::{Event, Record, WaitKind};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
 use crate::limits::{self, Limits};
-use crate::plan::{Action, Step, Wait, WaitFor, parse_duration};
+use crate::plan::{Action, Step, Wait, WaitFor, check_id, parse_duration};
 use crate::run::machine::advance::failed;
-use crate::run::{Decision, LinkPlace, Rejected, Run, Signal, SignalTo, StepState, StepStatus};
+use crate::run::{
+    Decision, LinkPlace, Rejected, Run, Signal, SignalKind, SignalTo, StepState, StepStatus,
+};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -111,7 +113,14 @@ impl Run {
         key: Option<u128>,
         record: &Record,
     ) {
+        let is_mere_signal = self.plan.as_ref().is_some_and(|plan| {
+            let is_answer =
+                plan.answers.questions.contains(&**name) && !plan.answers.signals.contains(&**name);
+            // Only a link gives a name that is no id.
+            plan.uses().workflows && !is_answer && check_id("name", name).is_ok()
+        });
         let given = Given {
+            is_mere_signal,
             data: data.clone(),
             by: record.by.clone(),
             at: record.at,
@@ -238,28 +247,7 @@ impl Run {
         {
             return Ok(());
         }
-        let Some(plan) = self.plan.as_deref() else {
-            return Err(Rejected::NoSuchWait {
-                name: signal.to.name().to_owned(),
-                known: Vec::new(),
-            });
-        };
-        let step = match &signal.to {
-            SignalTo::Step(address) => self.addressed(address)?,
-            SignalTo::Question(address, since) => Some(self.asking_since(address, *since)?),
-            SignalTo::Name(name) if plan.answers.signals.contains(&**name) => None,
-            SignalTo::Name(name) if plan.answers.questions.contains(&**name) => {
-                self.questioned(name)?
-            }
-            SignalTo::Link(link) => self.linked(link)?,
-            SignalTo::Name(name) => {
-                let known = plan.answers.names();
-                return Err(Rejected::NoSuchWait {
-                    name: name.to_string(),
-                    known: known.into_iter().map(str::to_owned).collect(),
-                });
-            }
-        };
+        let step = self.receiver(&signal)?;
         let place = self.place_of(&signal.to);
         self.check_kind(signal.kind, &place.name, step)?;
         let answer = match step {
@@ -294,6 +282,40 @@ impl Run {
         };
         decision.note(fact.by(signal.by));
         Ok(())
+    }
+
+    /// The step that something is sent to; `None` if it is kept for a wait of its name.
+    fn receiver(&self, signal: &Signal) -> Result<Option<StepIndex>, Rejected> {
+        let Some(plan) = self.plan.as_deref() else {
+            return Err(Rejected::NoSuchWait {
+                name: signal.to.name().to_owned(),
+                known: Vec::new(),
+            });
+        };
+        Ok(match &signal.to {
+            SignalTo::Step(address) => self.addressed(address)?,
+            SignalTo::Question(address, since) => Some(self.asking_since(address, *since)?),
+            SignalTo::Name(name) if plan.answers.signals.contains(&**name) => None,
+            SignalTo::Name(name) if plan.answers.questions.contains(&**name) => {
+                self.questioned(name)?
+            }
+            SignalTo::Link(link) => self.linked(link)?,
+            // A function may still ask for any signal.
+            SignalTo::Name(name)
+                if plan.uses().workflows
+                    && signal.kind != SignalKind::Decision
+                    && check_id("name", name).is_ok() =>
+            {
+                None
+            }
+            SignalTo::Name(name) => {
+                let known = plan.answers.names();
+                return Err(Rejected::NoSuchWait {
+                    name: name.to_string(),
+                    known: known.into_iter().map(str::to_owned).collect(),
+                });
+            }
+        })
     }
 
     /// The step with this address, which asks a person or has done so.

@@ -21,6 +21,8 @@ pub(in crate::run) struct Given {
     pub(in crate::run) at: Timestamp,
     /// The event that brought it.
     pub(in crate::run) seq: Seq,
+    /// Whether a run with a workflow has taken it as a signal, which a question that is added later must not take.
+    pub(in crate::run) is_mere_signal: bool,
 }
 
 /// The answer that ended a wait.
@@ -105,6 +107,14 @@ impl Signals {
     /// The event of the oldest one that is kept under this name.
     pub(in crate::run) fn oldest(&self, name: &str) -> Option<Seq> {
         Some(self.kept.get(name)?.front()?.seq)
+    }
+
+    /// Whether the oldest one that is kept under this name was not sent as an answer.
+    pub(in crate::run) fn is_mere_signal(&self, name: &str) -> bool {
+        self.kept
+            .get(name)
+            .and_then(VecDeque::front)
+            .is_some_and(|given| given.is_mere_signal)
     }
 
     /// What the next wait of this name takes.

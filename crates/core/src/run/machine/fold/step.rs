@@ -16,6 +16,8 @@ impl Run {
         let at = record.at;
         match &record.event {
             Event::StepStarted { input } => {
+                let recorded = self.input_behind(step, input);
+                let input = recorded.as_ref().unwrap_or(input);
                 self.move_step(step, at, |run| run.begin_step(step, attempt, input, at))
             }
             Event::StepAttemptFailed {
@@ -48,6 +50,8 @@ impl Run {
                 });
             }
             Event::StepKept { input, source } => {
+                let recorded = self.input_behind(step, input);
+                let input = recorded.as_ref().unwrap_or(input);
                 self.move_without_work(step, at, |run| run.keep(step, input, *source, at))
             }
             Event::StepSkipped => {
@@ -94,6 +98,12 @@ impl Run {
                 match self.status_of(step) == Some(StepStatus::Waiting) {
                     true => self.move_step(step, at, |run| run.end_hold(step, input.as_ref())),
                     // A retry has named it.
+                    false
+                        if self.call_state(step).is_some()
+                            && self.status_of(step) == Some(StepStatus::Failed) =>
+                    {
+                        self.reopen_call(step, at)
+                    }
                     false => _ = self.facts.undos.released.insert(step),
                 }
             }
@@ -115,6 +125,36 @@ impl Run {
                 self.note(step);
             }
             Event::StepUndoing => self.begin_undo(step),
+            Event::CallAdded(call) => {
+                let added = StepIndex::from_position(self.steps.len());
+                self.add_call(step, call, at);
+                if let Some(detail) = self.take_inherited(step) {
+                    self.describe_error(added, detail);
+                }
+            }
+            Event::CallRepeated => {
+                self.reopen_call(step, at);
+                self.repeat_call(step, at);
+            }
+            Event::ValueRecorded { id, parent, value } => {
+                self.add_value(step, id, parent.as_ref(), value);
+                self.take_inherited(step);
+            }
+            Event::RecordInherited { source } => self.inherit_record(step, *source),
+            Event::ErrorRaised(detail) => self.describe_error(step, (**detail).clone()),
+            Event::CallsUnmatched { steps } => self.note_unmatched(step, steps),
+            Event::CodeSuspended { unreached, resumes } => {
+                self.move_step(step, at, |run| run.suspend(step, unreached, *resumes))
+            }
+            Event::CodeDiverged(divergence) => {
+                self.move_step(step, at, |run| run.hold_code(step, divergence, at))
+            }
+            Event::DivergenceResolved { answer } => {
+                self.move_step(step, at, |run| run.resolve_divergence(step, *answer))
+            }
+            Event::StepRetryRequested if self.is_resting_code(step) => {
+                self.move_step(step, at, |run| run.resume_code(step))
+            }
             Event::StepRetryRequested => self.make_due(step, at),
             Event::ChildRequested {
                 child_run,
@@ -145,21 +185,17 @@ impl Run {
             | Event::ParentOrdered(_)
             | Event::RunAdmitted { .. }
             | Event::FormAdded { .. }
-            | Event::CallAdded(_)
-            | Event::CallRepeated
-            | Event::ValueRecorded { .. }
-            | Event::ErrorRaised(_)
-            | Event::CodeSuspended { .. }
-            | Event::CodeDiverged(_)
-            | Event::DivergenceResolved { .. }
-            | Event::CallsUnmatched { .. }
-            | Event::CallRemembered(_)
-            | Event::RecordInherited { .. } => {}
+            | Event::CallRemembered(_) => {}
         }
     }
 
     /// Takes a step from where it is, lets `arrive` put it elsewhere, and updates all that counts it.
-    fn move_step(&mut self, step: StepIndex, at: Timestamp, arrive: impl FnOnce(&mut Self)) {
+    pub(in crate::run) fn move_step(
+        &mut self,
+        step: StepIndex,
+        at: Timestamp,
+        arrive: impl FnOnce(&mut Self),
+    ) {
         if self.facts.memory.is_some() {
             self.note_fresh(step);
         }
@@ -180,6 +216,9 @@ impl Run {
         arrive(self);
         self.keep_time(step, took_time, at);
         self.account(step, was_active, at);
+        if self.facts.workflows.is_used() {
+            self.track(step, at);
+        }
     }
 
     fn lose_attempt(&mut self, step: StepIndex, suspected: bool) {
@@ -193,7 +232,7 @@ impl Run {
         self.change(step, |state| state.start(attempt, input, at));
         match self.definition(step).map(|step| &step.action) {
             Some(Action::Call(_)) => {
-                self.facts.calls.running += 1;
+                self.facts.calls.running += usize::from(!self.is_local(step));
                 self.count_call(step, at);
             }
             Some(Action::Child(..)) => {
@@ -204,7 +243,7 @@ impl Run {
                 self.limit_group(step);
             }
             Some(Action::Steps(_) | Action::Dynamic(_) | Action::Wait(_)) | None => {
-                self.begin_group(step, input)
+                self.begin_group(step, input, at)
             }
         }
     }
@@ -228,7 +267,10 @@ impl Run {
         self.change(step, change);
         self.facts.promised -= self.promised_by(step);
         let status = self.step(step).map(|state| state.status);
-        if matches!(status, Some(StepStatus::Completed | StepStatus::Failed)) {
+        // What was sent to a fork is not for the waits that it takes over with a record.
+        if matches!(status, Some(StepStatus::Completed | StepStatus::Failed))
+            && !(self.is_kept(step) && self.call_state(step).is_some())
+        {
             self.take_signal(step);
         }
         self.track_undo(step);
@@ -247,6 +289,7 @@ impl Run {
 
     /// Takes the step out of the lists and counts that its status and its wait have put it in.
     pub(in crate::run) fn leave(&mut self, step: StepIndex) {
+        let is_local = self.is_local(step);
         let Some(state) = self.steps.get_mut(step.position()) else {
             return;
         };
@@ -260,7 +303,7 @@ impl Run {
         if let Some(until) = until {
             agenda.deadlines.remove(&(until, step));
         }
-        if state.status == StepStatus::Running && !groups.contains_key(&step) {
+        if state.status == StepStatus::Running && !is_local && !groups.contains_key(&step) {
             calls.running -= 1;
             calls.outside -= usize::from(until.is_some());
         }

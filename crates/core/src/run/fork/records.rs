@@ -1,0 +1,297 @@
+//! A workflow of a fork takes the record of its source over before its function runs. The function then replays it like
+//! any other record: it gets the ends in their order, and the guard holds a changed call that must not be repeated.
+//!
+//! ```text
+//!   first batch           form_added ..., then call_remembered and run_remembered for each call
+//!   the workflow begins   record_inherited, then call_added and step_kept for each call, then the function
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use serde_json::json;
+
+use crate::event::{CallKind, ErrorDetail, Event, Guard, RecordedCall, Remembered, RememberedCall};
+use crate::ids::{Attempt, Seq, StepIndex, ToolName};
+use crate::json::Json;
+use crate::run::state::workflows::{DrawnValue, Stage};
+use crate::run::{Decision, Run, StepStatus};
+
+/// A call or a value that a new fork takes over.
+#[derive(Clone, Debug)]
+pub(super) struct Inherited {
+    call: RememberedCall,
+    /// Of a call: the text of its form, and its outcome.
+    outcome: Option<(Json, Remembered)>,
+}
+
+/// The events that bring these into a new fork. It numbers the forms anew, since they may be of several sources.
+pub(super) fn note_records(records: Vec<Inherited>, decision: &mut Decision) {
+    let mut forms = HashMap::new();
+    for Inherited { mut call, outcome } in records {
+        let Some((form, outcome)) = outcome else {
+            decision.note(Event::CallRemembered(Box::new(call)));
+            continue;
+        };
+        let next = u32::try_from(forms.len()).unwrap_or(u32::MAX);
+        call.call.form = *forms.entry(form.clone()).or_insert_with(|| {
+            decision.note(Event::FormAdded { form });
+            next
+        });
+        decision.note(Event::CallRemembered(Box::new(call)));
+        decision.note(Event::RunRemembered(Box::new(outcome)));
+    }
+}
+
+impl Run {
+    /// In the source: forgets what functions have done behind the end of a call that has `changed`. Returns that end for
+    /// each workflow.
+    pub(super) fn forget_later_calls(
+        &self,
+        changed: &BTreeSet<StepIndex>,
+        forgotten: &mut BTreeSet<StepIndex>,
+    ) -> BTreeMap<StepIndex, Seq> {
+        let mut cuts = BTreeMap::new();
+        for (workflow, record) in &self.facts.workflows.all {
+            let ended = record
+                .calls
+                .iter()
+                .filter(|(step, call)| call.stage == Stage::Ended && changed.contains(step));
+            if let Some(cut) = ended.map(|(_, call)| call.ended).min() {
+                forgotten.extend(
+                    record
+                        .calls
+                        .iter()
+                        .filter(|(_, call)| call.added > cut)
+                        .map(|(step, _)| step),
+                );
+                cuts.insert(*workflow, cut);
+            }
+        }
+        cuts
+    }
+
+    /// In the source: a local call is forgotten with all calls in it, and runs again if one of these does.
+    pub(super) fn spread_over_callers(
+        &self,
+        changed: &mut BTreeSet<StepIndex>,
+        forgotten: &mut BTreeSet<StepIndex>,
+    ) {
+        let callers = changed
+            .iter()
+            .chain(forgotten.iter())
+            .flat_map(|step| self.callers(*step));
+        let callers = Vec::from_iter(callers);
+        forgotten.extend(self.calls_made_in(|step| forgotten.contains(&step)));
+        changed.extend(callers);
+    }
+
+    /// In the source: whether a fork takes the outcome of this call.
+    pub(super) fn is_inherited(&self, step: StepIndex) -> bool {
+        let has_completed = self.status_of(step) == Some(StepStatus::Completed)
+            && !self.facts.children.has_undone_itself(step);
+        self.call_state(step).is_some() && (has_completed || self.is_failure_handled(step))
+    }
+
+    /// In the source: the record of a workflow in the order of its ends, with the calls that are `kept` and the values up
+    /// to `cut`.
+    pub(super) fn inherited_record(
+        &self,
+        workflow: StepIndex,
+        kept: &BTreeSet<StepIndex>,
+        cut: Option<Seq>,
+    ) -> Vec<Inherited> {
+        let is_attached = self
+            .address(workflow)
+            .is_some_and(|address| self.find(address.as_str()) == Some(workflow));
+        let Some((record, key)) = self
+            .record(workflow)
+            .filter(|_| is_attached)
+            .zip(self.record_key(workflow))
+        else {
+            return Vec::new();
+        };
+        let calls = record
+            .calls
+            .iter()
+            .filter(|(step, _)| kept.contains(step) && self.is_inherited(**step));
+        let calls =
+            calls.filter_map(|(step, call)| Some((call.ended, self.inherited_call(*step)?)));
+        let values = record
+            .values
+            .iter()
+            .filter(|drawn| cut.is_none_or(|cut| drawn.seq <= cut));
+        let all = BTreeMap::from_iter(
+            calls.chain(values.map(|drawn| (drawn.seq, self.inherited_value(drawn)))),
+        );
+        let mut all = Vec::from_iter(all.into_values());
+        if let Some(first) = all.first_mut() {
+            first.call.key = Some(key);
+        }
+        all
+    }
+
+    fn whole_value(&self, value: &Json) -> Json {
+        self.payload(value).cloned().unwrap_or_else(Json::null)
+    }
+
+    fn inherited_call(&self, step: StepIndex) -> Option<Inherited> {
+        let (recorded, state) = (self.recorded_call(step)?, self.step(step)?);
+        let (form, _) = self.plan.as_ref()?.form(recorded.form)?;
+        let outcome = Remembered {
+            source_step: self.address(step)?.as_str().into(),
+            key: None,
+            output: self
+                .output(step)
+                .map_or_else(Json::null, |output| self.whole_value(output)),
+            error: state
+                .error
+                .clone()
+                .filter(|_| state.status == StepStatus::Failed),
+            is_summary: false,
+            edited: None,
+            child_end: None,
+            child: None,
+            items: None,
+            from: Vec::new(),
+        };
+        let call = RememberedCall {
+            key: None,
+            call: RecordedCall {
+                input: self.whole_value(&recorded.input),
+                replaces: None,
+                ..recorded.clone()
+            },
+            is_value: false,
+            detail: self.error_detail(step).cloned(),
+        };
+        Some(Inherited {
+            call,
+            outcome: Some((form.clone(), outcome)),
+        })
+    }
+
+    fn inherited_value(&self, drawn: &DrawnValue) -> Inherited {
+        let call = RecordedCall {
+            id: drawn.id.clone(),
+            parent: drawn.parent.clone(),
+            kind: CallKind::Invalid,
+            target: ToolName::new(""),
+            name: None,
+            step: "".into(),
+            form: 0,
+            guard: Guard::Ignored,
+            input: self.whole_value(&drawn.value),
+            undo: None,
+            replaces: None,
+        };
+        Inherited {
+            call: RememberedCall {
+                key: None,
+                call,
+                is_value: true,
+                detail: None,
+            },
+            outcome: None,
+        }
+    }
+
+    /// The hash by which a workflow recognizes the record of its source. Its input is left out: with another one, the
+    /// calls that stay the same are still kept.
+    fn record_key(&self, workflow: StepIndex) -> Option<u128> {
+        let work = json!([
+            "record",
+            self.tool(workflow)?,
+            self.items_around(workflow),
+            self.turns_around(workflow)
+        ]);
+        self.key_at(workflow, work)
+    }
+
+    /// In the fork: lets a workflow that has begun take over the next part of its record. Returns whether there is one.
+    pub(in crate::run) fn inherit_next(
+        &self,
+        workflow: StepIndex,
+        decision: &mut Decision,
+    ) -> bool {
+        let record = self.record(workflow).filter(|record| record.code.is_none());
+        let Some((memory, record)) = self.facts.memory.as_ref().zip(record) else {
+            return false;
+        };
+        let Some((source, next)) = record
+            .inherits
+            .and_then(|seq| memory.calls.get_key_value(&seq))
+        else {
+            let key = self.record_key(workflow).filter(|_| record.ids.is_empty());
+            let found = key.and_then(|key| {
+                memory
+                    .records
+                    .range((key, Seq(0))..=(key, Seq(u64::MAX)))
+                    .next()
+            });
+            decision.events.extend(found.map(|(_, source)| {
+                self.about(workflow, Event::RecordInherited { source: *source })
+            }));
+            return found.is_some();
+        };
+        let call = next.call.clone();
+        if next.is_value {
+            let RecordedCall {
+                id,
+                parent,
+                input: value,
+                ..
+            } = call;
+            decision.note(self.about(workflow, Event::ValueRecorded { id, parent, value }));
+        } else {
+            let kept = Event::StepKept {
+                input: Json::null(),
+                source: source.next(),
+            };
+            decision.note(self.about(workflow, Event::CallAdded(Arc::new(call))));
+            decision.note(kept.of(StepIndex::from_position(self.steps.len()), Attempt(0)));
+        }
+        true
+    }
+
+    /// The fold of `call_remembered`.
+    pub(in crate::run) fn remember_call(&mut self, event: Seq, call: &RememberedCall) {
+        if let Some(memory) = &mut self.facts.memory {
+            memory.records.extend(call.key.map(|key| (key, event)));
+            memory.calls.insert(event, call.clone());
+            // It counts when it is added, so that a fork has as much room as its source had.
+            self.facts.bytes -= call.call.input.as_str().len();
+        }
+    }
+
+    /// The fold of `record_inherited`. One record of the source stands for one workflow.
+    pub(in crate::run) fn inherit_record(&mut self, workflow: StepIndex, source: Seq) {
+        if let Some(memory) = &mut self.facts.memory
+            && let Some(key) = memory.calls.get(&source).and_then(|first| first.key)
+        {
+            memory.records.remove(&(key, source));
+        }
+        if let Some(record) = self.record_mut(workflow) {
+            record.inherits = Some(source);
+        }
+    }
+
+    /// The fold of a call or value that was taken over, if the workflow takes any. Returns the exception of that call.
+    pub(in crate::run) fn take_inherited(&mut self, workflow: StepIndex) -> Option<ErrorDetail> {
+        let taken = self
+            .record(workflow)
+            .filter(|record| record.code.is_none())?
+            .inherits?;
+        let calls = &self.facts.memory.as_ref()?.calls;
+        let detail = calls.get(&taken)?.detail.clone();
+        let next = calls
+            .range((Bound::Excluded(taken), Bound::Unbounded))
+            .next();
+        let next = next
+            .filter(|(_, call)| call.key.is_none())
+            .map(|(seq, _)| *seq);
+        self.record_mut(workflow)?.inherits = next;
+        detail
+    }
+}

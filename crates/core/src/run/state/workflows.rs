@@ -1,0 +1,203 @@
+//! What a run knows of its workflows: the record of each, and what its live actor still has to tell their functions.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+use super::storage::Unused;
+use crate::event::{CallSite, Divergence, ErrorDetail};
+use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
+use crate::json::Json;
+use crate::workflow::{AnswerStatus, OverReason};
+
+/// The workflows of a run that have begun.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Workflows {
+    pub(in crate::run) all: BTreeMap<StepIndex, Box<Workflow>>,
+    /// The exceptions of the functions and calls that have failed.
+    pub(in crate::run) details: BTreeMap<StepIndex, ErrorDetail>,
+    /// How many of the running calls of the run are functions.
+    pub(in crate::run) running: usize,
+}
+
+impl Unused for Workflows {
+    fn unused() -> &'static Self {
+        static UNUSED: Workflows = Workflows {
+            all: BTreeMap::new(),
+            details: BTreeMap::new(),
+            running: 0,
+        };
+        &UNUSED
+    }
+}
+
+/// One workflow. It keeps its record over all attempts and rounds, unless it is undone as a whole.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Workflow {
+    /// The step of its function. In a fork it is added behind the record of the source.
+    pub(in crate::run) code: Option<StepIndex>,
+    /// Whether an attempt of that step runs.
+    pub(in crate::run) is_running: bool,
+    /// What each id stands for.
+    pub(in crate::run) ids: HashMap<Arc<str>, Slot>,
+    pub(in crate::run) calls: BTreeMap<StepIndex, CallState>,
+    pub(in crate::run) values: Vec<DrawnValue>,
+    /// Each call and value by its latest change, so that an answer looks only at what it shows.
+    pub(in crate::run) changes: BTreeSet<(Seq, Slot)>,
+    /// The highest number behind each beginning of an address.
+    pub(in crate::run) numbers: HashMap<Box<str>, u32>,
+    /// The ids of the local calls in which others were made.
+    pub(in crate::run) parents: HashSet<Arc<str>>,
+    /// How many calls can end or become ready without the function.
+    pub(in crate::run) open: u32,
+    /// The event of the last call that the function has made.
+    pub(in crate::run) last_call: Seq,
+    /// The local calls that run in the current attempt of the function.
+    pub(in crate::run) running: BTreeSet<StepIndex>,
+    /// Those that still run though that attempt has ended, each with whether it was lost.
+    pub(in crate::run) orphans: BTreeMap<StepIndex, bool>,
+    /// The calls with an unknown outcome, by their target.
+    pub(in crate::run) unknown: BTreeSet<(ToolName, StepIndex)>,
+    /// The ids of the local calls that do not wake the suspended function.
+    pub(in crate::run) unreached: HashSet<Arc<str>>,
+    /// Why the function was held last.
+    pub(in crate::run) divergence: Option<Arc<Divergence>>,
+    /// The guarded calls that the function has ended without.
+    pub(in crate::run) unmatched: Vec<Address>,
+    /// In a fork: the `call_remembered` event that it takes over next.
+    pub(in crate::run) inherits: Option<Seq>,
+}
+
+/// A place in the record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::run) enum Slot {
+    /// The value at this position.
+    Value(usize),
+    Call(StepIndex),
+}
+
+/// A time or a random value in the record.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct DrawnValue {
+    pub(in crate::run) id: Arc<str>,
+    pub(in crate::run) parent: Option<Arc<str>>,
+    pub(in crate::run) value: Json,
+    pub(in crate::run) seq: Seq,
+}
+
+/// A call in the record. What it calls is in the graph.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct CallState {
+    pub(in crate::run) stage: Stage,
+    /// The event that has added it.
+    pub(in crate::run) added: Seq,
+    /// The event of its latest change.
+    pub(in crate::run) changed: Seq,
+    /// The event that has ended it last. Functions get the ends in this order.
+    pub(in crate::run) ended: Seq,
+    /// Whether a fork has taken its outcome from the source.
+    pub(in crate::run) is_kept: bool,
+    pub(in crate::run) verdict: Option<Box<Verdict>>,
+}
+
+/// Where a call stands, as far as its function has to know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::run) enum Stage {
+    /// It runs or waits, and ends without the function.
+    Open,
+    /// A person must approve it.
+    Asking,
+    /// It is local, and waits for its next attempt or for a budget.
+    Blocked,
+    /// It is local, and starts when the function sends it.
+    Ready,
+    /// It was withdrawn or starts over with a retry. Nothing happens unless the function asks for it again.
+    Dormant,
+    /// It has completed or failed.
+    Ended,
+}
+
+/// What was decided about a recorded call that stood against a new one.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Verdict {
+    /// The guard ignores it.
+    pub(in crate::run) is_lifted: bool,
+    /// The new call that takes its result.
+    pub(in crate::run) keep_for: Option<CallSite>,
+    /// The new calls that it does not hold.
+    pub(in crate::run) passes: Vec<CallSite>,
+}
+
+impl Stage {
+    pub(in crate::run) fn is_open(self) -> bool {
+        matches!(self, Self::Open | Self::Asking | Self::Blocked)
+    }
+}
+
+impl CallState {
+    pub(in crate::run) fn is_lifted(&self) -> bool {
+        self.verdict
+            .as_ref()
+            .is_some_and(|verdict| verdict.is_lifted)
+    }
+}
+
+impl Workflow {
+    /// The call with this id.
+    pub(in crate::run) fn find(&self, id: &str) -> Option<(StepIndex, &CallState)> {
+        let Slot::Call(step) = *self.ids.get(id)? else {
+            return None;
+        };
+        Some((step, self.calls.get(&step)?))
+    }
+
+    /// The calls and values whose latest change is behind this event, in the order of those changes.
+    pub(in crate::run) fn changed_after(&self, seq: Seq) -> impl Iterator<Item = (Seq, Slot)> {
+        let first = (Seq(seq.0.saturating_add(1)), Slot::Value(0));
+        self.changes.range(first..).copied()
+    }
+
+    /// Notes that a call has changed with this event.
+    pub(in crate::run) fn touch(&mut self, step: StepIndex, seq: Seq) {
+        if let Some(call) = self.calls.get_mut(&step) {
+            self.changes.remove(&(call.changed, Slot::Call(step)));
+            self.changes.insert((seq, Slot::Call(step)));
+            call.changed = seq;
+        }
+    }
+
+    /// What was decided about a call, to change it.
+    pub(in crate::run) fn verdict(&mut self, step: StepIndex) -> Option<&mut Verdict> {
+        Some(self.calls.get_mut(&step)?.verdict.get_or_insert_default())
+    }
+}
+
+/// What the live actor of a run knows of its functions.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Functions {
+    /// The workflows whose records have changed since the last turn.
+    pub(in crate::run) changed: BTreeSet<StepIndex>,
+    /// The highest number of an entry of each function, with its attempt.
+    pub(in crate::run) entries: BTreeMap<StepIndex, (Attempt, u64)>,
+    /// The entries of this turn.
+    pub(in crate::run) unanswered: Vec<Unanswered>,
+}
+
+/// An entry that was decided. It is answered at the end of the turn, when all that follows from it is known.
+#[derive(Clone, Debug)]
+pub(in crate::run) struct Unanswered {
+    pub(in crate::run) code: StepIndex,
+    pub(in crate::run) attempt: Attempt,
+    /// Whether it is neither a repeat nor overtaken, so that somebody waits for its answer.
+    pub(in crate::run) is_new: bool,
+    pub(in crate::run) status: AnswerStatus,
+    /// Why the attempt was over when the entry was decided.
+    pub(in crate::run) over: Option<OverReason>,
+    pub(in crate::run) after: Seq,
+    pub(in crate::run) room: usize,
+    /// The events of the entry are behind the first of these, up to the second.
+    pub(in crate::run) events: (Seq, Seq),
+    /// The calls whose outputs are stored as the entry has sent them.
+    pub(in crate::run) same: BTreeSet<StepIndex>,
+    /// The recorded calls that it has sent.
+    pub(in crate::run) sent: Vec<StepIndex>,
+}

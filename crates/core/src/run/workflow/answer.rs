@@ -1,0 +1,217 @@
+//! The answers to the entries of a turn, and the news for the other functions. Both look only at what has changed.
+
+use std::collections::BTreeSet;
+
+use crate::ids::{Attempt, StepIndex};
+use crate::json::Json;
+use crate::run::state::workflows::{CallState, Slot, Stage, Unanswered, Workflow};
+use crate::run::{Hold, Run, StepStatus, StepWait, Turn};
+use crate::tool::ErrorKind;
+use crate::workflow::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
+
+/// About what an item takes in an answer beside its value or error, in bytes.
+const ITEM_BYTES: usize = 200;
+
+impl Run {
+    /// Why this attempt of a function is over; `None` while it runs.
+    pub fn over_reason(&self, code: StepIndex, attempt: Attempt) -> Option<OverReason> {
+        let Some(state) = self
+            .step(code)
+            .filter(|state| state.attempt == attempt && self.is_code(code))
+        else {
+            return Some(OverReason::Stale);
+        };
+        let kind = state.error.as_ref().map(|error| error.kind);
+        Some(match (state.status, state.waiting) {
+            (StepStatus::Running, _) => return None,
+            (StepStatus::Cancelled, _) => {
+                let mut errors = self
+                    .outward_steps(code)
+                    .skip(1)
+                    .filter_map(|step| self.step(step)?.error.as_ref());
+                match errors.any(|error| error.kind == ErrorKind::Timeout) {
+                    true => OverReason::Timeout,
+                    false => OverReason::RunCancelled,
+                }
+            }
+            (StepStatus::Pending, _) if state.was_lost => OverReason::Stale,
+            _ if matches!(kind, Some(ErrorKind::Interrupted | ErrorKind::Poisoned)) => {
+                OverReason::Stale
+            }
+            (_, Some(StepWait::Held(Hold::Diverged))) => OverReason::Diverged,
+            (_, Some(StepWait::Suspended)) | (StepStatus::Pending, _) => OverReason::Suspended,
+            _ => OverReason::Ended,
+        })
+    }
+
+    /// A run that was loaded cannot know what its functions have read.
+    pub(in crate::run) fn raise_all_news(&mut self) {
+        self.live
+            .functions
+            .changed
+            .extend(self.facts.workflows.all.keys());
+    }
+
+    /// Ends a turn.
+    pub(in crate::run) fn answer_functions(&mut self, turn: &mut Turn) {
+        let functions = &mut self.live.functions;
+        if functions.changed.is_empty() && functions.unanswered.is_empty() {
+            return;
+        }
+        let mut changed = std::mem::take(&mut functions.changed);
+        for entry in std::mem::take(&mut functions.unanswered) {
+            let over = entry
+                .over
+                .or_else(|| self.over_reason(entry.code, entry.attempt));
+            let answer = match (over, self.record_around(entry.code)) {
+                (None, Some(record)) => {
+                    // An answer with `more` or `replay` makes the function read on by itself.
+                    if let Some(workflow) = self.parent_of(entry.code).filter(|_| entry.is_new) {
+                        changed.remove(&workflow);
+                    }
+                    self.answer(record, &entry)
+                }
+                (over, _) => Answer::over(over.unwrap_or(OverReason::Stale)),
+            };
+            turn.answers.push(answer);
+        }
+        let running = changed.into_iter().filter_map(|workflow| {
+            self.record(workflow)
+                .filter(|record| record.is_running)?
+                .code
+        });
+        turn.news
+            .extend(running.map(|code| (code, self.last_attempt(code))));
+        turn.eager |= !turn.answers.is_empty() || !turn.news.is_empty();
+    }
+
+    fn answer(&self, record: &Workflow, entry: &Unanswered) -> Answer {
+        let mut answer = Answer {
+            status: entry.status,
+            ..Answer::default()
+        };
+        if entry.status == AnswerStatus::Replay {
+            return answer;
+        }
+        let is_own = |seq| entry.events.0 < seq && seq <= entry.events.1;
+        let (mut bytes, mut last) = (0, entry.after);
+        for (seq, slot) in record.changed_after(entry.after) {
+            // The changes of one event stay together, since `after` cannot point between them.
+            if bytes > entry.room && seq > last {
+                answer.more = true;
+                break;
+            }
+            last = seq;
+            let item = match slot {
+                Slot::Value(_) if is_own(seq) => None,
+                Slot::Value(position) => record.values.get(position).map(|drawn| Item {
+                    id: drawn.id.clone(),
+                    parent: drawn.parent.clone(),
+                    value: Some(drawn.value.clone()),
+                    ..Item::default()
+                }),
+                Slot::Call(step) => record.calls.get(&step).and_then(|call| {
+                    let is_known =
+                        is_own(call.added) && !matches!(call.stage, Stage::Ended | Stage::Dormant);
+                    if call.stage == Stage::Ready && !self.is_paused() {
+                        answer
+                            .ready
+                            .extend(self.recorded_call(step).map(|call| call.id.clone()));
+                    }
+                    self.item(record, step, call, entry.same.contains(&step))
+                        .filter(|_| !is_known)
+                }),
+            };
+            bytes += item.as_ref().map_or(0, size);
+            answer.record.extend(item);
+        }
+        answer.after = if answer.more { last } else { self.seq };
+        let started = BTreeSet::from_iter(
+            entry
+                .sent
+                .iter()
+                .filter(|step| record.running.contains(step)),
+        );
+        answer.start.extend(
+            started
+                .into_iter()
+                .filter_map(|step| self.local_start(*step)),
+        );
+        answer
+    }
+
+    fn item(
+        &self,
+        record: &Workflow,
+        step: StepIndex,
+        call: &CallState,
+        is_same: bool,
+    ) -> Option<Item> {
+        let (recorded, state) = (self.recorded_call(step)?, self.step(step)?);
+        let (id, seq) = (
+            recorded.id.clone(),
+            (call.stage == Stage::Ended).then_some(call.ended),
+        );
+        if is_same {
+            return Some(Item {
+                id,
+                seq,
+                same: true,
+                ..Item::default()
+            });
+        }
+        let error = state
+            .error
+            .as_ref()
+            .filter(|_| state.status == StepStatus::Failed);
+        let detail = self.error_detail(step);
+        Some(Item {
+            guarded: self.is_guarded(step, call) || record.parents.contains(&id),
+            id,
+            parent: recorded.parent.clone(),
+            target: Some(recorded.target.clone()),
+            name: recorded.name.clone(),
+            step: self.address(step),
+            seq,
+            output: self.output(step).cloned(),
+            error: error.map(|error| ItemError {
+                kind: error.kind,
+                message: error.message.clone(),
+                r#type: detail.and_then(|detail| detail.r#type.clone()),
+                data: detail.and_then(|detail| detail.data.clone()),
+            }),
+            again: match call.stage {
+                Stage::Open | Stage::Ended => false,
+                Stage::Asking => self.is_local(step),
+                Stage::Blocked | Stage::Ready | Stage::Dormant => true,
+            },
+            keep_for: call
+                .verdict
+                .as_ref()
+                .and_then(|verdict| verdict.keep_for.clone()),
+            ..Item::default()
+        })
+    }
+
+    fn local_start(&self, step: StepIndex) -> Option<LocalStart> {
+        let (state, address) = (self.step(step)?, self.address(step)?);
+        Some(LocalStart {
+            id: self.recorded_call(step)?.id.clone(),
+            attempt: state.attempt,
+            key: address.idempotency_key(self.id, None, state.key_round.unwrap_or(self.round)),
+            step: address,
+        })
+    }
+}
+
+fn size(item: &Item) -> usize {
+    let error = item.error.as_ref();
+    let values = item
+        .output
+        .iter()
+        .chain(&item.value)
+        .chain(error.and_then(|error| error.data.as_ref()));
+    ITEM_BYTES
+        + error.map_or(0, |error| error.message.len())
+        + values.map(Json::size).sum::<usize>()
+}

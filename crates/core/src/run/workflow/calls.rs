@@ -1,0 +1,276 @@
+//! The calls of an entry: new ones come into the record, dormant ones begin again, and local ones start.
+//!
+//! ```text
+//!   new ───────> form_added, if needed ──> call_added ─┬─ invalid ──> step_failed
+//!   dormant ───> call_repeated ────────────────────────┼─ approve ──> step_waiting
+//!   recorded ──────────────────────────────────────────┴─ local and ready ──> step_started
+//! ```
+
+use std::sync::Arc;
+
+use super::entry::{Deciding, Dropped};
+use super::guard::shown_input;
+use super::request::{Reader, Request};
+use crate::event::{CallKind, Divergence, Event, RecordedCall, WaitKind};
+use crate::ids::{Attempt, StepIndex};
+use crate::limits;
+use crate::plan::Plan;
+use crate::run::StepStatus;
+use crate::run::machine::advance::failed;
+use crate::run::state::workflows::Stage;
+use crate::tool::{ErrorKind, ToolError};
+use crate::workflow::{AnswerStatus, Call, Entry};
+
+impl Deciding<'_> {
+    pub(super) fn take_calls(&mut self, entry: &Entry) -> Result<(), Dropped> {
+        if entry.calls.is_empty() {
+            return Ok(());
+        }
+        let (record, catalog) = (self.record()?, self.run.live.catalog.get());
+        let reader = Reader {
+            catalog,
+            limits: self.limits,
+            now: self.now,
+        };
+        let read = |call: &Call| {
+            let is_dormant = || {
+                record
+                    .find(&call.id)
+                    .is_some_and(|(_, call)| call.stage == Stage::Dormant)
+            };
+            (!record.ids.contains_key(&call.id) || is_dormant()).then(|| reader.read(call))
+        };
+        let mut requests = Vec::from_iter(entry.calls.iter().map(read));
+        let new = requests.iter_mut().flatten();
+        let new = new.filter(|request| !record.ids.contains_key(&request.id));
+        if !self.is_stopped()
+            && let Some(divergence) = self.run.guard_calls(self.workflow, &entry.unreached, new)
+        {
+            return self.hold(divergence, entry);
+        }
+        for (call, request) in entry.calls.iter().zip(requests) {
+            if let Some(request) = request.filter(|_| !self.is_stopped()) {
+                self.take_request(request)?;
+            }
+            let Some((step, state)) = self.record()?.find(&call.id) else {
+                continue;
+            };
+            if state.stage == Stage::Ready && !self.is_stopped() && !self.run.is_paused() {
+                self.run
+                    .start_local(step, self.now, self.limits, self.decision);
+                self.commit()?;
+            }
+            self.reply.sent.push(step);
+        }
+        Ok(())
+    }
+
+    /// Whether nothing new may begin in the workflow.
+    fn is_stopped(&self) -> bool {
+        self.run.part_of(self.reply.code).is_stopped
+    }
+
+    /// Holds the function for a person, or only says that the guard would.
+    pub(super) fn hold(&mut self, divergence: Divergence, entry: &Entry) -> Result<(), Dropped> {
+        if entry.tentative {
+            self.reply.status = AnswerStatus::Diverges;
+            return Err(Dropped);
+        }
+        self.apply(
+            Event::CodeDiverged(Arc::new(divergence)).of(self.reply.code, self.reply.attempt),
+        )
+    }
+
+    fn take_request(&mut self, mut request: Request) -> Result<(), Dropped> {
+        let record = self.record()?;
+        let step = match record.find(&request.id) {
+            Some((step, call))
+                if call.stage == Stage::Dormant && self.continues(step, &request) =>
+            {
+                self.apply(self.run.about(step, Event::CallRepeated))?;
+                step
+            }
+            Some((_, call)) if call.stage == Stage::Dormant => self.add(&mut request)?,
+            None if !record.ids.contains_key(&request.id) => self.add(&mut request)?,
+            // The entry has it twice.
+            Some(_) | None => return Ok(()),
+        };
+        let is_new = self.run.status_of(step) == Some(StepStatus::Pending);
+        if let Some(error) = request.refusal.filter(|_| is_new) {
+            self.apply(failed(step, Attempt(0), error))
+        } else if request.needs_approval && is_new && !self.run.is_call_approved(step) {
+            let input = shown_input(&request.input).to_value();
+            let input = input
+                .as_str()
+                .map_or_else(|| input.to_string(), str::to_owned);
+            let text = Some(format!("Call {} with {input}?", request.site.target).into());
+            self.apply(self.run.about(
+                step,
+                Event::StepWaiting {
+                    kind: WaitKind::Approval,
+                    text,
+                    until: None,
+                },
+            ))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether a dormant call continues as the step that it is. One that has had an attempt must, for the sake of its
+    /// idempotency key. Any other gives way to a new step if the function has other options for it by now.
+    fn continues(&self, step: StepIndex, request: &Request) -> bool {
+        let form = self
+            .run
+            .plan
+            .as_ref()
+            .and_then(|plan| plan.form_number(&request.form));
+        let is_same = |call: &RecordedCall| {
+            call.kind == request.kind && call.kind != CallKind::Invalid && Some(call.form) == form
+        };
+        self.run.last_attempt(step).0 > 0 && !self.run.is_wait(step)
+            || self.run.recorded_call(step).is_some_and(is_same)
+    }
+
+    /// Adds a call to the record. One that passes a limit of the run fails the workflow.
+    fn add(&mut self, request: &mut Request) -> Result<StepIndex, Dropped> {
+        let mut words = request.word();
+        if let Some(id) = &request.parent {
+            let parent = self.record()?.find(id).map(|(step, _)| step);
+            match parent
+                .filter(|step| self.run.is_local(*step))
+                .and_then(|step| self.run.recorded_call(step))
+            {
+                Some(parent) => words = format!("{}.{words}", parent.step),
+                None => {
+                    request.refuse(ToolError::invalid_input(format!(
+                        "parent: no local call has the id \"{id:.96}\""
+                    )));
+                    request.parent = None;
+                }
+            }
+        }
+        if let Err(error) = self.check_limits(request, &words) {
+            self.fail(error)?;
+        }
+        let form = self.form(request)?;
+        let number = self
+            .record()?
+            .numbers
+            .get(&*words)
+            .map_or(1, |highest| highest + 1);
+        let call = RecordedCall {
+            id: request.id.clone(),
+            parent: request.parent.clone(),
+            kind: request.kind,
+            target: request.site.target.clone(),
+            name: request.site.name.clone(),
+            step: format!("{words}.{number}").into(),
+            form,
+            guard: request.guard,
+            input: request.input.clone(),
+            undo: request.undo.take(),
+            replaces: request.replaces.take(),
+        };
+        let step = StepIndex::from_position(self.run.steps.len());
+        self.apply(
+            self.run
+                .about(self.workflow, Event::CallAdded(Arc::new(call))),
+        )?;
+        Ok(step)
+    }
+
+    /// `words` is the address of the call in its workflow, without its number.
+    fn check_limits(&self, request: &Request, words: &str) -> Result<(), ToolError> {
+        let (run, most) = (&*self.run, limits::WORKFLOW_LEVELS);
+        let workflows = || {
+            run.outward_steps(self.workflow)
+                .filter(|step| run.is_workflow(*step))
+                .count()
+        };
+        let too_deep = if words.matches('.').count() / 2 >= most {
+            Some("steps")
+        } else {
+            (request.kind == CallKind::Workflow && workflows() >= most).then_some("workflows")
+        };
+        if let Some(what) = too_deep {
+            let problem = format!(
+                "the call of {} would nest {what} deeper than {most} levels; use a loop, or child runs",
+                request.site.target
+            );
+            return Err(ToolError::new(ErrorKind::Limit, problem));
+        }
+        run.check_steps(1, self.limits)?;
+        run.over_run(&request.input, self.limits)
+            .map_or(Ok(()), Err)
+    }
+
+    /// The number of the form of a call, which is compiled and added if it is new. A call whose form or input is wrong
+    /// is refused.
+    fn form(&mut self, request: &mut Request) -> Result<u32, Dropped> {
+        let plan = self.run.plan.as_deref().ok_or(Dropped)?;
+        let (known, next) = (plan.form_number(&request.form), plan.form_count());
+        let checked = match known {
+            Some(number) if request.kind == CallKind::Plan => {
+                plan.check_call_input(number, &request.input)
+            }
+            Some(_) => Ok(()),
+            None => self
+                .compile(request)
+                .map(|form| self.run.live.attached = Some(Arc::new(form))),
+        };
+        match (checked, known) {
+            (Ok(()), Some(number)) => return Ok(number),
+            (Ok(()), None) => {
+                let event = Event::FormAdded {
+                    form: request.form.clone(),
+                };
+                match self
+                    .check_forms(next)
+                    .and_then(|()| self.run.check_room(&event, self.limits))
+                {
+                    Ok(()) => self.apply(event)?,
+                    Err(error) => self.fail(error)?,
+                }
+            }
+            (Err(problem), _) => request.refuse(ToolError::invalid_input(problem)),
+        }
+        // The form is known by now, or it is that of a refused call, which is valid.
+        self.form(request)
+    }
+
+    fn check_forms(&self, count: u32) -> Result<(), ToolError> {
+        if (count as usize) < limits::FORMS {
+            return Ok(());
+        }
+        let problem = format!(
+            "the calls of run {} would have more than {} different tools, signals and options; use fewer, or split the work with child_runs",
+            self.run.id,
+            limits::FORMS
+        );
+        Err(ToolError::new(ErrorKind::Limit, problem))
+    }
+
+    fn compile(&self, request: &Request) -> Result<Plan, String> {
+        let form = Plan::load(&request.form).map_err(|findings| {
+            let problems = findings.iter().map(|finding| {
+                format!(
+                    "{}: {}",
+                    finding.path.trim_start_matches("steps[0]."),
+                    finding.message
+                )
+            });
+            Vec::from_iter(problems).join("; ")
+        })?;
+        let most = self.limits.attempts;
+        let has_too_many = form
+            .steps()
+            .any(|step| step.has_retry && step.retry.max_attempts > most);
+        match has_too_many {
+            true => Err(format!(
+                "retry.max_attempts: must be a whole number from 1 to {most}"
+            )),
+            false => Ok(form),
+        }
+    }
+}

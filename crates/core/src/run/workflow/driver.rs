@@ -1,0 +1,106 @@
+//! The function of a worker as the driver of a dynamic step. It has one turn, whose own step runs the function. Its
+//! calls do not come from here, but with its entries.
+
+use serde_json::Value;
+
+use crate::budget::Budget;
+use crate::event::{AddedCall, Fact};
+use crate::ids::{StepId, StepIndex};
+use crate::json::Json;
+use crate::limits::Limits;
+use crate::plan::{Delivery, Plan, Step};
+use crate::run::graph::CODE;
+use crate::run::graph::dynamic::{Drive, NewStep, Next};
+use crate::run::{Decision, Run, StepStatus};
+use crate::tool::ToolError;
+use crate::trace::Operation;
+
+/// The driver of `workflow` steps.
+pub(in crate::run) struct WorkflowDriver;
+
+impl Drive for WorkflowDriver {
+    fn input(&self, _: &Run, _: StepIndex, resolved: Json) -> Result<Json, ToolError> {
+        Ok(resolved)
+    }
+
+    /// The function is one of the open steps until it has ended for good.
+    fn is_due(&self, open: u32) -> bool {
+        open == 0
+    }
+
+    fn next(&self, run: &Run, step: StepIndex, _: bool) -> Result<Next, ToolError> {
+        let Some(code) = run.code_of(step).and_then(|code| run.step(code)) else {
+            return Ok(Next::Add {
+                turn: 1,
+                calls: Vec::new(),
+            });
+        };
+        match (code.status, &code.error) {
+            // The output is that of the function, and is not stored again.
+            (StepStatus::Completed, _) => Ok(Next::Complete(Json::null())),
+            (_, Some(error)) => Err(error.clone()),
+            (_, None) => Err(ToolError::permanent("the function was cancelled")),
+        }
+    }
+
+    fn new_steps(&self, _: &Plan, step: &Step, _: u32, _: &[AddedCall]) -> Vec<NewStep> {
+        let code = |body| NewStep {
+            name: CODE.into(),
+            body,
+            call: None,
+        };
+        Vec::from_iter(step.body().map(code))
+    }
+
+    fn added_input(
+        &self,
+        run: &Run,
+        added: StepIndex,
+        _: &Limits,
+        _: &mut Decision,
+    ) -> Result<Option<Json>, ToolError> {
+        Ok(self.asked_input(run, added))
+    }
+
+    fn asked_input(&self, run: &Run, added: StepIndex) -> Option<Json> {
+        let input = run.recorded_input(added)?;
+        Some(run.payload(input).cloned().unwrap_or_else(Json::null))
+    }
+
+    fn allows(&self, _: &Run, _: StepIndex) -> bool {
+        true
+    }
+
+    /// The form of each call has its own.
+    fn delivery(&self, _: &Run, _: StepIndex) -> Option<Delivery> {
+        None
+    }
+
+    /// A fork never keeps the function. It takes the record over instead.
+    fn fork_terms(&self, _: &Run, _: StepIndex, _: &str) -> Option<Value> {
+        None
+    }
+
+    fn operation(&self, id: &StepId) -> Operation {
+        Operation::Step(id.clone())
+    }
+
+    fn has_conversation(&self) -> bool {
+        false
+    }
+}
+
+impl Run {
+    /// The record of the budget that a workflow declares, for a step of a plan that sets none. The forms of calls have
+    /// it already, and so has a plan that only stands for this workflow: there a request may have changed it.
+    pub(in crate::run) fn declared_budget(&self, step: StepIndex, limits: &Limits) -> Option<Fact> {
+        let (plan, name) = (self.plan.as_deref()?, self.tool(step)?.as_str());
+        let is_alone = plan.root.steps.len() == 1 && plan.name.as_deref() == Some(name);
+        if is_alone || !self.is_workflow(step) || self.budget(Some(step)).is_some() {
+            return None;
+        }
+        let declared = self.live.catalog.get()?.spec(name)?.workflow.as_ref()?;
+        let budget = Budget::read(declared.budget.as_ref()?).ok()?;
+        Some(self.budget_set(Some(step), budget, limits))
+    }
+}

@@ -1,0 +1,296 @@
+//! Decides an entry. Each of its parts is applied before the next is decided, so that a call can follow the result that
+//! it depends on. None of these decisions reads a payload, so an entry is never repeated for want of one.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::request::check_depth;
+use crate::event::{Event, Fact};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::{self, Limits};
+use crate::run::machine::advance::failed;
+use crate::run::machine::report::cancelled;
+use crate::run::state::workflows::{Slot, Stage, Unanswered, Workflow};
+use crate::run::{Decision, Outcome, Phase, Run, StepStatus, Turn};
+use crate::time::Timestamp;
+use crate::tool::ToolError;
+use crate::workflow::{
+    AnswerStatus, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue,
+};
+
+/// An entry while it is decided.
+pub(super) struct Deciding<'t> {
+    pub(super) run: &'t mut Run,
+    pub(super) workflow: StepIndex,
+    pub(super) reply: Unanswered,
+    pub(super) now: Timestamp,
+    pub(super) limits: &'t Limits,
+    pub(super) decision: &'t mut Decision,
+    turn: &'t mut Turn,
+}
+
+/// The rest of the entry is dropped; its status or the state of the function says why.
+pub(super) struct Dropped;
+
+impl Run {
+    /// Decides and applies an entry. It is answered at the end of the turn.
+    pub(in crate::run) fn take_entry(
+        &mut self,
+        input: &EntryInput,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        let (code, attempt) = (input.step, input.attempt);
+        let workflow = self
+            .parent_of(code)
+            .filter(|_| self.over_reason(code, attempt).is_none());
+        let order = workflow.map_or(Ordering::Less, |_| self.count_entry(input));
+        let mut reply = Unanswered {
+            is_new: order.is_gt(),
+            code,
+            attempt,
+            status: AnswerStatus::Ok,
+            over: None,
+            after: input.entry.after,
+            room: input.room,
+            events: (self.seq, self.seq),
+            same: BTreeSet::new(),
+            sent: Vec::new(),
+        };
+        if let Some(workflow) = workflow.filter(|_| order.is_ge()) {
+            self.live.payloads.forget_reads();
+            let mut deciding = Deciding {
+                run: self,
+                workflow,
+                reply,
+                now,
+                limits,
+                decision,
+                turn,
+            };
+            // What is dropped is no failure of the turn.
+            _ = deciding.decide(input);
+            reply = deciding.reply;
+        }
+        reply.events.1 = self.seq;
+        reply.over = self.over_reason(code, attempt);
+        self.live.functions.unanswered.push(reply);
+    }
+
+    /// How an entry compares with the latest one of its function so far.
+    fn count_entry(&mut self, input: &EntryInput) -> Ordering {
+        let highest = self.live.functions.entries.entry(input.step).or_default();
+        let own = (input.attempt, input.entry.n);
+        own.cmp(&std::mem::replace(highest, own.max(*highest)))
+    }
+}
+
+impl Deciding<'_> {
+    fn decide(&mut self, input: &EntryInput) -> Result<(), Dropped> {
+        let (entry, code) = (&input.entry, input.step);
+        let is_cancelled = self.run.phase == Phase::Cancelling;
+        if !is_cancelled
+            && self
+                .run
+                .step(code)
+                .is_some_and(|state| state.lease.is_none())
+        {
+            let taken = Event::StepTaken {
+                until: self.now.after(limits::LONGEST_DURATION),
+                worker: input.worker.clone(),
+                lease: Some(input.lease.clone()),
+            };
+            self.apply(taken.of(code, input.attempt))?;
+        }
+        let mut has_run_astray = false;
+        for result in &entry.results {
+            has_run_astray |= !self.take_result(result)? && result.ahead;
+        }
+        if is_cancelled {
+            return self.apply(cancelled(code, input.attempt));
+        } else if has_run_astray {
+            self.reply.status = AnswerStatus::Replay;
+            return Err(Dropped);
+        }
+        entry
+            .values
+            .iter()
+            .try_for_each(|value| self.take_value(value))?;
+        entry
+            .cancel
+            .iter()
+            .try_for_each(|id| self.withdraw(id, Run::has_not_started))?;
+        self.take_calls(entry)?;
+        match &entry.end {
+            Some(end) => self.end(end, entry),
+            None if entry.suspend => self.suspend(entry),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn record(&self) -> Result<&Workflow, Dropped> {
+        self.run.record(self.workflow).ok_or(Dropped)
+    }
+
+    /// Applies a fact behind what was decided so far.
+    pub(super) fn apply(&mut self, fact: impl Into<Fact>) -> Result<(), Dropped> {
+        self.decision.note(fact);
+        self.commit()
+    }
+
+    /// Applies what was decided. The entry goes on as long as the attempt of its function does.
+    pub(super) fn commit(&mut self) -> Result<(), Dropped> {
+        let is_applied = self
+            .run
+            .commit(self.decision, self.now, self.limits, self.turn);
+        let goes_on =
+            is_applied && self.run.status_of(self.reply.code) == Some(StepStatus::Running);
+        goes_on.then_some(()).ok_or(Dropped)
+    }
+
+    /// Fails the function for good, and with it the workflow.
+    pub(super) fn fail(&mut self, error: ToolError) -> Result<(), Dropped> {
+        self.apply(failed(self.reply.code, self.reply.attempt, error))
+    }
+
+    /// Ends the running attempt of the function or of a local call.
+    fn report(&mut self, step: StepIndex, outcome: Outcome) -> Result<(), Dropped> {
+        let began = self
+            .run
+            .step(step)
+            .map_or(self.now, |state| state.attempted_at);
+        let took = u64::try_from(self.now.since(began).as_micros()).unwrap_or(u64::MAX);
+        self.run
+            .reported(step, outcome, took, self.now, self.limits, self.decision);
+        self.commit()
+    }
+
+    /// Returns whether the call has the very output that was sent.
+    fn take_result(&mut self, result: &CallResult) -> Result<bool, Dropped> {
+        let record = self.record()?;
+        let Some((step, _)) = record
+            .find(&result.id)
+            .filter(|(step, _)| self.run.last_attempt(*step) == result.attempt)
+        else {
+            return Ok(false);
+        };
+        if record.running.contains(&step) {
+            self.report(step, outcome(result.output.as_ref(), result.error.as_ref()))?;
+        }
+        let is_same = self.run.is_local(step)
+            && self.run.status_of(step) == Some(StepStatus::Completed)
+            && !result.is_changed;
+        self.reply.same.extend(is_same.then_some(step));
+        Ok(is_same)
+    }
+
+    fn take_value(&mut self, drawn: &RecordedValue) -> Result<(), Dropped> {
+        if self.record()?.ids.contains_key(&drawn.id) {
+            return Ok(());
+        }
+        if let Err(error) = self.run.check_value("value", &drawn.value, self.limits) {
+            return self.fail(error);
+        }
+        let RecordedValue { id, parent, value } = drawn.clone();
+        self.apply(
+            self.run
+                .about(self.workflow, Event::ValueRecorded { id, parent, value }),
+        )
+    }
+
+    /// Ends an open call of which `may_end` holds.
+    fn withdraw(&mut self, id: &str, may_end: fn(&Run, StepIndex) -> bool) -> Result<(), Dropped> {
+        match self.record()?.find(id) {
+            Some((step, call))
+                if !matches!(call.stage, Stage::Dormant | Stage::Ended)
+                    && may_end(self.run, step) =>
+            {
+                self.apply(cancelled(step, self.run.last_attempt(step)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Nobody is asked for what the function does not wait for any more.
+    fn suspend(&mut self, entry: &Entry) -> Result<(), Dropped> {
+        entry
+            .unreached
+            .iter()
+            .try_for_each(|id| self.withdraw(id, Run::is_question_or_wait))?;
+        let record = self.record()?;
+        let is_idle_local = |id: &&Arc<str>| {
+            record
+                .find(id)
+                .is_some_and(|(_, call)| matches!(call.stage, Stage::Blocked | Stage::Ready))
+        };
+        let unreached = BTreeSet::from_iter(entry.unreached.iter().filter(is_idle_local).cloned());
+        let ahead = entry.results.iter().filter(|result| result.ahead);
+        let ahead = BTreeSet::from_iter(ahead.map(|result| &result.id));
+        let is_news = |(_, slot)| {
+            let Slot::Call(step) = slot else { return false };
+            match record.calls.get(&step).zip(self.run.recorded_call(step)) {
+                Some((state, call)) if state.stage == Stage::Ended => !ahead.contains(&call.id),
+                Some((state, call)) if state.stage == Stage::Ready => !unreached.contains(&call.id),
+                _ => false,
+            }
+        };
+        let event = Event::CodeSuspended {
+            resumes: record.open == 0 || record.changed_after(entry.after).any(is_news),
+            unreached: unreached.into_iter().collect(),
+        };
+        self.apply(event.of(self.reply.code, self.reply.attempt))
+    }
+
+    fn end(&mut self, end: &End, entry: &Entry) -> Result<(), Dropped> {
+        let code = self.reply.code;
+        let error = end.error.as_ref().map(RaisedError::to_error);
+        let is_tried_again = error
+            .as_ref()
+            .is_some_and(|error| self.run.is_tried_again(code, error));
+        if !is_tried_again && !entry.unreached.is_empty() {
+            let record = self.record()?;
+            let divergence = self.run.guard_end(record, &entry.unreached, error.as_ref());
+            let steps = self.run.unmatched(record, &entry.unreached);
+            if let Some(divergence) = divergence {
+                return self.hold(divergence, entry);
+            } else if !steps.is_empty() {
+                self.apply(Event::CallsUnmatched { steps }.of(code, self.reply.attempt))?;
+            }
+        }
+        self.report(code, outcome(end.output.as_ref(), end.error.as_ref()))
+    }
+}
+
+impl Run {
+    /// Whether a call can be withdrawn without having had an effect.
+    fn has_not_started(&self, step: StepIndex) -> bool {
+        let is_new =
+            self.last_attempt(step).0 == 0 && self.status_of(step) != Some(StepStatus::Running);
+        is_new || self.is_question_or_wait(step)
+    }
+
+    fn is_question_or_wait(&self, step: StepIndex) -> bool {
+        self.is_wait(step)
+            || self
+                .call_state(step)
+                .is_some_and(|call| call.stage == Stage::Asking)
+    }
+}
+
+fn outcome(output: Option<&Json>, error: Option<&RaisedError>) -> Outcome {
+    if let Some(raised) = error {
+        return match raised.detail() {
+            Some(detail) => Outcome::Raised(raised.to_error(), Box::new(detail)),
+            None => Outcome::Failed(raised.to_error()),
+        };
+    }
+    let output = output.cloned().unwrap_or_else(Json::null);
+    match check_depth("output", &output) {
+        Ok(()) => Outcome::Completed(output),
+        Err(problem) => Outcome::Failed(ToolError::invalid_output(problem)),
+    }
+}

@@ -1,0 +1,341 @@
+//! The guard. Calls are matched by their content, so a call whose input has changed looks like a new one, and would have
+//! its effect a second time. The guard holds it while a recorded call that it may stand for is unreached.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+
+use super::request::Request;
+use crate::event::{CallSite, Divergence, Guard, RecordedCall, ShownCall};
+use crate::ids::{Address, StepIndex};
+use crate::json::Json;
+use crate::limits;
+use crate::run::Run;
+use crate::run::machine::report::bounded;
+use crate::run::state::workflows::{CallState, Stage, Workflow};
+use crate::run::values::hide;
+use crate::tool::ToolError;
+use crate::workflow::IfChanged;
+
+/// The local call that an unreached one belongs to in this attempt; `None` for the function itself.
+type Scope = Option<StepIndex>;
+
+/// The unreached calls that are guarded, in the orders in which new calls look for them.
+#[derive(Default)]
+struct Unreached<'r> {
+    by_site: BTreeSet<(Scope, &'r str, Option<&'r str>, StepIndex)>,
+    at_most_once: BTreeMap<Scope, Vec<StepIndex>>,
+    all: BTreeMap<Scope, Vec<StepIndex>>,
+}
+
+impl<'r> Unreached<'r> {
+    fn new(run: &'r Run, record: &Workflow, ids: &[Arc<str>]) -> Self {
+        let listed = BTreeMap::from_iter(ids.iter().filter_map(|id| record.find(id)));
+        let mut unreached = Self::default();
+        for (step, state) in &listed {
+            let Some(call) = run
+                .recorded_call(*step)
+                .filter(|_| run.is_guarded(*step, state))
+            else {
+                continue;
+            };
+            let scope = run
+                .callers(*step)
+                .find(|caller| !listed.contains_key(caller));
+            unreached
+                .by_site
+                .insert((scope, call.target.as_str(), call.name.as_deref(), *step));
+            unreached.all.entry(scope).or_default().push(*step);
+            if call.guard == Guard::AtMostOnce {
+                unreached.at_most_once.entry(scope).or_default().push(*step);
+            }
+        }
+        unreached
+    }
+
+    /// Those with the target of a new call, unless both have labels and these differ.
+    fn alike(&self, scopes: &[Scope], site: &CallSite) -> BTreeSet<StepIndex> {
+        let (target, mut found) = (site.target.as_str(), BTreeSet::new());
+        let firsts = std::iter::once(None).chain(site.name.as_deref().map(Some));
+        for (scope, first) in
+            firsts.flat_map(|first| scopes.iter().map(move |scope| (*scope, first)))
+        {
+            let from = self.by_site.range((scope, target, first, StepIndex(0))..);
+            let same = from.take_while(|other| {
+                (other.0, other.1) == (scope, target) && (site.name.is_none() || other.2 == first)
+            });
+            found.extend(same.map(|other| other.3));
+        }
+        found
+    }
+}
+
+impl Run {
+    /// Whether a call has had an effect or will have one, of a kind that the guard cares about.
+    fn may_have_effect(&self, step: StepIndex, state: &CallState) -> bool {
+        let guard = self
+            .recorded_call(step)
+            .map_or(Guard::Ignored, |call| call.guard);
+        let has_started = self.last_attempt(step).0 > 0;
+        match state.stage {
+            _ if guard == Guard::Ignored => false,
+            // A fork exists to do some things differently.
+            Stage::Ended if state.is_kept => guard == Guard::AtMostOnce,
+            Stage::Ended => has_started,
+            Stage::Open => true,
+            Stage::Ready | Stage::Blocked => has_started || self.is_call_approved(step),
+            Stage::Asking | Stage::Dormant => false,
+        }
+    }
+
+    pub(super) fn is_guarded(&self, step: StepIndex, state: &CallState) -> bool {
+        !state.is_lifted() && self.may_have_effect(step, state)
+    }
+
+    /// Why the first of these new calls must be held, if one must. It notes in a call with `if_changed: repeat` which
+    /// recorded one it stands for.
+    pub(super) fn guard_calls<'c>(
+        &self,
+        workflow: StepIndex,
+        unreached: &[Arc<str>],
+        new: impl Iterator<Item = &'c mut Request>,
+    ) -> Option<Divergence> {
+        let record = self
+            .record(workflow)
+            .filter(|record| !unreached.is_empty() || !record.unknown.is_empty())?;
+        let mut unreached = Unreached::new(self, record, unreached);
+        let mut passed = HashSet::new();
+        for request in new.filter(|request| request.guard != Guard::Ignored) {
+            let parent = request
+                .parent
+                .as_ref()
+                .and_then(|id| record.find(id))
+                .map(|(step, _)| step);
+            let callers = parent
+                .into_iter()
+                .flat_map(|parent| self.callers(parent).chain([parent]));
+            let scopes = Vec::from_iter(callers.map(Some).chain([None]));
+            if request.if_changed == Some(IfChanged::Repeat) {
+                request.replaces = self.take_oldest(&mut unreached, &scopes, &request.site);
+            } else if passed.insert((
+                parent,
+                request.site.clone(),
+                request.guard == Guard::AtMostOnce,
+            )) && let Some(divergence) =
+                self.guard_call(workflow, &unreached, &scopes, request)
+            {
+                return Some(divergence);
+            }
+        }
+        None
+    }
+
+    /// Takes the oldest unreached call that is like a new one, and returns its id.
+    fn take_oldest<'r>(
+        &'r self,
+        unreached: &mut Unreached<'r>,
+        scopes: &[Scope],
+        site: &CallSite,
+    ) -> Option<Arc<str>> {
+        let step = unreached.alike(scopes, site).pop_first()?;
+        let call = self.recorded_call(step)?;
+        for scope in scopes {
+            unreached
+                .by_site
+                .remove(&(*scope, call.target.as_str(), call.name.as_deref(), step));
+            for lists in [&mut unreached.all, &mut unreached.at_most_once] {
+                lists
+                    .entry(*scope)
+                    .or_default()
+                    .retain(|other| *other != step);
+            }
+        }
+        Some(call.id.clone())
+    }
+
+    fn guard_call(
+        &self,
+        workflow: StepIndex,
+        unreached: &Unreached<'_>,
+        scopes: &[Scope],
+        new: &Request,
+    ) -> Option<Divergence> {
+        let (record, target) = (self.record(workflow)?, &new.site.target);
+        let stands = |step: &StepIndex| {
+            let verdict = record
+                .calls
+                .get(step)
+                .and_then(|call| call.verdict.as_ref());
+            verdict.is_none_or(|verdict| !verdict.is_lifted && !verdict.passes.contains(&new.site))
+        };
+        let alike = BTreeSet::from_iter(
+            unreached
+                .alike(scopes, &new.site)
+                .into_iter()
+                .filter(stands),
+        );
+        let unknown = record
+            .unknown
+            .range((target.clone(), StepIndex(0))..=(target.clone(), StepIndex(u32::MAX)));
+        let unknown = Vec::from_iter(unknown.map(|(_, step)| *step).filter(stands));
+        let is_strict = self.is_strict(workflow);
+        let lists = if is_strict {
+            &unreached.all
+        } else {
+            &unreached.at_most_once
+        };
+        let others = scopes
+            .iter()
+            .filter(|_| is_strict || new.guard == Guard::AtMostOnce);
+        let mut others = BTreeSet::from_iter(
+            others
+                .filter_map(|scope| lists.get(scope))
+                .flatten()
+                .copied()
+                .filter(stands),
+        );
+        let (first, why) = match (alike.first(), unknown.first(), others.first()) {
+            (Some(step), _, _) => (
+                *step,
+                "was made with another input or label, and has not been reached",
+            ),
+            (None, Some(step), _) => (*step, "may have had its effect"),
+            (None, None, Some(step)) if is_strict => {
+                (*step, "has not been reached, and the workflow is strict")
+            }
+            (None, None, Some(step)) => {
+                (*step, "has not been reached, and neither may be repeated")
+            }
+            (None, None, None) => return None,
+        };
+        let may_keep = !alike.is_empty() || unknown.is_empty();
+        let mut replaced = alike;
+        replaced.extend(unknown);
+        if replaced.is_empty() {
+            let target_of = |step: &StepIndex| self.recorded_call(*step).map(|call| &call.target);
+            replaced.extend(
+                others
+                    .iter()
+                    .filter(|step| target_of(step) == target_of(&first)),
+            );
+        }
+        others.retain(|step| !replaced.contains(step));
+        let (name, target) = (new.site.name.clone(), target.clone());
+        Some(Divergence {
+            reason: format!(
+                "the function makes a new call of {target}, but the recorded call {} {why}",
+                self.name_of(first)
+            )
+            .into(),
+            call: Some(ShownCall {
+                step: None,
+                target,
+                name,
+                input: shown_input(&new.input),
+            }),
+            error: None,
+            recorded: self.shown_calls(replaced.iter().chain(&others)),
+            replaced: replaced.into_iter().collect(),
+            passed: others.into_iter().collect(),
+            may_keep,
+        })
+    }
+
+    fn is_strict(&self, workflow: StepIndex) -> bool {
+        let spec = self.live.catalog.get().zip(self.tool(workflow));
+        let spec = spec.and_then(|(catalog, name)| catalog.spec(name.as_str())?.workflow.as_ref());
+        spec.is_some_and(|spec| spec.strict)
+    }
+
+    /// Why a function must be held that returns, or raises this error. An error before the end of the record comes from
+    /// code that had passed, so it is more likely that of a deployment than one of the workflow.
+    pub(super) fn guard_end(
+        &self,
+        record: &Workflow,
+        unreached: &[Arc<str>],
+        error: Option<&ToolError>,
+    ) -> Option<Divergence> {
+        let stands = |(step, state): &(StepIndex, &CallState)| {
+            let is_settled = state
+                .verdict
+                .as_ref()
+                .is_some_and(|verdict| verdict.is_lifted || !verdict.passes.is_empty());
+            let is_once = || {
+                self.recorded_call(*step)
+                    .is_some_and(|call| call.guard == Guard::AtMostOnce)
+            };
+            let counts = match error {
+                Some(_) => state.stage != Stage::Dormant,
+                None => is_once() && self.may_have_effect(*step, state),
+            };
+            counts && !is_settled && !state.is_kept
+        };
+        let calls = unreached
+            .iter()
+            .filter_map(|id| record.find(id))
+            .filter(stands);
+        let replaced = BTreeSet::from_iter(calls.map(|(step, _)| step));
+        let first = self.name_of(*replaced.first()?);
+        let reason = match error {
+            Some(_) => format!(
+                "the function has raised an error before it reached the recorded call {first}"
+            ),
+            None => format!(
+                "the function has returned without the recorded call {first}, which may not be repeated"
+            ),
+        };
+        Some(Divergence {
+            reason: reason.into(),
+            call: None,
+            error: error.map(|error| bounded(error.clone()).message),
+            recorded: self.shown_calls(replaced.iter()),
+            replaced: replaced.into_iter().collect(),
+            passed: Vec::new(),
+            may_keep: true,
+        })
+    }
+
+    /// The addresses of the unreached calls with an effect, for a function that ends without them.
+    pub(super) fn unmatched(&self, record: &Workflow, unreached: &[Arc<str>]) -> Vec<Address> {
+        let calls = unreached.iter().filter_map(|id| record.find(id));
+        let calls =
+            calls.filter(|(step, state)| !state.is_kept && self.may_have_effect(*step, state));
+        let steps = BTreeSet::from_iter(calls.map(|(step, _)| step)).into_iter();
+        steps
+            .take(limits::UNMATCHED_CALLS)
+            .filter_map(|step| self.address(step))
+            .collect()
+    }
+
+    fn shown_calls<'s>(&self, steps: impl Iterator<Item = &'s StepIndex>) -> Vec<ShownCall> {
+        let shown = |step: &StepIndex| {
+            let RecordedCall {
+                target,
+                name,
+                input,
+                ..
+            } = self.recorded_call(*step)?;
+            Some(ShownCall {
+                step: self.address(*step),
+                target: target.clone(),
+                name: name.clone(),
+                input: shown_input(input),
+            })
+        };
+        steps
+            .take(limits::DIVERGED_CALLS)
+            .filter_map(shown)
+            .collect()
+    }
+}
+
+/// An input as a person sees it in a question: without credentials, and a long one as a string with its beginning.
+pub(super) fn shown_input(input: &Json) -> Json {
+    let shown = hide::json(input);
+    let text = shown.as_str();
+    let beginning = match input.reference() {
+        Some(_) => "",
+        None if text.len() <= limits::SHOWN_INPUT_BYTES => return shown.into_owned(),
+        None => &text[..text.floor_char_boundary(limits::SHOWN_INPUT_BYTES)],
+    };
+    Json::from_value(&format!("{beginning}… ({} bytes in all)", input.size()).into())
+}

@@ -1,0 +1,456 @@
+//! Reads a call as a function has sent it: what it calls, what the guard makes of it, and the text of its form.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use crate::event::{CallKind, CallSite, Guard};
+use crate::expr::depth;
+use crate::ids::ToolName;
+use crate::json::Json;
+use crate::limits::{self, Limits};
+use crate::model::{AGENT, LLM};
+use crate::plan::{LOCAL, check_workflow, parse_duration, unknown_tool};
+use crate::run::values::payloads::over_payload;
+use crate::time::Timestamp;
+use crate::tool::{ToolCatalog, ToolError, ToolSpec};
+use crate::workflow::{Call, IfChanged, Options};
+
+/// The forms of local calls without further options, which most calls have.
+const PURE: &str = r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","pure":true}]}"#;
+const REPEATABLE: &str =
+    r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_least_once"}]}"#;
+const AT_MOST_ONCE: &str =
+    r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_most_once"}]}"#;
+
+/// A call that was read.
+pub(super) struct Request {
+    pub(super) id: Arc<str>,
+    pub(super) parent: Option<Arc<str>>,
+    pub(super) kind: CallKind,
+    pub(super) site: CallSite,
+    pub(super) input: Json,
+    pub(super) undo: Option<Json>,
+    pub(super) form: Json,
+    pub(super) guard: Guard,
+    pub(super) if_changed: Option<IfChanged>,
+    pub(super) needs_approval: bool,
+    /// The id of the unreached call that it stands for, once the guard has seen it.
+    pub(super) replaces: Option<Arc<str>>,
+    /// Why it fails instead of starting.
+    pub(super) refusal: Option<ToolError>,
+}
+
+/// What is needed to read a call.
+#[derive(Clone, Copy)]
+pub(super) struct Reader<'a> {
+    pub(super) catalog: Option<&'a dyn ToolCatalog>,
+    pub(super) limits: &'a Limits,
+    pub(super) now: Timestamp,
+}
+
+/// What a call waits for.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Wait {
+    r#for: Option<String>,
+    until: Option<String>,
+    signal: Option<String>,
+    approval: Option<String>,
+    ask: Option<String>,
+    schema: Option<Value>,
+    #[serde(deserialize_with = "is_present")]
+    default: bool,
+}
+
+fn is_present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    serde::de::IgnoredAny::deserialize(deserializer).map(|_| true)
+}
+
+impl Request {
+    /// Makes it a call that fails with this error, and has no other effect.
+    pub(super) fn refuse(&mut self, error: ToolError) {
+        (self.kind, self.guard) = (CallKind::Invalid, Guard::Ignored);
+        (self.undo, self.replaces, self.needs_approval) = (None, None, false);
+        self.form = Json::from_trusted(PURE);
+        self.refusal = Some(error);
+    }
+
+    /// The word for it in its address.
+    pub(super) fn word(&self) -> String {
+        let target = self.site.target.as_str();
+        let is_signal = self.kind == CallKind::Wait && target.starts_with("signal:");
+        word(
+            self.site
+                .name
+                .as_deref()
+                .unwrap_or(if is_signal { "signal" } else { target }),
+        )
+    }
+}
+
+/// Any text as a valid id of a step.
+fn word(text: &str) -> String {
+    let mut word = String::with_capacity(text.len() + 1);
+    if !text.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_') {
+        word.push('_');
+    }
+    for letter in text.chars() {
+        match letter {
+            '.' => word.push_str("__"),
+            _ if letter.is_ascii_alphanumeric() || letter == '-' => word.push(letter),
+            _ => word.push('_'),
+        }
+    }
+    word.truncate(limits::STEP_ID_BYTES);
+    word
+}
+
+/// A target or a label within its limit.
+fn short(text: &Arc<str>) -> Arc<str> {
+    match text.len() <= limits::TARGET_BYTES {
+        true => text.clone(),
+        false => text[..text.floor_char_boundary(limits::TARGET_BYTES)].into(),
+    }
+}
+
+impl Reader<'_> {
+    /// Reads a call. One that is wrong has a [`Request::refusal`].
+    pub(super) fn read(self, call: &Call) -> Request {
+        let targets = [&call.step, &call.tool, &call.workflow, &call.plan];
+        let target = targets.into_iter().flatten().next();
+        let input = call.wait.as_ref().or(call.input.as_ref());
+        let mut request = Request {
+            id: call.id.clone(),
+            parent: call.parent.clone(),
+            kind: CallKind::Invalid,
+            site: CallSite {
+                target: ToolName::new(target.map_or_else(|| "call".into(), short)),
+                name: call.name.as_ref().map(short),
+            },
+            input: input.cloned().unwrap_or_else(|| Json::from_trusted("{}")),
+            undo: None,
+            form: Json::null(),
+            guard: Guard::Ignored,
+            if_changed: None,
+            needs_approval: false,
+            replaces: None,
+            refusal: None,
+        };
+        if let Some(error) = over_payload("input", &request.input, self.limits) {
+            request.input = Json::from_trusted("{}");
+            request.refuse(error);
+        } else if let Err(problem) = self.fill(call, &mut request) {
+            request.refuse(ToolError::invalid_input(problem));
+        }
+        request
+    }
+
+    fn fill(self, call: &Call, request: &mut Request) -> Result<(), String> {
+        let options = call.read_options()?;
+        (request.if_changed, request.needs_approval) = (options.if_changed, options.approve);
+        let mut step = Map::new();
+        match (
+            &call.step,
+            &call.tool,
+            &call.workflow,
+            &call.plan,
+            &call.wait,
+        ) {
+            (Some(_), None, None, None, None) => local(&options, request, &mut step),
+            (None, Some(tool), None, None, None) => {
+                self.tool(call, tool, &options, request, &mut step)?
+            }
+            (None, None, Some(name), None, None) => self.workflow(name, request, &mut step)?,
+            (None, None, None, Some(name), None) => {
+                (request.kind, request.guard) = (CallKind::Plan, Guard::AtMostOnce);
+                step.insert("plan".into(), json!(name));
+            }
+            (None, None, None, None, Some(wait)) => self.wait(wait, request, &mut step)?,
+            _ => {
+                return Err(
+                    "a call needs exactly one of step, tool, workflow, plan and wait".to_owned(),
+                );
+            }
+        }
+        check_call(call, request)?;
+        if !step.is_empty() {
+            self.undo(&options, request, &mut step)?;
+            request.form = form(step, options, request, call.plans.as_ref());
+        }
+        match request.form.size() <= limits::FORM_BYTES {
+            true => Ok(()),
+            false => Err(format!(
+                "its options and plans have more than {} bytes",
+                limits::FORM_BYTES
+            )),
+        }
+    }
+
+    /// The declaration of a tool that is not a workflow.
+    fn spec(&self, tool: &str) -> Result<&ToolSpec, String> {
+        let names = || {
+            self.catalog
+                .map(|catalog| catalog.names())
+                .unwrap_or_default()
+        };
+        match self.catalog.and_then(|catalog| catalog.spec(tool)) {
+            Some(spec) if spec.workflow.is_none() => Ok(spec),
+            Some(_) => Err(format!("\"{tool}\" is a workflow: call it as one")),
+            None => Err(unknown_tool(tool, &names())),
+        }
+    }
+
+    fn tool(
+        self,
+        call: &Call,
+        tool: &str,
+        options: &Options,
+        request: &mut Request,
+        step: &mut Map<String, Value>,
+    ) -> Result<(), String> {
+        let spec = self.spec(tool)?;
+        // A worker's tool that is not idempotent gets its delivery only when a worker takes it.
+        let is_declared_once = spec.at_most_once || spec.destructive && !spec.idempotent;
+        let is_once = options
+            .delivery
+            .as_ref()
+            .map_or(is_declared_once, |delivery| delivery == "at_most_once");
+        request.kind = CallKind::Tool;
+        request.guard = match tool {
+            AGENT => Guard::AtMostOnce,
+            LLM if options.if_changed == Some(IfChanged::Hold) => Guard::Repeatable,
+            LLM => Guard::Ignored,
+            _ if is_once => Guard::AtMostOnce,
+            _ if spec.pure => Guard::Ignored,
+            _ => Guard::Repeatable,
+        };
+        step.insert("tool".into(), json!(tool));
+        let plans = Vec::from_iter(call.used_plans().map(|name| json!({ "plan": name })));
+        if !plans.is_empty() {
+            step.insert("input".into(), json!({ "tools": plans }));
+        }
+        Ok(())
+    }
+
+    fn workflow(
+        self,
+        name: &str,
+        request: &mut Request,
+        step: &mut Map<String, Value>,
+    ) -> Result<(), String> {
+        let catalog = self.catalog.ok_or("this node has no workflows")?;
+        check_workflow(name, catalog)?;
+        (request.kind, request.guard) = (CallKind::Workflow, Guard::AtMostOnce);
+        step.insert("workflow".into(), json!(name));
+        if let Some(declared) = catalog.spec(name).and_then(|spec| spec.workflow.as_ref()) {
+            let defaults = [("budget", &declared.budget), ("timeout", &declared.timeout)];
+            step.extend(
+                defaults
+                    .into_iter()
+                    .filter_map(|(field, value)| Some((field.to_owned(), value.clone()?))),
+            );
+        }
+        Ok(())
+    }
+
+    /// Times, questions and defaults are read from the input, so that they need no form of their own.
+    fn wait(
+        self,
+        written: &Json,
+        request: &mut Request,
+        step: &mut Map<String, Value>,
+    ) -> Result<(), String> {
+        let wait: Wait =
+            serde_json::from_str(written.as_str()).map_err(|error| format!("wait: {error}"))?;
+        let (target, mut form) = match (
+            &wait.r#for,
+            &wait.until,
+            &wait.signal,
+            &wait.approval,
+            &wait.ask,
+        ) {
+            (Some(time), None, None, None, None) => {
+                parse_duration(time).map_err(|problem| format!("wait: {problem}"))?;
+                ("sleep".to_owned(), json!("${input['for']}"))
+            }
+            (None, Some(time), None, None, None) => {
+                let latest = self.now.after(limits::LONGEST_DURATION);
+                if !time.parse::<Timestamp>().is_ok_and(|time| time <= latest) {
+                    return Err(format!(
+                        "wait: \"{time:.64}\" is not a time such as 2027-01-31T09:00:00Z within the next 365 days"
+                    ));
+                }
+                ("sleep".to_owned(), json!({ "until": "${input['until']}" }))
+            }
+            (None, None, Some(name), None, None) => {
+                (format!("signal:{name:.64}"), json!({ "signal": name }))
+            }
+            (None, None, None, Some(_), None) => (
+                "approval".to_owned(),
+                json!({ "approval": "${input['approval']}" }),
+            ),
+            (None, None, None, None, Some(_)) => {
+                ("ask".to_owned(), json!({ "ask": "${input['ask']}" }))
+            }
+            _ => {
+                return Err(
+                    "wait: needs exactly one of for, until, signal, approval and ask".to_owned(),
+                );
+            }
+        };
+        (request.kind, request.site.target) = (CallKind::Wait, ToolName::new(target));
+        if request.needs_approval {
+            return Err("options: a wait cannot have \"approve\"; leave it out".to_owned());
+        }
+        if let Some((catalog, schema)) = self.catalog.zip(wait.schema.as_ref()) {
+            catalog
+                .check_schema(schema)
+                .map_err(|problem| format!("wait.schema: {problem}"))?;
+        }
+        if let Some(form) = form.as_object_mut() {
+            form.extend(wait.schema.map(|schema| ("schema".to_owned(), schema)));
+            form.extend(
+                wait.default
+                    .then(|| ("default".to_owned(), json!("${input['default']}"))),
+            );
+        }
+        step.insert("wait".into(), form);
+        Ok(())
+    }
+
+    /// Only the tool of an undo is a part of the form.
+    fn undo(
+        self,
+        options: &Options,
+        request: &mut Request,
+        step: &mut Map<String, Value>,
+    ) -> Result<(), String> {
+        let Some(undo) = &options.undo else {
+            return Ok(());
+        };
+        self.spec(&undo.tool)
+            .map_err(|problem| format!("options.undo: {problem}"))?;
+        let text = serde_json::to_string(undo).map_err(|error| error.to_string())?;
+        if text.len() > limits::UNDO_BYTES {
+            return Err(format!(
+                "options.undo: has {} bytes, and the limit is {}; let it take the key or the output instead",
+                text.len(),
+                limits::UNDO_BYTES
+            ));
+        }
+        request.undo = Some(Json::from_string(text));
+        step.insert("undo".into(), json!({ "tool": undo.tool }));
+        Ok(())
+    }
+}
+
+/// Reads a local call. It leaves `step` empty if it has one of the common forms.
+fn local(options: &Options, request: &mut Request, step: &mut Map<String, Value>) {
+    let is_once = match &options.delivery {
+        Some(delivery) => delivery == "at_most_once",
+        None => !options.pure && !options.idempotent,
+    };
+    let (guard, form, field, value) = match (is_once, options.pure) {
+        (true, _) => (
+            Guard::AtMostOnce,
+            AT_MOST_ONCE,
+            "delivery",
+            Some("at_most_once"),
+        ),
+        (false, true) => (Guard::Ignored, PURE, "pure", None),
+        (false, false) => (
+            Guard::Repeatable,
+            REPEATABLE,
+            "delivery",
+            Some("at_least_once"),
+        ),
+    };
+    (request.kind, request.guard) = (CallKind::Step, guard);
+    if options.undo.is_none() && options.of_plans().iter().all(|(_, value)| value.is_none()) {
+        request.form = Json::from_trusted(form);
+    } else {
+        step.insert("tool".into(), json!(LOCAL));
+        step.insert(
+            field.into(),
+            value.map_or(json!(true), |value| json!(value)),
+        );
+    }
+}
+
+/// Checks what is the same for all kinds of calls.
+fn check_call(call: &Call, request: &Request) -> Result<(), String> {
+    if let Some(refusal) = &call.refusal {
+        return Err(refusal.to_string());
+    }
+    let texts = [&call.step, &call.name];
+    if texts
+        .into_iter()
+        .flatten()
+        .any(|text| text.is_empty() || text.len() > limits::TARGET_BYTES)
+    {
+        return Err(format!(
+            "the name of a call must have 1 to {} bytes",
+            limits::TARGET_BYTES
+        ));
+    }
+    let input = request.input.as_str();
+    if request.kind != CallKind::Step && !input.trim_ascii_start().starts_with('{') {
+        return Err("input: must be an object".to_owned());
+    }
+    check_depth("input", &request.input)
+}
+
+/// Refuses a value that no expression and no view could read.
+pub(super) fn check_depth(what: &str, value: &Json) -> Result<(), String> {
+    match value.size() > limits::JSON_DEPTH && depth(value.as_str()) > limits::JSON_DEPTH {
+        true => Err(format!(
+            "the {what} nests deeper than {} levels; flatten it",
+            limits::JSON_DEPTH
+        )),
+        false => Ok(()),
+    }
+}
+
+/// The text of the form whose step has this action.
+fn form(
+    mut step: Map<String, Value>,
+    mut options: Options,
+    request: &Request,
+    plans: Option<&Json>,
+) -> Json {
+    if request.kind == CallKind::Step && request.guard == Guard::AtMostOnce {
+        // As for a tool that is declared like this, it has no effect.
+        options.retry = None;
+    }
+    let given = options.of_plans().into_iter();
+    step.extend(given.filter_map(|(field, value)| Some((field.to_owned(), value?.clone()))));
+    let target = request.site.target.as_str();
+    let id = match request.kind {
+        CallKind::Step => "step".to_owned(),
+        CallKind::Wait if target.starts_with("signal:") => "signal".to_owned(),
+        _ => word(target),
+    };
+    let mut plans = plans.map(ToString::to_string);
+    if request.kind == CallKind::Workflow
+        && options.child_runs.is_some_and(|wanted| wanted != false)
+    {
+        // A child run needs a plan, and this one stands for the workflow.
+        let mut inner = json!({ "id": id, "input": "${input}" });
+        for field in ["workflow", "retry", "start_within"] {
+            if let Some(value) = step.shift_remove(field) {
+                inner[field] = value;
+            }
+        }
+        step.insert("plan".into(), json!(id));
+        plans = Some(json!({ &id: { "name": target, "steps": [inner] } }).to_string());
+    }
+    step.insert("id".into(), json!(id));
+    step.insert("on_error".into(), json!("continue"));
+    let step = Value::Object(step);
+    Json::from_string(match plans {
+        Some(plans) => format!(r#"{{"steps":[{step}],"plans":{plans}}}"#),
+        None => format!(r#"{{"steps":[{step}]}}"#),
+    })
+}

@@ -1,0 +1,96 @@
+//! What people may say to a workflow: the answer to a divergence, and the approval of a call.
+
+use std::sync::LazyLock;
+
+use serde_json::{Value, json};
+
+use crate::event::{Event, Fact, Resolution};
+use crate::expr::Template;
+use crate::ids::StepIndex;
+use crate::plan::{Wait, WaitFor};
+use crate::run::{Hold, Rejected, Run, Signal, SignalKind, SignalTo};
+use crate::tool::ToolError;
+
+/// What a held function waits for, to those who answer it.
+static DECISION: LazyLock<Wait> = LazyLock::new(|| Wait {
+    on: WaitFor::Answer(Template::nothing()),
+    schema: Some(json!({ "type": "string", "enum": ["keep", "repeat", "fail"] })),
+    default: None,
+});
+
+/// The resolution in an answer; `Some(None)` for `fail`.
+fn read(answer: &Value) -> Option<Option<Resolution>> {
+    match answer.as_str()? {
+        "keep" => Some(Some(Resolution::Keep)),
+        "repeat" => Some(Some(Resolution::Repeat)),
+        "fail" => Some(None),
+        _ => None,
+    }
+}
+
+impl Run {
+    /// The question of a function that is or was held.
+    pub(in crate::run) fn wait_of_code(&self, step: StepIndex) -> Option<&Wait> {
+        self.is_code(step).then(|| &*DECISION)
+    }
+
+    /// Refuses an answer that a held function or call cannot follow.
+    pub(in crate::run) fn check_answer(&self, signal: &Signal) -> Result<(), Rejected> {
+        // No name and no link leads to such a step.
+        let step = match &signal.to {
+            SignalTo::Step(address) | SignalTo::Question(address, _) => self.find(address.as_str()),
+            SignalTo::Name(_) | SignalTo::Link(_) => None,
+        };
+        let Some(step) = step else {
+            return Ok(());
+        };
+        let refuse = |problem: &str| {
+            Err(Rejected::UnfitAnswer(format!(
+                "step {}: {problem}",
+                self.name_of(step)
+            )))
+        };
+        if let Some(divergence) = self.divergence(step) {
+            return match read(&signal.data.to_value()) {
+                // It weighs as much as an approval.
+                _ if signal.kind == SignalKind::Data => {
+                    Err(Rejected::MayNotApprove(self.name_of(step)))
+                }
+                None => refuse("the answer must be \"keep\", \"repeat\" or \"fail\""),
+                Some(Some(Resolution::Keep)) if !divergence.may_keep => {
+                    refuse("no recorded result is left to keep; answer \"repeat\" or \"fail\"")
+                }
+                Some(_) => Ok(()),
+            };
+        }
+        let is_asking =
+            self.recorded_call(step).is_some() && self.hold(step) == Some(Hold::Approval);
+        match is_asking && !signal.data.to_value()["input"].is_null() {
+            true => refuse(
+                "the input of a workflow's call cannot be changed; approve it without one, or reject it",
+            ),
+            false => Ok(()),
+        }
+    }
+
+    /// What follows from a person's answer to a held function.
+    pub(in crate::run) fn follow_answer(
+        &self,
+        code: StepIndex,
+        answer: &Value,
+        by: Option<&str>,
+    ) -> Fact {
+        if let Some(Some(answer)) = read(answer) {
+            return self.about(code, Event::DivergenceResolved { answer });
+        }
+        let by = by.map(|by| format!(" by {by}")).unwrap_or_default();
+        let what = self
+            .divergence(code)
+            .map(|divergence| divergence.error.as_ref().unwrap_or(&divergence.reason));
+        let problem = format!(
+            "diverged, and was failed{by}: {}",
+            what.map_or("", |what| what)
+        );
+        self.failure(code, ToolError::permanent(problem))
+    }
+}
