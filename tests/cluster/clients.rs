@@ -60,7 +60,8 @@ impl Shared {
         self.unexpected.lock().unwrap().push(what);
     }
 
-    fn is_gone(&self) -> bool {
+    /// Whether the test is over.
+    pub(crate) fn is_gone(&self) -> bool {
         self.gone.load(Ordering::Relaxed)
     }
 

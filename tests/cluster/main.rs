@@ -61,3 +61,4 @@ mod strangers;
 mod system;
 mod watching;
 mod wire;
+mod workflows;

@@ -8,6 +8,7 @@ use crate::load::{Kind, Load, Observed};
 use crate::nemesis::{Act, Nemesis};
 use crate::starting::Starters;
 use crate::system::{self, Random};
+use crate::workflows::Workflows;
 use crate::{checker, copies, strangers};
 
 /// Runs that are acknowledged between two acts.
@@ -23,6 +24,7 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
     let is_long = !fleet.shape.unfenced && !fleet.shape.has_disks;
     let mut starters = is_long.then(|| Starters::start(fleet));
     let mut families = (!fleet.shape.unfenced).then(|| Families::start(&load));
+    let mut workflows = (!fleet.shape.unfenced).then(|| Workflows::start(&load));
     let mut nemesis = Nemesis::new(random);
     for act in acts {
         let at = begun.elapsed().as_secs_f64();
@@ -43,11 +45,17 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
     if let Some(families) = &mut families {
         families.stop();
     }
+    if let Some(workflows) = &mut workflows {
+        workflows.stop();
+    }
     println!("{:6.1} s: stopping the load", begun.elapsed().as_secs_f64());
     let mut seen = load.finish(fleet);
     println!("{:6.1} s: checking", begun.elapsed().as_secs_f64());
     if let Some(families) = families {
         families.check(fleet, &mut seen);
+    }
+    if let Some(workflows) = workflows {
+        workflows.check(&mut seen);
     }
     if let Some(starters) = starters {
         starters.check(&mut seen);

@@ -1,0 +1,92 @@
+//! A worker without an SDK: it polls any node for the tasks of the workflow, and gives each a thread.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::function::{self, NAME};
+use crate::clients::Shared;
+use crate::wire;
+
+pub(super) const SESSION: &str = "workflows";
+/// Pause before the next try.
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
+
+pub(super) struct Worker {
+    pub(super) shared: Arc<Shared>,
+    /// The key of each execution of a local step.
+    pub(super) executions: Mutex<Vec<String>>,
+    /// The tasks in progress, and whether each has news or was stopped.
+    held: Mutex<HashMap<String, Arc<AtomicBool>>>,
+    /// Requests go to all nodes in turn, so that most of them are forwarded.
+    requests: AtomicUsize,
+}
+
+impl Worker {
+    /// Declares the workflow, and serves it for as long as there are clients.
+    pub(super) fn start(shared: Arc<Shared>) -> Arc<Self> {
+        let worker = Arc::new(Self {
+            shared,
+            executions: Mutex::default(),
+            held: Mutex::default(),
+            requests: AtomicUsize::new(0),
+        });
+        // The lease outlasts a request to a node that is paused.
+        let declaration = json!({ "workflow": {}, "lease": "20s" });
+        let declared = worker.ask("PUT", &format!("tools/{NAME}"), &declaration);
+        assert!(declared.is_some());
+        let polling = worker.clone();
+        thread::spawn(move || while polling.poll().is_some() {});
+        worker
+    }
+
+    /// Repeats a request until a node answers it; `None` if it is refused, or the test is over.
+    pub(super) fn ask(&self, method: &str, path: &str, body: &Value) -> Option<Value> {
+        let nodes = &self.shared.nodes;
+        let (path, body) = (format!("/api/v1/{path}"), body.to_string());
+        while !self.shared.is_gone() {
+            let node = nodes[self.requests.fetch_add(1, Ordering::Relaxed) % nodes.len()];
+            match wire::ask(node, method, &path, &[], &body) {
+                Ok(answer) if answer.status < 300 => return Some(answer.json()),
+                Ok(answer) if answer.status < 500 => {
+                    self.shared.wrong(format!("{path} {body}: {answer:?}"));
+                    return None;
+                }
+                Ok(_) | Err(_) => thread::sleep(PAUSE),
+            }
+        }
+        None
+    }
+
+    fn poll(self: &Arc<Self>) -> Option<()> {
+        let holding = Vec::from_iter(self.held.lock().unwrap().keys().cloned());
+        let poll = json!({
+            "session": SESSION, "tools": [NAME], "slots": 0, "workflow_slots": 100, "wait": "1s", "holding": holding,
+        });
+        let response = self.ask("POST", "work", &poll)?;
+        let list = |name: &str| response[name].as_array().into_iter().flatten();
+        let mut held = self.held.lock().unwrap();
+        // A stopped function learns the reason from its next entry.
+        for task in list("news").chain(list("stop").map(|notice| &notice["task"])) {
+            if let Some(has_news) = held.get(task.as_str()?) {
+                has_news.store(true, Ordering::Relaxed);
+            }
+        }
+        for task in list("tasks").cloned() {
+            let (name, has_news) = (task["task"].as_str()?.to_owned(), Arc::default());
+            if held.insert(name.clone(), Arc::clone(&has_news)).is_some() {
+                self.shared.wrong(format!("{task} is held and given again"));
+            }
+            let worker = self.clone();
+            thread::spawn(move || {
+                function::run(&worker, &task, &has_news);
+                worker.held.lock().unwrap().remove(&name);
+            });
+        }
+        Some(())
+    }
+}
