@@ -45,6 +45,27 @@ export interface components {
                 [key: string]: number;
             };
         };
+        /** @description Why a workflow is held: its code does not make the calls that it has recorded. */
+        Divergence: {
+            call?: components["schemas"]["DivergentCall"] | null;
+            /** @description What the function has raised, if it has. */
+            error?: string | null;
+            /** @description What differs, for people. */
+            reason: string;
+            /** @description The recorded calls that the function has not made. */
+            recorded: components["schemas"]["DivergentCall"][];
+        };
+        /** @description One side of a divergence. */
+        DivergentCall: {
+            /** @description Its input; a long one is shortened. */
+            input?: unknown;
+            /** @description Its label. */
+            name?: string | null;
+            /** @description The address of a recorded call. */
+            step?: string | null;
+            /** @description What it calls. */
+            target: string;
+        };
         /** @description A durable fact about a run. */
         Event: {
             /**
@@ -102,6 +123,7 @@ export interface components {
              * @description Their price; null if it is unknown.
              */
             cost_usd?: number | null;
+            divergence?: components["schemas"]["Divergence"] | null;
             /**
              * Format: double
              * @description The duration of its last attempt.
@@ -164,6 +186,7 @@ export interface components {
         };
         /** @description A step that waits for a signal, an approval or an answer. */
         OpenWait: {
+            divergence?: components["schemas"]["Divergence"] | null;
             /**
              * Format: date-time
              * @description When the time for it is over, if it is limited.
@@ -526,6 +549,8 @@ export interface components {
             wait?: unknown;
             /** @description An expression, or true or false. */
             when?: unknown;
+            /** @description The name of the workflow that it carries out. */
+            workflow?: string;
         };
         /** @description A run. */
         Run: {
@@ -589,6 +614,8 @@ export interface components {
             undo?: components["schemas"]["UndoCounts"] | null;
             /** @description The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some. */
             unknown_outcomes?: string[];
+            /** @description The addresses of guarded calls that a workflow has recorded and its last attempt has not made, if there are any. */
+            unmatched_calls?: string[];
             /** @description The number of signals that no wait has taken, by name, if there are any. */
             unused_signals?: {
                 [key: string]: number;
@@ -774,7 +801,7 @@ export interface components {
             /** @description Waiting for a time, a signal, a person or the next attempt. */
             waiting: number;
         };
-        /** @description What a step does: it calls a tool, waits, has steps of its own, or carries out another plan. */
+        /** @description What a step does: it calls a tool, waits, has steps of its own, or carries out another plan or a workflow. */
         StepKind: string;
         /**
          * @description Status of a step.

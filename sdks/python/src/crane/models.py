@@ -51,6 +51,21 @@ class BulkPreview(BaseModel):
     ] = None
 
 
+class DivergentCall(BaseModel):
+    """
+    One side of a divergence.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    input: Annotated[Any | None, Field(description="Its input; a long one is shortened.")] = None
+    name: Annotated[str | None, Field(description="Its label.")] = None
+    step: Annotated[str | None, Field(description="The address of a recorded call.")] = None
+    target: Annotated[str, Field(description="What it calls.")]
+
+
 class ForkPreview(BaseModel):
     """
     What a fork would do, by the addresses of its steps.
@@ -77,30 +92,6 @@ class ForkPreview(BaseModel):
             description="The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source."
         ),
     ] = None
-
-
-class OpenWait(BaseModel):
-    """
-    A step that waits for a signal, an approval or an answer.
-    """
-
-    model_config = ConfigDict(
-        extra="allow",
-        protected_namespaces=(),
-    )
-    expires_at: Annotated[
-        AwareDatetime | None, Field(description="When the time for it is over, if it is limited.")
-    ] = None
-    kind: Annotated[str, Field(description="What it waits for.")]
-    labels: Annotated[dict[str, str], Field(description="The labels of the run.")]
-    run_id: Annotated[str, Field(description="The run.")]
-    schema_: Annotated[
-        dict[str, Any] | None,
-        Field(alias="schema", description="JSON Schema of what may be sent, where the plan has one."),
-    ] = None
-    since: Annotated[AwareDatetime, Field(description="When the wait began.")]
-    step: Annotated[str, Field(description="The address of the step, such as `page.3.approve`.")]
-    text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
 
 
 class OutcomeCheck(BaseModel):
@@ -250,6 +241,21 @@ class Waiting(BaseModel):
     until: Annotated[AwareDatetime | None, Field(description="When it ends at the latest.")] = None
 
 
+class Divergence(BaseModel):
+    """
+    Why a workflow is held: its code does not make the calls that it has recorded.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    call: DivergentCall | None = None
+    error: Annotated[str | None, Field(description="What the function has raised, if it has.")] = None
+    reason: Annotated[str, Field(description="What differs, for people.")]
+    recorded: Annotated[list[DivergentCall], Field(description="The recorded calls that the function has not made.")]
+
+
 class Event(BaseModel):
     """
     A durable fact about a run.
@@ -288,6 +294,7 @@ class ExecutedStep(BaseModel):
     child_run: Annotated[str | None, Field(description="The run that does its work.")] = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     cost_usd: Annotated[float | None, Field(description="Their price; null if it is unknown.")] = None
+    divergence: Divergence | None = None
     duration_ms: Annotated[float | None, Field(description="The duration of its last attempt.")] = None
     error: Annotated[str | None, Field(description="Why it failed.")] = None
     id: Annotated[
@@ -319,6 +326,31 @@ class ExecutedStep(BaseModel):
     undone: Annotated[bool | None, Field(description="Whether its undo has taken it back.")] = None
     usage: StepUsage | None = None
     waiting_for: Waiting | None = None
+
+
+class OpenWait(BaseModel):
+    """
+    A step that waits for a signal, an approval or an answer.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    divergence: Divergence | None = None
+    expires_at: Annotated[
+        AwareDatetime | None, Field(description="When the time for it is over, if it is limited.")
+    ] = None
+    kind: Annotated[str, Field(description="What it waits for.")]
+    labels: Annotated[dict[str, str], Field(description="The labels of the run.")]
+    run_id: Annotated[str, Field(description="The run.")]
+    schema_: Annotated[
+        dict[str, Any] | None,
+        Field(alias="schema", description="JSON Schema of what may be sent, where the plan has one."),
+    ] = None
+    since: Annotated[AwareDatetime, Field(description="When the wait began.")]
+    step: Annotated[str, Field(description="The address of the step, such as `page.3.approve`.")]
+    text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
 
 
 class PlannedStep(BaseModel):
@@ -361,6 +393,7 @@ class PlannedStep(BaseModel):
     until: Annotated[Any | None, Field(description="The condition that ends a loop.")] = None
     wait: Annotated[Any | None, Field(description="What it waits for: a duration, or an object.")] = None
     when: Annotated[Any | None, Field(description="An expression, or true or false.")] = None
+    workflow: Annotated[str | None, Field(description="The name of the workflow that it carries out.")] = None
 
 
 class RunPlan(BaseModel):
@@ -520,6 +553,12 @@ class Run(BaseModel):
         list[str] | None,
         Field(
             description="The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some."
+        ),
+    ] = None
+    unmatched_calls: Annotated[
+        list[str] | None,
+        Field(
+            description="The addresses of guarded calls that a workflow has recorded and its last attempt has not made, if there are any."
         ),
     ] = None
     unused_signals: Annotated[
