@@ -149,6 +149,11 @@ class Connection:
             selector.register(self._socket, selectors.EVENT_READ)
             return not selector.select(0)
 
+    def detach(self) -> socket.socket | None:
+        """Gives the open socket away. The next request opens a new one."""
+        connection, self._socket = self._socket, None
+        return connection
+
     def abort(self) -> None:
         """Makes the request in progress fail."""
         if connection := self._socket:

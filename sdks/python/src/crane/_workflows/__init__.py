@@ -3,23 +3,24 @@
 What users touch:
 
     steps       `@crane.step`
-    workflow    what `@worker.workflow` returns; `runs` starts and awaits its runs, and `prompts` shows their waits
-    flow        `ctx`, with `sync_flow` for code without asyncio and `llm` for the inputs of models
+    workflow    what `@worker.workflow` returns; `runs` starts its runs, and `handles` refer to them
+    outcomes    awaits a run, while `serving` serves the worker and `prompts` shows what the run waits for
+    flow        `ctx`, with `sync_flow` for code without asyncio and `context` for what both have
 
 How a call travels:
 
-    options, identity    turn a target and its arguments into a `scope.Call`
+    options, identity    turn a target and its arguments into a `scope.Call`, for `steps`, `remote`, `waits` and `llm`
     calls                gives it to the attempt, and blocks or awaits until it has ended
     attempt              decides, with the `record` that it has read and the `outbox` that it fills
-    link                 sends the entries of all attempts, and brings the answers back
+    link, lanes          send the entries of all attempts, and `answers` applies what comes back
     bodies               runs a step when the node has recorded its start; `returns` writes and reads outputs
 
 What keeps that going:
 
-    host        the functions of one session; its clock calls `upkeep`
+    host        the functions of one session; its clock calls `upkeep`, and its `pool` has their threads
     turns       tells when a function on a shared event loop is idle
     embedded    the node of a program that has no server
 
 One lock, that of the host, guards all attempts. No code of the user runs under it. Only `turns` and the code of the
-user need the event loop, so a step without `async` can block that loop and still reach the node.
+user depend on the event loop, so a step without `async` can block that loop and still reach the node.
 """

@@ -154,6 +154,7 @@ def _block_on(call: Call) -> None:
             while not call.is_settled and not call.turn:
                 if call.holds_loop:
                     host.blocking = call
+                    host.link.hurry()
                 attempt.block()
             if host.blocking is call:
                 host.blocking = None

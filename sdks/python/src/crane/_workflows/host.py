@@ -16,7 +16,7 @@ from . import bodies, upkeep
 from .attempt import Attempt
 from .link import Link
 from .pool import Pool
-from .scope import Call, Scope, hosts
+from .scope import Call, Scope, hosts, running_loop
 from .turns import Turns
 
 if TYPE_CHECKING:
@@ -187,8 +187,11 @@ class Host:
                 yield
             finally:
                 self._is_batching = False
-                self._wake_loop()
+                if not (is_on_loop := running_loop() is self.loop):
+                    self._wake_loop()
             ended, released, self._ended, self._released = self._ended, self._released, [], []
+        if is_on_loop:
+            self._run_deferred()
         if ended or released:
             self._owner.dismiss(ended, released)
         if self.is_draining:

@@ -1,7 +1,12 @@
-"""The requests to `POST /work/calls`. A few threads send them, each with the entries of all functions that wait."""
+"""The requests to `POST /work/calls`, each with the entries of all functions that wait.
 
+A few threads send them, with all repeats and failover. Entries that arise on the event loop take a `Lane` if they can.
+"""
+
+import sys
 import threading
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
@@ -12,21 +17,23 @@ from .._nodes import Nodes
 from .._values import encode
 from . import answers
 from .attempt import Attempt
-from .outbox import ENTRY_BYTES, Entry
+from .lanes import LANE_BYTES, Batch, Lane
+from .outbox import ENTRY_BYTES
+from .scope import running_loop
 
 if TYPE_CHECKING:
     from .host import Host
 
 # With two, the node works on one batch while this process works on the other. More would only make them smaller.
 _SENDERS = 2
+_LANES = 2
+_LANE_TICKS = 40
 _MOST_SENDERS = 16
 _MOST_ENTRIES = 500
 _SLOW_SECONDS = 0.1
 _LATER_SECONDS = 0.1
 _REQUEST_SECONDS = 15
 _BYTES_PER_SECOND = 100_000
-
-_Batch = list[tuple[Attempt, Entry]]
 
 
 class Link:
@@ -41,33 +48,126 @@ class Link:
         self._later: dict[Attempt, float] = {}
         self._senders = self._idle = 0
         self._taken_at = 0.0
-        self._is_closed = False
+        self._is_closed = self._is_called = self._is_flushing = self._was_left = False
+        self._lanes: list[Lane] = []
+        self._can_poll = sys.platform != "win32"
 
     def push(self, attempt: Attempt) -> None:
         """Has an entry of the attempt sent. It is written when a sender is free, with all that is known then."""
-        is_first = not self._waiting
         self._waiting[attempt] = None
-        if is_first:
-            self._call_sender()
+        if not self._lanes or running_loop() is not self._host.loop:
+            self.hurry()
+        elif not self._is_flushing:
+            self._is_flushing = True
+            self._host.turns.after_turn(self._flush)
+
+    def hurry(self) -> None:
+        """Has a thread send what waits, without the loop."""
+        if self._waiting and not self._is_called:
+            self._is_called = True
+            if self._idle:
+                self._wake.notify()
+            elif self._senders < _SENDERS:
+                self._add_sender()
 
     def tick(self, now: float) -> None:
         """Repeats the entries that the node has put off, and keeps slow requests from holding up the others."""
         for attempt in [attempt for attempt, due in self._later.items() if due <= now]:
             del self._later[attempt]
             self.push(attempt)
-        if self._waiting and not self._idle and now > self._taken_at + _SLOW_SECONDS and self._senders < _MOST_SENDERS:
+        # The loop may be blocked.
+        for lane in [lane for lane in self._lanes if lane.batch]:
+            lane.ticks += 1
+            if lane.ticks > _LANE_TICKS:
+                self._drop(lane)
+            elif lane.ticks > 1:
+                self._receive(lane)
+        if self._was_left:
+            self.hurry()
+        self._was_left = bool(self._waiting)
+        if (
+            self._is_called
+            and not self._idle
+            and now > self._taken_at + _SLOW_SECONDS
+            and self._senders < _MOST_SENDERS
+        ):
             self._add_sender()
 
     def close(self) -> None:
         """Lets each sender end after its request."""
         self._is_closed = True
         self._wake.notify_all()
+        for lane in list(self._lanes):
+            self._drop(lane)
 
-    def _call_sender(self) -> None:
-        if self._idle:
-            self._wake.notify()
-        elif self._senders < _SENDERS:
-            self._add_sender()
+    def _flush(self) -> None:
+        """Takes the lock."""
+        with self._host.lock:
+            self._is_flushing = False
+            self._use_lane()
+
+    def _use_lane(self) -> None:
+        if not self._waiting:
+            return
+        lane = next((lane for lane in self._lanes if not lane.batch), None)
+        if not lane:
+            # A thread that succeeds leaves its connection as another lane.
+            if len(self._lanes) < _LANES:
+                self.hurry()
+        elif lane.endpoint is not self._nodes.current:
+            self._drop(lane)
+        elif batch := self._take():
+            body = self._body(batch)
+            if len(body) > LANE_BYTES:
+                self._repeat(batch)
+                return
+            try:
+                lane.send(batch, body)
+            except OSError:
+                self._drop(lane)
+            self._use_lane()
+
+    def _on_readable(self, lane: Lane) -> None:
+        """Takes the lock."""
+        try:
+            with self._host.batching():
+                if lane in self._lanes:
+                    self._receive(lane)
+                    self._use_lane()
+        except Exception as error:
+            self._host.fail(error)
+
+    def _receive(self, lane: Lane) -> None:
+        try:
+            if (data := lane.receive()) is None:
+                return
+            replies = _replies(data, len(lane.batch))
+        except (OSError, ValueError):
+            self._drop(lane)
+        else:
+            batch, lane.batch = lane.batch, []
+            self._apply(batch, replies)
+
+    def _drop(self, lane: Lane) -> None:
+        self._lanes.remove(lane)
+        self._host.defer(self._host.loop.remove_reader, lane.socket)
+        self._host.defer(lane.socket.close)
+        self._repeat(lane.batch)
+
+    def _repeat(self, batch: Batch) -> None:
+        if not self._is_closed:
+            self._waiting.update((attempt, None) for attempt, _ in batch)
+            self.hurry()
+
+    def _offer_lane(self, connection: Connection) -> None:
+        to = connection.endpoint
+        if self._can_poll and len(self._lanes) < _LANES and not (to.tls or to.proxy or self._is_closed):
+            if opened := connection.detach():
+                self._lanes.append(lane := Lane(to, opened))
+                self._host.defer(self._host.loop.add_reader, opened, self._on_readable, lane)
+
+    def _body(self, batch: Batch) -> bytes:
+        return b"%b%b]}" % (self._head, b",".join([entry.body for _, entry in batch]))
 
     def _add_sender(self) -> None:
         self._senders += 1
@@ -83,13 +183,13 @@ class Link:
         finally:
             connection.close()
 
-    def _next_batch(self) -> _Batch:
+    def _next_batch(self) -> Batch:
         with self._host.lock:
             while not self._is_closed:
+                self._is_called = False
                 if batch := self._take():
                     self._taken_at = time.monotonic()
-                    if self._waiting:
-                        self._call_sender()
+                    self.hurry()
                     return batch
                 if self._senders > _SENDERS:
                     break
@@ -99,8 +199,8 @@ class Link:
             self._senders -= 1
             return []
 
-    def _take(self) -> _Batch:
-        batch: _Batch = []
+    def _take(self) -> Batch:
+        batch: Batch = []
         room, seen = ENTRY_BYTES, 0
         waiting = list(self._waiting)
         for attempt in waiting:
@@ -111,18 +211,21 @@ class Link:
                 batch.append((attempt, entry))
                 room -= len(entry.body) + 1
             seen += 1
-        self._waiting = dict.fromkeys(waiting[seen:])
+        self._waiting, self._was_left = dict.fromkeys(waiting[seen:]), False
         return batch
 
-    def _deliver(self, connection: Connection, batch: _Batch) -> Connection:
-        body = b"%b%b]}" % (self._head, b",".join([entry.body for _, entry in batch]))
+    def _deliver(self, connection: Connection, batch: Batch) -> Connection:
+        body = self._body(batch)
         failures = 0
         while not self._is_closed and not all(attempt.is_over for attempt, _ in batch):
             if connection.endpoint is not self._nodes.current:
                 connection.close()
                 connection = Connection(self._nodes.current)
             try:
-                self._apply(batch, _exchange(connection, body, len(batch)))
+                replies = _exchange(connection, body, len(batch))
+                with self._host.batching():
+                    self._apply(batch, replies)
+                    self._offer_lane(connection)
                 self._nodes.succeeded()
                 break
             except Error as error:
@@ -135,7 +238,7 @@ class Link:
                 failures += 1
         return connection
 
-    def _isolate(self, connection: Connection, batch: _Batch, error: ApiError) -> Connection:
+    def _isolate(self, connection: Connection, batch: Batch, error: ApiError) -> Connection:
         """One function's invalid entry must not fail those of the others."""
         if len(batch) > 1:
             for one in batch:
@@ -146,24 +249,27 @@ class Link:
                 raise error
         return connection
 
-    def _apply(self, batch: _Batch, replies: list[dict[str, Any]]) -> None:
-        with self._host.batching():
-            for (attempt, entry), answer in zip(batch, replies, strict=True):
-                if attempt.is_over:
-                    continue
-                if answer["status"] == "later":
-                    self._later[attempt] = time.monotonic() + _LATER_SECONDS
-                else:
-                    answers.apply(self._host.functions[attempt.task["task"]], entry, answer)
+    def _apply(self, batch: Batch, replies: list[dict[str, Any]]) -> None:
+        for (attempt, entry), answer in zip(batch, replies, strict=True):
+            if attempt.is_over:
+                continue
+            if answer["status"] == "later":
+                self._later[attempt] = time.monotonic() + _LATER_SECONDS
+            else:
+                answers.apply(self._host.functions[attempt.task["task"]], entry, answer)
 
 
 def _exchange(connection: Connection, body: bytes, count: int) -> list[dict[str, Any]]:
     data = connection.request("POST", "/work/calls", body, _REQUEST_SECONDS + len(body) // _BYTES_PER_SECOND)
     try:
-        replies: list[dict[str, Any]] = from_json(data)["entries"]
-        if len(replies) != count:
-            raise ValueError(f"{len(replies)} answers to {count} entries")
-    except (ValueError, KeyError, TypeError) as error:
+        return _replies(data, count)
+    except ValueError as error:
         connection.close()
         raise Unreachable(connection.endpoint.route, error) from error
-    return replies
+
+
+def _replies(data: bytes, count: int) -> list[dict[str, Any]]:
+    with suppress(KeyError, TypeError):
+        if len(replies := from_json(data)["entries"]) == count:
+            return replies
+    raise ValueError("the response does not have an answer for each entry")

@@ -28,6 +28,7 @@ class Turns:
         self._call_soon = loop.call_soon
         self._clock = 0
         self._is_probing = False
+        self._afterward: list[Callable[[], None]] | None = None
         self._nowhere = contextvars.Context()
 
     @staticmethod
@@ -45,6 +46,13 @@ class Turns:
         if not self._is_probing:
             self._schedule()
 
+    def after_turn(self, action: Callable[[], None]) -> None:
+        """Calls an action when the other functions of this turn of the loop have run, too."""
+        if self._afterward is None:
+            self._call_soon(action, context=self._nowhere)
+        else:
+            self._afterward.append(action)
+
     def _noting(self, callback: Callable[..., object], *args: Any, context: Any = None) -> asyncio.Handle:
         scope = current.get() if context is None else context.get(current)
         # A task that outlives its step, such as that of a connection pool, is not the function's.
@@ -58,6 +66,8 @@ class Turns:
 
     def _probe(self, scheduled: int) -> None:
         watched, self.watched = self.watched, {}
+        afterward: list[Callable[[], None]] = []
+        self._afterward = afterward
         try:
             for attempt, turns in watched.items():
                 if attempt.stirred > scheduled and turns < _MOST_TURNS:
@@ -65,6 +75,8 @@ class Turns:
                 elif attempt.advance():
                     self.watched[attempt] = 0
         finally:
-            self._is_probing = False
+            self._is_probing, self._afterward = False, None
             if self.watched:
                 self._schedule()
+            for action in afterward:
+                action()
