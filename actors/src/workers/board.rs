@@ -269,6 +269,10 @@ impl Board {
                 (TaskOutcome::Completed | TaskOutcome::Suspended, _) => {
                     (CallOutcome::Success.into(), CallEnd::Success)
                 }
+                // The errors of one run must not hold up the others: its calls have the breakers.
+                (TaskOutcome::Failed | TaskOutcome::TimedOut, _) if task.is_function => {
+                    (CallOutcome::Ignored.into(), CallEnd::Failure)
+                }
                 (TaskOutcome::Failed | TaskOutcome::TimedOut, Some(error)) => {
                     (task::verdict(error), CallEnd::Failure)
                 }

@@ -328,6 +328,14 @@ fn check(
     input: &Value,
     content: &mut TaskContent,
 ) -> Result<(), ToolError> {
+    // A deployment must not fail a workflow that has begun. Its task waits for a worker that it fits.
+    if content
+        .function
+        .as_ref()
+        .is_some_and(|function| function.is_recorded)
+    {
+        return Ok(());
+    }
     if content.function.is_some() != tool.is_workflow() {
         let kinds = [
             "a tool, and is called as a workflow",

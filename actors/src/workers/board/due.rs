@@ -127,7 +127,7 @@ fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Opt
     let waited = now.since(task.since);
     let is_overdue = match task.deadline() {
         Some(deadline) => deadline <= now,
-        None => reason == WaitKind::Breaker && waited >= limits::BREAKER_WAIT,
+        None => reason == WaitKind::Breaker && waited >= limits::BREAKER_WAIT && !task.is_function,
     };
     if is_overdue {
         task.is_ending = true;
