@@ -112,10 +112,12 @@ def speed(directory, rounds, against=None):
     nodes = [Node(os.path.join(directory, str(place)), program, programs[0])
              for place, program in enumerate(programs)]
     results = {}
-    for _ in range(rounds):
+    # The speed of a shared machine drifts within seconds, so two programs take many short turns.
+    turns, share = (3 * rounds, 10) if against else (rounds, 1)
+    for _ in range(turns):
         for shape, concurrency, runs in THROUGHPUT if against else THROUGHPUT + LATENCY:
             for node in nodes:
-                one = node.bench(shape, concurrency, runs)
+                one = node.bench(shape, concurrency, runs // share)
                 if concurrency == 1:
                     one["fdatasync_ms"] = fdatasync(directory)
                 results.setdefault((shape, concurrency, node.program), []).append(one)

@@ -17,7 +17,7 @@ from statistics import median
 from quick import scaled
 
 HERE = Path(__file__).resolve().parent
-OTHERS = ["crane_postgres", "restate", "temporal", "dbos", "langgraph"]
+OTHERS = ["crane_postgres", "crane.plan", "restate", "temporal", "temporal.tuned", "dbos", "langgraph"]
 CAVEAT = """\
 **The table compares these setups on one small machine, not what the systems can do in production.**
 Setups with bold text are handicapped: those systems can be much faster in other setups."""

@@ -30,7 +30,9 @@ async def load(run, shape, clients, seconds):
 
 
 async def main(name, rounds, seconds, clients):
-    system = importlib.import_module(f"systems.{name}")
+    module, _, variant = name.partition(".")
+    system = importlib.import_module(f"systems.{module}")
+    system = getattr(system, variant) if variant else system
     figures = {"name": system.version(), "setup": system.setup(), "chain": [], "fan": [], "rate": []}
     async with AsyncExitStack() as stack:
         run = await system.start(stack)

@@ -1,6 +1,7 @@
 """What the systems share. Each module here has `setup()`, `version()` and `start(stack)`.
 
-The first two label its row of the table, and `start` returns `run(shape)`.
+The first two label its row of the table, and `start` returns `run(shape)`. An object in a module that has the same
+three is another setup of that system, named MODULE.OBJECT.
 A step is a Python function that adds 1. A "chain" passes 0 through STEPS steps. A "fan" gives 0 to STEPS steps at
 once and adds their results up. So each run must return STEPS.
 """

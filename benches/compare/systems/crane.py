@@ -1,13 +1,16 @@
-"""Crane with its own store, and a Python worker. The tool is not pure, so each step waits for the disk."""
+"""Crane with its own store, and a Python worker. Steps are not pure, so each one waits for the disk."""
 
+import asyncio
 import os
 import sys
+from functools import partial
+from types import SimpleNamespace
 
 import crane
 
 from .common import STEPS, http_client, spawn, version_of, when_ready
 
-worker = crane.Worker("http://127.0.0.1:8080", slots=1000)
+worker = crane.Worker("http://127.0.0.1:8080")
 
 
 @worker.tool
@@ -15,6 +18,24 @@ async def add(n: int) -> int:
     return n + 1
 
 
+@crane.step
+async def step(n: int) -> int:
+    return n + 1
+
+
+@worker.workflow
+async def chain(n: int) -> int:
+    for _ in range(STEPS):
+        n = await step(n)
+    return n
+
+
+@worker.workflow
+async def fan(n: int) -> int:
+    return sum(await asyncio.gather(*(step(n) for _ in range(STEPS))))
+
+
+WORKFLOWS = {shape: {"workflow": shape, "input": {"n": 0}} for shape in ("chain", "fan")}
 OUTPUTS = [f"steps.s{n}.output" for n in range(STEPS)]
 PLANS = {
     "chain": {"steps": [add.step(f"s{n}", n=f"${{{OUTPUTS[n - 1]}}}" if n else 0) for n in range(STEPS)]},
@@ -23,24 +44,31 @@ PLANS = {
 
 
 def setup():
-    return "server with its own store, and a worker tuned to 1,000 slots"
+    return "workflow; server with its own store, and a worker"
 
 
 def version():
     return f"Crane {version_of(crane.testing.binary(), 1)}"
 
 
-async def start(stack, **settings):
+async def start(stack, requests=WORKFLOWS, **settings):
     spawn(stack, crane.testing.binary(), "serve", env=os.environ | settings)
     spawn(stack, sys.executable, "-m", __name__)
     post = await http_client(stack)
 
     async def run(shape):
-        return (await post("http://127.0.0.1:8080/api/v1/runs?wait=60s", {"plan": PLANS[shape]}))["result"]
+        return (await post("http://127.0.0.1:8080/api/v1/runs?wait=60s", requests[shape]))["result"]
 
     await when_ready(lambda: run("chain"))
+    await when_ready(lambda: run("fan"))
     return run
 
+
+plan = SimpleNamespace(
+    setup=lambda: "plan; server with its own store, and a worker",
+    version=version,
+    start=partial(start, requests={shape: {"plan": plan} for shape, plan in PLANS.items()}),
+)
 
 if __name__ == "__main__":
     worker.run()

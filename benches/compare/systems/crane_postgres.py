@@ -6,7 +6,7 @@ from . import crane
 
 
 def setup():
-    return "server on PostgreSQL, and a worker tuned to 1,000 slots"
+    return "workflow; server on PostgreSQL, and a worker"
 
 
 def version():

@@ -4,12 +4,18 @@ import asyncio
 import sys
 import uuid
 from datetime import timedelta
+from functools import partial
+from types import SimpleNamespace
 
 from temporalio import activity, workflow
 from temporalio.client import Client
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from .common import STEPS, spawn, version_of, when_ready
+with workflow.unsafe.imports_passed_through():
+    from .common import STEPS, spawn, version_of, when_ready
+
+# By default the server reads its queue of tasks 20 times a second, which is most of what a chain measures.
+TUNING = ["--dynamic-config-value", "history.transferProcessorMaxPollRPS=10000", "--sqlite-pragma", "journal_mode=WAL"]
 
 
 @activity.defn
@@ -45,21 +51,18 @@ def version():
     return f"Temporal {version_of('temporal', 4).rstrip(',')}"
 
 
-async def start(stack):
-    # By default the server reads its queue of tasks 20 times a second, which would be all that a chain measures.
-    faster = ["--dynamic-config-value", "history.transferProcessorMaxPollRPS=10000"]
-    faster += ["--sqlite-pragma", "journal_mode=WAL"]
-    spawn(stack, "temporal", "server", "start-dev", "--headless", "--ip", "127.0.0.1", "--db-filename", "db", *faster)
+async def start(stack, is_tuned=False):
+    options = ["--headless", "--ip", "127.0.0.1", "--db-filename", "db", *TUNING * is_tuned]
+    spawn(stack, "temporal", "server", "start-dev", *options)
     client = await connect()
-    spawn(stack, sys.executable, "-m", __name__)
+    # The sandbox imports this module again for each run, which it cannot do with the main one.
+    spawn(stack, sys.executable, "-c", f"import asyncio, {__name__} as bench; asyncio.run(bench.work({is_tuned}))")
     return lambda shape: client.execute_workflow(Bench.run, shape, id=uuid.uuid4().hex, task_queue="bench")
 
 
-async def work():
-    # The sandbox would import this module again for each run.
-    runner = UnsandboxedWorkflowRunner()
-    await Worker(await connect(), task_queue="bench", workflows=[Bench], activities=[add], workflow_runner=runner).run()
+async def work(is_tuned):
+    tuning = {"workflow_runner": UnsandboxedWorkflowRunner()} if is_tuned else {}
+    await Worker(await connect(), task_queue="bench", workflows=[Bench], activities=[add], **tuning).run()
 
 
-if __name__ == "__main__":
-    asyncio.run(work())
+tuned = SimpleNamespace(setup=lambda: f"{setup()}; tuned", version=version, start=partial(start, is_tuned=True))
