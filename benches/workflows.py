@@ -10,6 +10,7 @@ It needs pydantic and Linux. One line of JSON a figure. Nothing else should run 
 import argparse
 import asyncio
 import json
+import math
 import os
 import re
 import subprocess
@@ -26,6 +27,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src
 import crane
 
 SHARE = float(scaled(1.0))  # pyright: ignore[reportUnknownArgumentType]
+# A sleeper costs much more than a call, so a quick run takes an even smaller share of them.
+SLEEPERS = 100_000 * SHARE**2
 CLIENTS = 32
 worker = crane.Worker()
 sleepers_begun = sleepers_in_memory = 0
@@ -109,7 +112,7 @@ def replay(client: crane.sync.Client) -> None:
 
 def sleepers(client: crane.sync.Client) -> None:
     """Starts workflows that sleep for days, in two halves, and shows what the worker keeps of them."""
-    each = round(50_000 * SHARE / CLIENTS + 0.5)
+    each = math.ceil(SLEEPERS / 2 / CLIENTS)
 
     async def start_some() -> None:
         for _ in range(each):
