@@ -78,7 +78,7 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
   Object.setPrototypeOf(error, (own ?? CallFailed).prototype)
   const name = own ? classes[0] : 'CallFailed'
   const traceback = typeof kept.traceback === 'string' && kept.traceback
-  const head = `${name}: ${error.message}\n    in the call ${step}`
+  const head = `${name}: ${error.message}\n    at the call ${step}`
   error.stack = traceback ? `${head}, which threw ${traceback}` : head
   Object.defineProperty(error, 'name', { value: name, writable: true, configurable: true })
   const place = { kind, type, step }

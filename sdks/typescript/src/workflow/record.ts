@@ -109,7 +109,8 @@ export class Recording {
   #unreach(item: Item): void {
     if (item.target === undefined) return
     this.unreached.add(item.id)
-    if (item.guarded) this.guarded.add(item.id)
+    // The node must see which ancestors of a guarded call are unreached.
+    if (item.guarded || this.#children.has(item.id)) this.guarded.add(item.id)
     else this.guarded.delete(item.id)
     this.#index(item)
   }
