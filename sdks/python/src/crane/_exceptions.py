@@ -10,7 +10,7 @@ from typing import Any, TypeVar, cast
 
 from pydantic_core import from_json
 
-from ._errors import CallFailed, OutcomeUnknown, Permanent, Rejected
+from ._errors import CallFailed, Error, OutcomeUnknown, Permanent, Rejected
 from ._failures import RECORDED
 from ._values import encode
 from ._workflows.returns import not_plain
@@ -67,6 +67,13 @@ def without_retry(error: E) -> E:
     """Marks an error that another attempt of the code around it would only meet again."""
     vars(error)[RECORDED] = True
     return error
+
+
+def for_user(error: E) -> E:
+    """The error as `run` raises it: with the frames of the program, and without those that only wait for the run."""
+    entry = own_traceback(error)
+    is_expected = isinstance(error, KeyboardInterrupt | Error) or RECORDED in vars(error)
+    return error.with_traceback(None if is_expected and entry is error.__traceback__ else entry)
 
 
 def own_traceback(error: BaseException) -> TracebackType | None:

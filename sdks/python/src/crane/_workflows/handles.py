@@ -6,6 +6,7 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclo
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .._channel import finish
+from .._exceptions import for_user
 from .._http import path
 from .._place import Place
 from .._service import Service, service_of
@@ -39,8 +40,11 @@ class RunHandle(Generic[R]):
         """
         launch = self._launch
         place = await launch.place_async()
-        async with _served_async(launch, place) as service:
-            return await _result(launch, service, place, place.asynchronous, self.run_id, timeout)
+        try:
+            async with _served_async(launch, place) as service:
+                return await _result(launch, service, place, place.asynchronous, self.run_id, timeout)
+        except Exception as error:
+            raise for_user(error)  # noqa: B904
 
     async def stream(self) -> AsyncGenerator[Event | Delta, None]:
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
@@ -77,8 +81,11 @@ class SyncRunHandle(Generic[R]):
         """Waits for the end of the run, and returns its result or raises its error."""
         launch = self._launch
         place = launch.place()
-        with _served(launch, place) as service:
-            return finish(_result(launch, service, place, place.blocking, self.run_id, timeout))
+        try:
+            with _served(launch, place) as service:
+                return finish(_result(launch, service, place, place.blocking, self.run_id, timeout))
+        except BaseException as error:
+            raise for_user(error)  # noqa: B904
 
     def stream(self) -> Generator[Event | Delta, None, None]:
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""

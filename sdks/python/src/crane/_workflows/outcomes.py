@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from .workflow import Definition
 
 _LAST_EVENTS = (b"run_completed", b"run_failed", b"run_cancelled")
+_ERROR_EVENTS = (b"step_started", b"error_raised", b"step_failed")
 _FIRST_LOOK_SECONDS = 0.1
 _LOOK_SECONDS = 2.0
 _UNATTENDED_SECONDS = 10.0
@@ -114,16 +115,22 @@ class Outcome:
             return CallFailed(f"run {run_id} was cancelled", kind="cancelled", step=address)
         raised = self._service.failures.pop((run_id, address), None) if self._service else None
         if isinstance(raised, Exception):
-            return raised.with_traceback(_exceptions.own_traceback(raised))
+            return raised
         error: dict[str, Any] = {"kind": run.get("reason"), "message": run.get("error") or f"run {run_id} has failed"}
-        async with aclosing(self._transport.follow(path("runs", run_id, "events"), 0)) as frames:
+        if run.get("reason") == "step_failed":
+            error = await self._recorded_error(run, f"{address}:code") or error
+        return _exceptions.rebuilt(error, address)
+
+    async def _recorded_error(self, run: dict[str, Any], step: str) -> dict[str, Any] | None:
+        """The error with which the function has failed last. Only events have its class."""
+        error: dict[str, Any] | None = None
+        raised: dict[str, Any] = {}
+        async with aclosing(self._transport.follow(path("runs", run["run_id"], "events"), 0)) as frames:
             async for frame in frames:
-                if frame.get(b"event") == b"step_failed" and run.get("reason") == "step_failed":
-                    event = from_json(frame[b"data"])
-                    if event.get("step") in (address, f"{address}:code") and "type" not in error:
-                        error = event["data"]["error"]
-                elif frame.get(b"event") == b"run_retried":
-                    error.pop("type", None)
+                kind = frame.get(b"event")
+                if kind in _ERROR_EVENTS and (event := from_json(frame[b"data"])).get("step") == step:
+                    error = event["data"]["error"] | raised if kind == b"step_failed" else None
+                    raised = event["data"] if kind == b"error_raised" else dict[str, Any]()
                 if int(frame.get(b"id", 0)) >= run["seq"]:
                     break
-        return _exceptions.rebuilt(error, address)
+        return error

@@ -70,7 +70,7 @@ class Prompts:
         for wait in waits:
             if _key(wait) not in self._shown:
                 self._shown.add(_key(wait))
-                _say(f"{_harmless(_describe(wait))}\n  {self._command(wait)}\n")
+                say(f"{_harmless(_describe(wait))}\n  {self._command(wait)}\n")
         if self._question:
             await self._read(self._question)
         elif self._service.is_implicit and not Prompts._asking and _has_terminal():
@@ -85,11 +85,11 @@ class Prompts:
     def _ask(self, waits: list[_Wait]) -> None:
         if waits:
             Prompts._asking, self._question = self, waits[0]
-            _say((f"{waits[0]['step']}: " if len(self._shown) > 1 else "") + _PROMPTS[waits[0]["kind"]])
+            say((f"{waits[0]['step']}: " if len(self._shown) > 1 else "") + _PROMPTS[waits[0]["kind"]])
 
     def _put_down(self, text: str = "") -> None:
         Prompts._asking = self._question = None
-        _say(text)
+        say(text)
 
     async def _read(self, wait: _Wait) -> None:
         if not select.select([sys.stdin], [], [], 0)[0]:
@@ -107,7 +107,7 @@ class Prompts:
                 query = urlencode({"since": wait["since"]})
                 await self._transport.request("POST", f"{target}?{query}", encode(reply[1]), repeat="always")
             except ApiError as error:
-                _say(f"crane: {_harmless(str(error))}\n")
+                say(f"crane: {_harmless(str(error))}\n")
 
     async def _waits(self) -> list[_Wait]:
         query = [("limit", "100"), *(("label", f"{name}={value}") for name, value in self._run["labels"].items())]
@@ -135,7 +135,7 @@ class Prompts:
             return f"to continue: {program} runs signal {wait['run_id']} {shlex.quote(wait['text'])}{where} --data JSON"
         if wait["kind"] == "diverged":
             return (
-                f"""to decide: {program} runs answer {target} --data '"keep"'   (or "repeat", or "fail")\n"""
+                f"""to decide: {program} runs answer {target} --data keep   (or repeat, or fail)\n"""
                 f"  after a fix of the code: {program} runs try-now {target}"
             )
         if wait["kind"] == "ask":
@@ -148,7 +148,7 @@ def explain_failure(run_id: str, service: Service, place: Place) -> None:
     program, where = _program(service, place)
     work = shlex.quote(shlex.join([Path(sys.executable).name, *sys.orig_argv[1:]]))
     retry = f"{program} runs retry {run_id}{where}" + (f" --work {work}" if place.node else "")
-    _say(f"crane: run {run_id} has failed\n  to continue it after a fix, with its finished steps: {retry}\n")
+    say(f"crane: run {run_id} has failed\n  to continue it after a fix, with its finished steps: {retry}\n")
 
 
 def _program(service: Service, place: Place) -> tuple[str, str]:
@@ -225,5 +225,6 @@ def _harmless(text: str) -> str:
     return "".join(one if one.isprintable() or one == "\n" else "\ufffd" for one in text)
 
 
-def _say(text: str) -> None:
+def say(text: str) -> None:
+    """Writes to the person at the program. Standard output belongs to the program."""
     print(text, end="", file=sys.stderr, flush=True)

@@ -3,12 +3,10 @@
 import asyncio
 import os
 import signal
-import sys
 import threading
 import uuid
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from pydantic_core import from_json
@@ -25,6 +23,7 @@ from .handles import RunHandle, SyncRunHandle
 from .identity import digest
 from .options import with_durations
 from .outcomes import Outcome
+from .prompts import say
 from .scope import current
 from .serving import serving, serving_async
 
@@ -156,16 +155,19 @@ class Launch:
         key = node.note(name, digest(content, self._body(b"{}", None), b"")) if node else self._key(content)
         body = self._body(input, place.group)
         with Outcome(self.definition, service, place, transport) as outcome:
-            wait = "200ms" if outcome.is_attended else "10s"
-            data, _ = await transport.request("POST", f"/runs?wait={wait}", body, key=key)
-            run = from_json(data)
-            if node and node.is_resumed and _created(run) < node.since:
-                verb = "has ended in" if run["status"] in Outcome.ENDS else "continues from"
-                message = (
-                    f"crane: joining run {run['run_id']} of {name}, which {verb} an interrupted start of this program"
-                )
-                print(message, file=sys.stderr, flush=True)
-            return await outcome.of(run)
+            # A run that is joined says so before its steps write anything.
+            may_join = node is not None and node.is_resumed
+            query = "" if may_join else "?wait=200ms" if outcome.is_attended else "?wait=10s"
+            try:
+                run = from_json((await transport.request("POST", f"/runs{query}", body, key=key))[0])
+                if node and may_join and Run.model_validate(run).created_at < node.since:
+                    state = "has ended" if run["status"] in Outcome.ENDS else "continues"
+                    say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")
+                return await outcome.of(run)
+            except KeyboardInterrupt:
+                advice = "; start the program again to continue it" if node else ""
+                say(f"\ncrane: the run of {name} stays open{advice}\n")
+                raise
 
     def _only_serves(self) -> bool:
         """Whether Crane has started this program as a worker, and this is its top level."""
@@ -183,10 +185,6 @@ class Launch:
 def _exit() -> NoReturn:
     """The code behind a `run` expects a result, which a worker does not have."""
     raise SystemExit(0)
-
-
-def _created(run: dict[str, Any]) -> datetime:
-    return Run.model_validate(run).created_at
 
 
 async def _ready(service: Service) -> Place:

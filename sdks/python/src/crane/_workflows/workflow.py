@@ -5,6 +5,7 @@ import inspect
 from collections.abc import Callable, Coroutine, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypedDict, TypeVar, overload
 
+from .._exceptions import for_user
 from .._tool import Tool
 from .._values import Duration, present
 from . import flow, sync_flow
@@ -134,7 +135,10 @@ class Workflow(Generic[P, R]):
 
         Without a server, the same call in a program that was killed and started again continues the same run.
         """
-        return self._launch.run(args, kwargs)
+        try:
+            return self._launch.run(args, kwargs)
+        except BaseException as error:
+            raise for_user(error)  # noqa: B904
 
     @overload
     async def run_async(self: "Workflow[Q, _Async[T]]", /, *args: Q.args, **kwargs: Q.kwargs) -> T: ...
@@ -142,7 +146,10 @@ class Workflow(Generic[P, R]):
     async def run_async(self, /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     async def run_async(self, /, *args: Any, **kwargs: Any) -> Any:
         """Like `run`, on the running event loop."""
-        return await self._launch.run_async(args, kwargs)
+        try:
+            return await self._launch.run_async(args, kwargs)
+        except Exception as error:
+            raise for_user(error)  # noqa: B904
 
     @overload
     def start(self: "Workflow[Q, _Async[T]]", /, *args: Q.args, **kwargs: Q.kwargs) -> SyncRunHandle[T]: ...
