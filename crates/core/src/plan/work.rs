@@ -112,7 +112,7 @@ impl Reader<'_> {
         let Some((first, kind)) = given.next() else {
             findings.add(
                 &self.place.key("tool"),
-                "is missing: a step has one of tool, wait, steps and plan",
+                "is missing: a step has one of tool, wait, steps, plan and workflow",
             );
             return None;
         };

@@ -39,6 +39,7 @@ mod try_now;
 mod undos;
 mod view;
 mod waits;
+mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

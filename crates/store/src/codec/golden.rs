@@ -9,6 +9,7 @@
 mod agents;
 mod children;
 mod forks;
+mod workflows;
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -193,6 +194,7 @@ fn events() -> Vec<(String, Fact)> {
         .chain(children::events().map(of))
         .chain([Event::RunAdmitted { key: "ada".into() }.into()])
         .chain([of(Event::StepRetryRequested)])
+        .chain(workflows::events().map(of))
         .collect();
     let names: Vec<&str> = facts.iter().map(|fact| fact.event.name()).collect();
     assert_eq!(names, Event::NAMES, "a sample for each event, in order");
@@ -221,6 +223,15 @@ fn events() -> Vec<(String, Fact)> {
         Event::RunAccepted(Box::new(traced)).into(),
     ));
     named.push(("run_accepted_scheduled".into(), scheduled(bare.clone())));
+    let grouped = Accepted {
+        worker_group: Some("app".into()),
+        ..bare.clone()
+    };
+    named.push((
+        "run_accepted_in_group".into(),
+        Event::RunAccepted(Box::new(grouped)).into(),
+    ));
+    named.extend(workflows::other_calls().map(|(name, event)| (name, of(event))));
     let bare = Event::RunAccepted(Box::new(bare));
     named.push(("run_accepted_bare".into(), bare.into()));
     let bare = Event::StepCancelled { late: None }.of(StepIndex(0), Attempt(1));

@@ -35,7 +35,8 @@ pub(super) static SHOP: LazyLock<Arc<Shop>> = LazyLock::new(|| {
     };
     let tools = [tool("orders.find"), refund, mail, tool("http")]
         .into_iter()
-        .chain(tool_specs());
+        .chain(tool_specs())
+        .chain(workflow_specs());
     let [input, cached, output] =
         [1.0, 0.1, 4.0].map(|dollars| Usd::from_dollars(dollars).unwrap());
     let price = Some(Price {
@@ -67,6 +68,24 @@ pub(super) static SHOP: LazyLock<Arc<Shop>> = LazyLock::new(|| {
         },
     ))
 });
+
+/// A plain workflow, one with a budget, and a strict one.
+fn workflow_specs() -> [ToolSpec; 3] {
+    let budget = Some(json!({"tool_calls": 50}));
+    [
+        ("order", None, false),
+        ("child", budget, false),
+        ("audit", None, true),
+    ]
+    .map(|(name, budget, strict)| ToolSpec {
+        workflow: Some(crate::workflow::WorkflowSpec {
+            strict,
+            budget,
+            timeout: None,
+        }),
+        ..ToolSpec::new(name, "a workflow", json!({}))
+    })
+}
 
 impl ToolCatalog for Shop {
     fn spec(&self, tool: &str) -> Option<&ToolSpec> {

@@ -64,6 +64,8 @@ impl Bench {
             }
             turn.records.extend(next.records);
             turn.effects.extend(next.effects);
+            turn.answers.extend(next.answers);
+            turn.news.extend(next.news);
             turn.eager |= next.eager;
         }
         if !self.store.is_caching {

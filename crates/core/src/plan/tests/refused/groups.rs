@@ -14,7 +14,7 @@ fn a_step_does_one_thing() {
         (
             json!({}),
             "tool",
-            "is missing: a step has one of tool, wait, steps and plan",
+            "is missing: a step has one of tool, wait, steps, plan and workflow",
         ),
         (
             json!({"tool": "echo", "steps": steps}),

@@ -1,0 +1,230 @@
+//! Lost workers and nodes, repeated entries, suspension, pauses and cancellations.
+
+use super::*;
+use crate::event::FailureReason;
+
+#[test]
+fn running_local_calls_end_with_their_function() {
+    let mut flow = Flow::new();
+    flow.run_local(once("a", "book"));
+    flow.say(json!({"values": [{"id": "v", "value": null}], "calls": [once("b", "pay"), local("c", "mail")]}));
+    flow.kill();
+    assert_eq!(flow.started(), ["order:code"]);
+    assert!(flow.bench.run.has_record(StepIndex(1)));
+    assert_eq!(flow.item("a")["output"], "a done");
+    assert_eq!(flow.item("v"), json!({"id": "v", "value": null}));
+    assert_eq!(flow.item("b")["error"]["kind"], "outcome_unknown");
+    assert_eq!(flow.item("c")["again"], true);
+    assert_eq!(
+        flow.say(json!({"calls": [local("c", "mail")]}))["start"][0]["attempt"],
+        2
+    );
+}
+
+#[test]
+fn an_old_attempt_and_an_overtaken_entry_change_nothing() {
+    let mut flow = Flow::new();
+    flow.kill();
+    let entry = |n, id| {
+        serde_json::from_str(&json!({"n": n, "calls": [once(id, "pay")]}).to_string()).unwrap()
+    };
+    let mut send = |attempt, n, id| {
+        flow.turn([entry_input(StepIndex(1), Attempt(attempt), entry(n, id), 0)])
+            .clone()
+    };
+    let stale = send(1, 9, "a");
+    assert_eq!(
+        (stale.records.len(), &stale.answers[0]),
+        (0, &Answer::over(crate::workflow::OverReason::Stale))
+    );
+    let first = send(2, 2, "b");
+    let repeated = send(2, 2, "b");
+    assert_eq!(
+        (repeated.records.len(), &repeated.answers[0].start),
+        (0, &first.answers[0].start)
+    );
+    assert_eq!(send(2, 1, "c").records, []);
+}
+
+#[test]
+fn a_function_and_its_local_calls_outlive_their_node() {
+    let mut flow = Flow::new();
+    flow.say(json!({"calls": [once("a", "pay")]}));
+    assert_eq!(flow.bench.run.restore_at(), Some(flow.bench.run.created_at));
+    let turn = flow.crash();
+    assert_eq!((turn.records.len(), turn.news.len()), (0, 1));
+    assert_eq!(
+        flow.say(json!({"results": [done("a")]}))["record"][0]["same"],
+        true
+    );
+}
+
+#[test]
+fn three_losses_without_a_new_call_poison_a_workflow() {
+    let mut flow = Flow::new();
+    for id in ["a", "b"] {
+        flow.kill();
+        flow.kill();
+        flow.run_local(local(id, "greet"));
+    }
+    (0..3).for_each(|_| flow.kill());
+    assert_eq!(flow.bench.run.failure, Some(FailureReason::Poisoned));
+}
+
+#[test]
+fn a_function_that_has_run_ahead_of_a_changed_output_replays() {
+    let mut flow = Flow::of(
+        &order(json!({})),
+        Limits {
+            payload_bytes: 100,
+            ..Limits::default()
+        },
+    );
+    flow.say(json!({"calls": [local("a", "x"), once("b", "y")]}));
+    let hidden = json!({"id": "a", "attempt": 1, "output": "***", "ahead": true, "_changed": true});
+    let long = json!({"id": "b", "attempt": 1, "output": "x".repeat(100), "ahead": true});
+    for result in [hidden, long] {
+        assert_eq!(
+            flow.say(json!({"results": [result], "end": {}}))["status"],
+            "replay"
+        );
+    }
+    assert_eq!(flow.item("a")["output"], "***");
+    assert_eq!(flow.item("b")["error"]["kind"], "outcome_unknown");
+}
+
+#[test]
+fn a_suspended_function_holds_nothing_until_a_call_ends() {
+    let mut flow = Flow::new();
+    let calls = json!([{"id": "a", "wait": {"for": "3d"}}, {"id": "b", "wait": {"ask": "Which?"}}]);
+    flow.say(json!({"calls": calls}));
+    assert_eq!(
+        flow.say(json!({"suspend": true, "unreached": ["b"]}))["reason"],
+        "suspended"
+    );
+    flow.crash();
+    assert_eq!(flow.status("order.ask.1"), StepStatus::Cancelled);
+    assert_eq!(flow.bench.run.running_calls().count(), 0);
+    assert_eq!(flow.view()["waiting_for"]["kind"], "time");
+    assert_eq!(
+        flow.view()["execution_log"][0]["waiting_for"]["kind"],
+        "time"
+    );
+    flow.pass(3 * 24 * 3_600);
+    assert_eq!(flow.started(), ["order:code"]);
+}
+
+#[test]
+fn a_suspension_ends_at_once_if_nothing_else_would_end_it() {
+    let mut crossed = Flow::new();
+    crossed.say(json!({"calls": [tool("a", "http"), tool("b", "http")]}));
+    crossed.complete_all(&["order.http.1"]);
+    let mut working = Flow::new();
+    working.say(json!({"calls": [local("a", "greet")]}));
+    for mut flow in [crossed, working, Flow::new()] {
+        assert_eq!(flow.say(json!({"suspend": true}))["reason"], "suspended");
+        assert_eq!(flow.started(), ["order:code"]);
+    }
+}
+
+#[test]
+fn a_ready_call_wakes_only_a_function_that_has_reached_it() {
+    for (unreached, started) in [(json!([]), 1), (json!(["a"]), 0)] {
+        let mut flow = Flow::new();
+        flow.say(json!({"calls": [local("a", "greet"), tool("b", "http")]}));
+        flow.say(json!({"results": [raised("a", "transient")]}));
+        flow.say(json!({"suspend": true, "unreached": unreached}));
+        assert_eq!(starts(flow.pass(60)).count(), started);
+    }
+}
+
+#[test]
+fn a_pause_keeps_local_calls_from_starting() {
+    let mut flow = Flow::new();
+    flow.turn([Input::Control(Control::Pause)]);
+    let paused = flow.say(json!({"calls": [local("a", "greet")]}));
+    assert_eq!(
+        (&paused["start"], &paused["ready"]),
+        (&Value::Null, &Value::Null)
+    );
+    assert_eq!(flow.turn([Input::Control(Control::Resume)]).news.len(), 1);
+    assert_eq!(flow.say(json!({}))["ready"], json!(["a"]));
+}
+
+#[test]
+fn a_return_ends_waits_and_lets_running_calls_finish() {
+    let mut flow = Flow::new();
+    flow.say(json!({"calls": [tool("a", "http"), {"id": "b", "wait": {"for": "3d"}}]}));
+    flow.say(json!({"end": {"output": 1}}));
+    assert_eq!(flow.status("order.sleep.1"), StepStatus::Cancelled);
+    assert_eq!(flow.bench.run.status(), RunStatus::Running);
+    flow.complete_all(&["order.http.1"]);
+    assert_eq!(flow.view()["result"], 1);
+}
+
+#[test]
+fn only_a_transient_error_of_the_function_is_tried_again() {
+    let mut flow = Flow::new();
+    flow.run_local(once("a", "pay"));
+    flow.kill();
+    let end = |kind| json!({"error": {"kind": kind, "message": "boom"}});
+    assert_eq!(
+        flow.say(json!({"end": end("transient"), "unreached": ["a"]}))["reason"],
+        "ended"
+    );
+    flow.pass(60);
+    flow.say(json!({"end": end("permanent")}));
+    assert_eq!(flow.bench.error(), "order: boom");
+}
+
+#[test]
+fn a_cancellation_aborts_the_function_and_undoes_its_calls() {
+    let mut flow = Flow::new();
+    let undo = json!({"tool": "orders.refund", "input": {"id": "${x}"}, "with": ["output", "key"]});
+    flow.say(json!({"calls": [option(once("a", "pay"), "undo", undo)]}));
+    let abort = Effect::AbortStep {
+        step: StepIndex(1),
+        attempt: Attempt(1),
+    };
+    assert_eq!(flow.turn([Input::Cancel]).effects, [abort]);
+    let late = flow.say(json!({"results": [done("a")], "calls": [local("b", "finally")]}));
+    assert_eq!(late["reason"], "run_cancelled");
+    let key = format!("{}/order.pay.1/1", flow.bench.run.id);
+    let undo = starts(&flow.last).next().unwrap();
+    assert_eq!(
+        undo.input.to_value(),
+        json!({"id": "${x}", "output": "a done", "key": key})
+    );
+    flow.complete_all(&["order.pay.1:undo"]);
+    assert_eq!(flow.bench.run.status(), RunStatus::Cancelled);
+    assert_eq!(flow.bench.run.find("order.finally.1"), None);
+}
+
+#[test]
+fn a_failure_beside_a_workflow_lets_its_local_calls_finish() {
+    let plan =
+        json!({"steps": [{"id": "order", "workflow": "order"}, {"id": "other", "tool": "http"}]});
+    let mut flow = Flow::of(&plan, Limits::default());
+    flow.say(json!({"calls": [once("a", "pay")]}));
+    flow.report("other", failed(ErrorKind::Permanent));
+    let last = flow.say(json!({"results": [done("a")], "calls": [once("b", "pay")]}));
+    assert_eq!(last["reason"], "run_cancelled");
+    assert_eq!(flow.status("order.pay.1"), StepStatus::Completed);
+    assert_eq!(
+        (flow.bench.run.status(), flow.bench.run.steps.len()),
+        (RunStatus::Failed, 4)
+    );
+}
+
+#[test]
+fn the_timeout_of_a_workflow_covers_everything() {
+    let mut flow = Flow::of(&order(json!({"timeout": "1m"})), Limits::default());
+    flow.say(json!({"calls": [local("a", "greet"), tool("b", "http")]}));
+    let aborts = flow
+        .pass(60)
+        .effects
+        .iter()
+        .filter(|effect| matches!(effect, Effect::AbortStep { .. }));
+    assert_eq!(aborts.count(), 2);
+    assert_eq!(flow.say(json!({}))["reason"], "timeout");
+}

@@ -1,0 +1,371 @@
+//! Random programs through lost workers, crashes, suspensions, pauses, cancels, retries and forks. No effect may happen
+//! twice, no function may hang, and one that is deterministic must never be held.
+
+use super::function::Function;
+use super::*;
+use crate::run::Hold;
+use crate::workflow::RaisedKind;
+
+/// A generator of numbers (SplitMix64).
+pub(super) struct Dice(pub(super) u64);
+
+impl Dice {
+    pub(super) fn below(&mut self, bound: usize) -> usize {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        usize::try_from((mixed ^ (mixed >> 31)) % bound as u64).unwrap()
+    }
+}
+
+/// The program and its SDK.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rules {
+    pub(super) seed: u64,
+    /// Whether inputs differ from attempt to attempt.
+    pub(super) has_nonces: bool,
+    /// Whether the run is told what is unreached.
+    pub(super) has_guard: bool,
+    /// Whether ends are handed over in their recorded order.
+    pub(super) keeps_order: bool,
+}
+
+/// What has gone wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wrong {
+    Twice,
+    Held,
+}
+
+struct World {
+    flow: Flow,
+    rules: Rules,
+    dice: Dice,
+    /// How many more faults may happen.
+    faults: usize,
+    functions: BTreeMap<(StepIndex, Attempt), Function>,
+    tasks: Vec<StartStep>,
+    /// The key under which the effect of each label stands.
+    effects: BTreeMap<String, String>,
+    wrong: Option<Wrong>,
+}
+
+impl World {
+    fn new(flow: Flow, rules: Rules, faults: usize) -> Self {
+        let (functions, effects, dice) = (BTreeMap::new(), BTreeMap::new(), Dice(!rules.seed));
+        let mut world = Self {
+            flow,
+            rules,
+            dice,
+            faults,
+            functions,
+            tasks: Vec::new(),
+            effects,
+            wrong: None,
+        };
+        world.flow.is_checked = false;
+        world.follow();
+        world
+    }
+
+    /// Hands out what the last turn has started, and takes away what it has ended.
+    fn follow(&mut self) {
+        let (turn, run) = (&self.flow.last, &self.flow.bench.run);
+        for start in starts(turn) {
+            match run.is_code(start.step) {
+                true => {
+                    _ = self.functions.insert(
+                        (start.step, start.attempt),
+                        Function::new(start, self.rules),
+                    )
+                }
+                false => self.tasks.push(start.clone()),
+            }
+        }
+        self.tasks
+            .retain(|task| run.check_current(task.step, task.attempt).is_ok());
+        self.functions
+            .retain(|(code, attempt), _| run.over_reason(*code, *attempt).is_none());
+        for task in &turn.news {
+            self.functions.get_mut(task).unwrap().has_news = true;
+        }
+        if turn
+            .effects
+            .iter()
+            .any(|effect| matches!(effect, Effect::AbortStep { .. }))
+            && run.phase == Phase::Cancelling
+        {
+            let aborted = run
+                .running_calls()
+                .map(|(step, state)| Input::StepReported {
+                    step,
+                    attempt: state.attempt,
+                    outcome: Outcome::Aborted,
+                    duration_us: 0,
+                });
+            self.turn(Vec::from_iter(aborted));
+        }
+    }
+
+    fn turn(&mut self, inputs: impl IntoIterator<Item = Input>) -> Option<Answer> {
+        self.flow.try_turn(inputs);
+        let answer = self.flow.last.answers.pop();
+        self.follow();
+        answer
+    }
+
+    fn has_fault(&mut self, one_in: usize) -> bool {
+        let has_fault = self.faults > 0 && self.dice.below(one_in) == 0;
+        self.faults -= usize::from(has_fault);
+        has_fault
+    }
+
+    /// A repeat under the same key has no further effect.
+    fn have_effect(&mut self, label: &str, key: &str) {
+        if self
+            .effects
+            .insert(label.to_owned(), key.to_owned())
+            .is_some_and(|before| before != key)
+        {
+            self.wrong.get_or_insert(Wrong::Twice);
+        }
+    }
+
+    fn work_on_task(&mut self) {
+        let task = self.tasks.swap_remove(self.dice.below(self.tasks.len()));
+        let label = task.input.to_value()["id"].as_str().unwrap().to_owned();
+        match task.tool.as_str() {
+            "orders.refund" => _ = self.effects.remove(&label),
+            _ => self.have_effect(
+                &label,
+                &task
+                    .address
+                    .idempotency_key(self.flow.bench.run.id, None, task.round),
+            ),
+        }
+        self.turn([Input::StepReported {
+            step: task.step,
+            attempt: task.attempt,
+            outcome: ok(&json!(label)),
+            duration_us: 1,
+        }]);
+    }
+
+    fn work_on_function(&mut self, task: (StepIndex, Attempt)) {
+        let errors = [
+            (RaisedKind::Transient, "later"),
+            (RaisedKind::Permanent, "handled"),
+            (RaisedKind::Permanent, "fatal"),
+        ];
+        let error = self.has_fault(8).then(|| errors[self.dice.below(3)]);
+        let (suspend, is_repeated, room) = (
+            self.dice.below(6) == 0,
+            self.dice.below(8) == 0,
+            self.dice.below(2_000),
+        );
+        let function = self.functions.get_mut(&task).unwrap();
+        let suspend = suspend && function.is_idle() && function.bodies.is_empty();
+        if !function.bodies.is_empty() && self.dice.below(2) == 0 {
+            let (start, label) = function
+                .bodies
+                .swap_remove(self.dice.below(function.bodies.len()));
+            function.report(&start, error);
+            return if error.is_none() {
+                self.have_effect(&label, &start.key)
+            };
+        }
+        if function.is_idle() && !function.has_news && !suspend {
+            return;
+        }
+        let entry = entry_input(
+            task.0,
+            task.1,
+            function.take_entry(suspend && self.faults > 0),
+            room,
+        );
+        if is_repeated {
+            self.turn([entry.clone()]);
+        }
+        let answer = self.turn([entry]).unwrap();
+        if let Some(function) = self.functions.get_mut(&task) {
+            assert!(function.take_answer(answer));
+        }
+    }
+
+    fn disturb(&mut self) {
+        let function = self.functions.keys().nth(self.dice.below(2)).copied();
+        let end = |outcome| {
+            function.map(|(step, attempt)| Input::StepReported {
+                step,
+                attempt,
+                outcome,
+                duration_us: 0,
+            })
+        };
+        match self.dice.below(7) {
+            0..=2 => _ = self.turn(end(Outcome::Lost)),
+            3 => _ = self.turn(end(Outcome::Released)),
+            4 => {
+                assert_eq!(self.flow.bench.replayed(), self.flow.bench.run);
+                self.flow.crash();
+                self.follow();
+            }
+            5 => _ = self.turn([Input::Control(Control::Pause)]),
+            _ => _ = self.turn([Input::Cancel]),
+        }
+    }
+
+    /// Does what only a person or time can. Returns whether there was something.
+    fn help(&mut self) -> bool {
+        let run = &self.flow.bench.run;
+        let asking = run
+            .open_waits()
+            .find(|(step, _)| run.hold(*step) == Some(Hold::Approval));
+        let input = if run.is_paused() {
+            Input::Control(Control::Resume)
+        } else if run.status().is_reopenable() {
+            // A person has checked them, and takes their effects back.
+            let unknown = Vec::from_iter(run.unknown_outcomes());
+            self.effects.retain(|label, _| {
+                !unknown
+                    .iter()
+                    .any(|step| step.as_str().contains(&format!(".{label}.")))
+            });
+            retry(json!({"repeat": unknown}))
+        } else if let Some((step, _)) = asking {
+            answer(&run.name_of(step), json!({"approved": true}))
+        } else if let Some(at) = run.wake_at() {
+            self.flow.bench.now = at;
+            Input::TimerFired
+        } else {
+            return false;
+        };
+        self.turn([input]);
+        true
+    }
+
+    /// Goes on until the run has completed or is held.
+    fn finish(&mut self) {
+        for _ in 0..5_000 {
+            let run = &self.flow.bench.run;
+            if run
+                .open_waits()
+                .any(|(step, _)| run.divergence(step).is_some())
+            {
+                // After undos, calls may end in another order than those behind them have seen.
+                let has_undone = self
+                    .flow
+                    .bench
+                    .records
+                    .iter()
+                    .any(|record| record.event == Event::StepUndoing);
+                self.wrong = self
+                    .wrong
+                    .or((!self.rules.has_nonces && !has_undone).then_some(Wrong::Held));
+                return;
+            } else if run.status() == RunStatus::Completed {
+                return;
+            }
+            let busy = self.functions.iter().filter(|(_, function)| {
+                !function.is_idle() || function.has_news || !function.bodies.is_empty()
+            });
+            let is_quiet = busy.count() == 0 && self.tasks.is_empty();
+            let function = self
+                .functions
+                .keys()
+                .nth(self.dice.below(self.functions.len() + 1))
+                .copied();
+            if self.has_fault(15) {
+                self.disturb();
+            } else if is_quiet && self.dice.below(2) == 0 || self.dice.below(10) == 0 {
+                assert!(
+                    self.help() || !is_quiet,
+                    "{:?} hangs: {:#}",
+                    self.rules,
+                    self.flow.view()
+                );
+            } else if let Some(task) = function {
+                self.work_on_function(task);
+            } else if !self.tasks.is_empty() {
+                self.work_on_task();
+            }
+        }
+        panic!("{:?} goes on and on: {:#}", self.rules, self.flow.view());
+    }
+}
+
+/// Runs one program, and forks it if it has completed.
+fn run(rules: Rules) -> Option<Wrong> {
+    // Half of the runs store nearly all values apart.
+    let inline_bytes = if rules.seed.is_multiple_of(2) {
+        16
+    } else {
+        1 << 10
+    };
+    let limits = Limits {
+        inline_bytes,
+        parallel_steps: 2,
+        ..Limits::default()
+    };
+    let mut world = World::new(Flow::of(&order(json!({})), limits), rules, 6);
+    world.finish();
+    let run = &world.flow.bench.run;
+    if let Some(result) = run
+        .result
+        .clone()
+        .filter(|_| world.wrong.is_none() && !rules.has_nonces && rules.keeps_order)
+    {
+        let mut fork = World::new(world.flow.fork(&order(json!({})), &[]), rules, 0);
+        fork.finish();
+        assert_eq!(
+            (fork.flow.bench.run.result.as_ref(), fork.effects.len()),
+            (Some(&result), 0),
+            "{rules:?}"
+        );
+    }
+    world.wrong
+}
+
+fn rules(seed: u64) -> Rules {
+    Rules {
+        seed,
+        has_nonces: seed.is_multiple_of(5),
+        has_guard: true,
+        keeps_order: true,
+    }
+}
+
+#[test]
+fn random_programs_end_and_have_no_effect_twice() {
+    for rules in (0..150).map(rules) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn many_random_programs() {
+    for rules in (150..3_000).map(rules) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
+}
+
+#[test]
+fn without_the_guard_an_effect_happens_twice() {
+    let mut all = (0..50).map(|seed| Rules {
+        has_nonces: true,
+        has_guard: false,
+        ..rules(seed)
+    });
+    assert!(all.any(|rules| run(rules) == Some(Wrong::Twice)));
+}
+
+#[test]
+fn without_the_recorded_order_a_deterministic_program_is_held() {
+    let mut all = (0..50).map(|seed| Rules {
+        has_nonces: false,
+        keeps_order: false,
+        ..rules(seed)
+    });
+    assert!(all.any(|rules| run(rules) == Some(Wrong::Held)));
+}
