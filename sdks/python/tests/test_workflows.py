@@ -235,7 +235,7 @@ async def wait_on_loop(_: crane.Flow) -> object:
 
 async def dropped_wait(ctx: crane.Flow) -> object:
     ctx.approve("Pay?")  # pyright: ignore[reportUnusedCoroutine]
-    return await crane.step(ran.update, name="pay")(["pay"])  # pyright: ignore
+    return crane.step(lambda: ran.update(["pay"]), name="pay")()
 
 
 async def kept_wait(ctx: crane.Flow) -> object:
@@ -247,6 +247,11 @@ async def kept_wait(ctx: crane.Flow) -> object:
     return [await pay(), approval]
 
 
+async def dropped_before_wait(ctx: crane.Flow) -> object:
+    ctx.sleep(1)  # pyright: ignore[reportUnusedCoroutine]
+    return await ctx.signal("never")
+
+
 async def run_in_workflow(_: crane.Flow) -> object:
     return await blocking.run_async("x")
 
@@ -255,6 +260,7 @@ ADVICE: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {
     r"would block the event loop; use `await ctx.call\(shout": tool_on_loop,
     r'step "nap" has no `async` .* `await ctx.call\(nap': wait_on_loop,
     r'"approval" at .*test_workflows.py:\d+ is not awaited': dropped_wait,
+    '"sleep" at .* is not awaited': dropped_before_wait,
     "is not awaited; put `await` before it": kept_wait,
     r"call blocking\(...\) like a function": run_in_workflow,
     "make @crane.step its outermost decorator": lambda ctx: ctx.call(functools.wraps(nap)(lambda: None)),
@@ -361,6 +367,22 @@ def test_step_outlives_a_cancelled_caller():
 
     assert run(program) is True
     assert ran["pay"] == 1
+
+
+def test_result_is_handed_over_only_when_the_function_is_idle(replayed: crane.Workflow[[str], Any]):
+    async def program(_: crane.Flow) -> object:
+        order: list[int] = []
+
+        async def branch(n: int, turns: int) -> None:
+            await double(n)
+            for _ in range(turns):
+                await asyncio.gather(asyncio.sleep(0))
+            order.append(n)
+
+        await asyncio.gather(branch(1, 50), branch(2, 0))
+        return order
+
+    assert replayed.run(register(program)) == [1, 2]
 
 
 def test_task_that_spins_does_not_keep_calls_from_being_sent():

@@ -69,11 +69,11 @@ def without_retry(error: E) -> E:
     return error
 
 
-def for_user(error: E) -> E:
-    """The error as `run` raises it: with the frames of the program, and without those that only wait for the run."""
+def hide_frames(error: BaseException) -> None:
+    """Leaves an error of `run` the frames of the program, and takes away those that only wait for the run."""
     entry = own_traceback(error)
     is_expected = isinstance(error, KeyboardInterrupt | Error) or RECORDED in vars(error)
-    return error.with_traceback(None if is_expected and entry is error.__traceback__ else entry)
+    error.with_traceback(None if is_expected and entry is error.__traceback__ else entry)
 
 
 def own_traceback(error: BaseException) -> TracebackType | None:

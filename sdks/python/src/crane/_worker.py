@@ -64,7 +64,7 @@ class Worker:
     stops. `proxy` is the URL of an HTTP proxy, by default CRANE_PROXY; "" means none.
 
     `workflow_slots` is the number of workflows whose functions it keeps in memory. Without a server, a worker with
-    workflows starts a node of its own, which keeps its runs in `data_dir`.
+    workflows starts a node of its own, which keeps its runs in `data_dir`, by default ./crane-data.
     """
 
     def __init__(
@@ -77,7 +77,7 @@ class Worker:
         grace: float = 25,
         proxy: str | None = None,
         workflow_slots: int = _MAX_SLOTS,
-        data_dir: str | os.PathLike[str] = "crane-data",
+        data_dir: str | os.PathLike[str] | None = None,
     ) -> None:
         if not 1 <= workflow_slots <= _MAX_SLOTS:
             raise ValueError(
@@ -93,7 +93,7 @@ class Worker:
         self.slots = slots
         self.grace = grace
         self.workflow_slots = workflow_slots
-        self.data_dir = Path(data_dir).absolute()
+        self.data_dir = Path(data_dir).absolute() if data_dir else None
         self.tools: dict[str, Tool[..., Any]] = {}
         self.workflows: dict[str, Definition] = {}
         self._stops = (Future[None](), Future[None]())

@@ -114,8 +114,11 @@ class Attempt:
         if self.ended:
             self.fresh = fresh
             return
-        if self.unawaited and any(not call.form.is_wait and not call.is_settled for call in fresh):
-            self.fail(next(iter(self.unawaited.values())).error())
+        if self.unawaited and fresh:
+            # Waits may be made first and then awaited one after the other.
+            has_effect = any(not call.form.is_wait and not call.is_settled for call in fresh)
+            if note := next((note for note in list(self.unawaited.values()) if has_effect or note.is_dropped), None):
+                self.fail(note.error())
         for call in fresh:
             self._send(call)
         self.push()

@@ -3,6 +3,7 @@
 import asyncio
 import contextvars
 import logging
+import sys
 from typing import Any
 
 from pydantic_core import from_json
@@ -116,7 +117,13 @@ def function_failure(attempt: Attempt, error: BaseException) -> dict[str, Any]:
 def start_task(call: Call, scope: Scope) -> None:
     """Starts an async body on the running loop. It has a task of its own, so that it outlives a cancelled caller."""
     if not scope.is_closed and call.context:
-        scope.task = task = call.context.run(asyncio.Task, _await_body(call, scope))
+        if sys.version_info >= (3, 12):
+            # This saves a turn of the loop.
+            loop, context = asyncio.get_running_loop(), call.context.copy()
+            task = asyncio.Task(_await_body(call, scope), loop=loop, context=context, eager_start=True)
+        else:
+            task = call.context.run(asyncio.Task, _await_body(call, scope))
+        scope.task = task
         if scope.is_closed:
             task.cancel()
 

@@ -99,7 +99,7 @@ def block(call: Call) -> Any:
         # A thread cannot be interrupted, so a body with a timeout gets one that its caller can leave behind.
         call.is_inline = not call.is_async and call.form.timeout is None
         call.context = None if call.is_inline else contextvars.copy_context()
-    if attempt.unawaited and not call.form.is_wait:
+    if attempt.unawaited:
         _check_waits(scope, is_on_loop)
     _make(call)
     if not call.is_settled:

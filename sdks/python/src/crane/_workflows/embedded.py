@@ -19,7 +19,7 @@ from .._errors import Error
 _START_SECONDS = 120
 
 _lock = threading.Lock()
-_attachments: dict[Path, "Attachment"] = {}
+_attachments: dict[Path | None, "Attachment"] = {}
 # A program may change its directory later.
 _script = os.path.abspath(getattr(sys.modules.get("__main__"), "__file__", None) or "interactive")
 
@@ -27,8 +27,9 @@ _script = os.path.abspath(getattr(sys.modules.get("__main__"), "__file__", None)
 class Attachment:
     """This process's hold on the node of one folder, and its notes of the runs that it has started there."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path | None) -> None:
         self.directory = directory
+        """`None` leaves the choice to the settings, whose default is ./crane-data."""
         self.program = binary()
         self.since = datetime.now(timezone.utc)
         self.is_interrupted = False
@@ -36,7 +37,7 @@ class Attachment:
         self._occurrences = Counter[str]()
         self._sessions = itertools.count()
         # In a session of its own, it does not get the Ctrl-C of the terminal.
-        command = [self.program, "attach", "--script", _script, "--data-dir", str(directory)]
+        command = [self.program, "attach", "--script", _script, *(["--data-dir", str(directory)] if directory else [])]
         pipe = subprocess.PIPE
         self._process = subprocess.Popen(command, stdin=pipe, stdout=pipe, bufsize=0, start_new_session=True)
         greeting = self._greeting()
@@ -90,12 +91,11 @@ class Attachment:
         self.close(False)
         self.wait()
         reason = greeting.get("error") or f"{self.program} has no `attach`, or has failed; install a newer Crane"
-        raise Error(f"cannot start Crane in {self.directory}: {reason}. To use a server, set CRANE_SERVER")
+        raise Error(f"cannot start the embedded node: {reason}. To use a server, set CRANE_SERVER")
 
 
-def attach(data_dir: "str | os.PathLike[str]") -> Attachment:
+def attach(directory: Path | None) -> Attachment:
     """Starts or joins the node of a folder, once for each process."""
-    directory = Path(data_dir).absolute()
     with _lock:
         if directory not in _attachments:
             node = _attachments[directory] = Attachment(directory)

@@ -6,7 +6,7 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclo
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .._channel import finish
-from .._exceptions import for_user
+from .._exceptions import hide_frames
 from .._http import path
 from .._place import Place
 from .._service import Service, service_of
@@ -44,7 +44,8 @@ class RunHandle(Generic[R]):
             async with _served_async(launch, place) as service:
                 return await _result(launch, service, place, place.asynchronous, self.run_id, timeout)
         except Exception as error:
-            raise for_user(error)  # noqa: B904
+            hide_frames(error)
+            raise error
 
     async def stream(self) -> AsyncGenerator[Event | Delta, None]:
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
@@ -85,7 +86,8 @@ class SyncRunHandle(Generic[R]):
             with _served(launch, place) as service:
                 return finish(_result(launch, service, place, place.blocking, self.run_id, timeout))
         except BaseException as error:
-            raise for_user(error)  # noqa: B904
+            hide_frames(error)
+            raise error
 
     def stream(self) -> Generator[Event | Delta, None, None]:
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""

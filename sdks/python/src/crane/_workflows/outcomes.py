@@ -114,7 +114,7 @@ class Outcome:
         if run["status"] == "cancelled":
             return CallFailed(f"run {run_id} was cancelled", kind="cancelled", step=address)
         raised = self._service.failures.pop((run_id, address), None) if self._service else None
-        if isinstance(raised, Exception):
+        if isinstance(raised, Exception) and run.get("reason") == "step_failed":
             return raised
         error: dict[str, Any] = {"kind": run.get("reason"), "message": run.get("error") or f"run {run_id} has failed"}
         if run.get("reason") == "step_failed":

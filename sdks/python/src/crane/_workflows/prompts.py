@@ -158,8 +158,7 @@ def _program(service: Service, place: Place) -> tuple[str, str]:
         return "crane", f" --server {shlex.quote(server)}" if server else ""
     found = shutil.which("crane")
     program = "crane" if found and os.path.samefile(found, node.program) else shlex.quote(node.program)
-    is_default = node.directory == Path("crane-data").absolute()
-    return program, "" if is_default else f" --data-dir {shlex.quote(str(node.directory))}"
+    return program, f" --data-dir {shlex.quote(str(node.directory))}" if node.directory else ""
 
 
 def _refuse_holds(waits: list[_Wait]) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+import os
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +18,16 @@ hosts: set[object] = set()
 """Not empty while this process serves workflows."""
 
 running_loop: Callable[[], asyncio.AbstractEventLoop | None] = asyncio._get_running_loop  # pyright: ignore[reportPrivateUsage]
+
+
+def _leave_workflows() -> None:
+    """A child that a step has forked has none of the threads that would record its calls."""
+    current.set(None)
+    hosts.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_leave_workflows)
 
 
 class Abandoned(asyncio.CancelledError):

@@ -5,7 +5,7 @@ import inspect
 from collections.abc import Callable, Coroutine, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypedDict, TypeVar, overload
 
-from .._exceptions import for_user
+from .._exceptions import hide_frames
 from .._tool import Tool
 from .._values import Duration, present
 from . import flow, sync_flow
@@ -138,7 +138,8 @@ class Workflow(Generic[P, R]):
         try:
             return self._launch.run(args, kwargs)
         except BaseException as error:
-            raise for_user(error)  # noqa: B904
+            hide_frames(error)
+            raise error
 
     @overload
     async def run_async(self: "Workflow[Q, _Async[T]]", /, *args: Q.args, **kwargs: Q.kwargs) -> T: ...
@@ -149,7 +150,8 @@ class Workflow(Generic[P, R]):
         try:
             return await self._launch.run_async(args, kwargs)
         except Exception as error:
-            raise for_user(error)  # noqa: B904
+            hide_frames(error)
+            raise error
 
     @overload
     def start(self: "Workflow[Q, _Async[T]]", /, *args: Q.args, **kwargs: Q.kwargs) -> SyncRunHandle[T]: ...
