@@ -9,6 +9,16 @@ use super::audit::{ANSWER, AuditKind, AuditNote};
 /// The order that an event records, without any data that came with it.
 pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNote> {
     let (action, detail) = match &record.event {
+        Event::SignalReceived { data, .. }
+            if record.step.is_some_and(|(step, _)| run.is_code(step)) =>
+        {
+            // One of three words, and the decision on which a second payment may depend.
+            let step = run.address(record.step?.0)?;
+            (
+                ANSWER,
+                format!("the held function {step} was answered with {data}"),
+            )
+        }
         Event::SignalReceived { name, data, .. } => {
             let (wait, address) = match record.step {
                 Some((step, _)) => (run.wait(step), run.address(step)?.to_string()),

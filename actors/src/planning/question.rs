@@ -40,7 +40,7 @@ pub(super) fn instructions(tools: &ToolSet) -> String {
         "{LANGUAGE}\n- Models for llm and agent: {}; {usage}.\n\nTools:",
         json!(names)
     );
-    for spec in tools.specs() {
+    for spec in tools.specs().filter(|spec| spec.workflow.is_none()) {
         let tool = json!({ "name": spec.name, "description": spec.description, "input_schema": spec.input_schema });
         text.push_str(&format!("\n{tool}"));
     }

@@ -179,7 +179,12 @@ impl Runtime {
         metrics::gauge!("crane_memory_held_bytes").set(memory.bytes as f64);
         metrics::gauge!("crane_memory_waiters").set(memory.waiters as f64);
         for tool in self.services.tools.current().guarded() {
-            tool.metrics.show(tool.gates.load(now));
+            let mut load = tool.gates.load(now);
+            // A function may run for days, and must not look like a call that hangs.
+            if tool.spec().workflow.is_some() {
+                load.oldest = std::time::Duration::ZERO;
+            }
+            tool.metrics.show(load);
         }
         Ok(())
     }

@@ -113,7 +113,12 @@ impl SpanSource {
             trace_id: span.context.trace.into(),
             span_id: span.context.span.into(),
             parent_span_id: span.parent.map(Vec::from).unwrap_or_default(),
-            name: self.describe(&span.operation, &mut attributes),
+            name: match function_of(span) {
+                Some(workflow) => {
+                    attributes.gen_ai("invoke_workflow", "gen_ai.workflow.name", workflow)
+                }
+                None => self.describe(&span.operation, &mut attributes),
+            },
             kind: match span.operation {
                 Operation::Model { .. } => otlp::SPAN_KIND_CLIENT,
                 _ => otlp::SPAN_KIND_INTERNAL,
@@ -239,6 +244,14 @@ impl Attributes {
             Value::Array(ArrayValue { values }),
         );
     }
+}
+
+/// The name of the workflow, if the span is an attempt of its function.
+fn function_of(span: &Span) -> Option<&str> {
+    let (Operation::Tool(workflow), Some((step, _))) = (&span.operation, &span.step) else {
+        return None;
+    };
+    step.as_str().ends_with(":code").then(|| workflow.as_str())
 }
 
 /// The provider by its host if that is known, and otherwise by the wire.

@@ -5,6 +5,7 @@ mod answers;
 mod checks;
 mod forks;
 mod watching;
+mod workflows;
 
 use std::time::Duration;
 
