@@ -383,7 +383,9 @@ export interface components {
             steps?: components["schemas"]["PlanSteps"] | null;
             /** @description The plan to carry out: its name under plans, or that of a stored plan. */
             plan?: string | null;
-            /** @description Input of the tool or plan, with ${...}. */
+            /** @description The workflow to carry out: a function that a worker declares. */
+            workflow?: string | null;
+            /** @description Input of the tool, plan or workflow, with ${...}. */
             input?: {
                 [key: string]: unknown;
             } | null;
@@ -465,6 +467,8 @@ export interface components {
             steps: unknown[];
         } | {
             plan: string;
+        } | {
+            workflow: string;
         }) & unknown);
         /** @description The steps, in any order. */
         PlanSteps: components["schemas"]["PlanStep"][];

@@ -135,12 +135,12 @@ class Prompts:
             return f"to continue: {program} runs signal {wait['run_id']} {shlex.quote(wait['text'])}{where} --data JSON"
         if wait["kind"] == "diverged":
             return (
-                f"""to decide: {program} runs answer {target} --data keep   (or repeat, or fail)\n"""
+                f"""to decide: {program} runs answer {target} --data keep   # or repeat, or fail\n"""
                 f"  after a fix of the code: {program} runs try-now {target}"
             )
         if wait["kind"] == "ask":
             return f"to answer: {program} runs answer {target} --data JSON"
-        return f"to answer: {program} runs approve {target}   (or reject, in place of approve)"
+        return f"to answer: {program} runs approve {target}   # or reject, in place of approve"
 
 
 def explain_failure(run_id: str, service: Service, place: Place) -> None:
