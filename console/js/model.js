@@ -14,6 +14,8 @@ const STATUS_AFTER = {
   step_completed: "completed",
   step_kept: "completed",
   child_requested: "waiting",
+  code_suspended: "waiting",
+  code_diverged: "waiting",
   step_failed: "failed",
   step_skipped: "skipped",
   step_cancelled: "cancelled",
@@ -22,6 +24,8 @@ const STATUS_AFTER = {
 export const isActive = ({ status }) => status === "running" || status === "waiting";
 export const hasEnded = (item) => !isActive(item) && item.status !== "pending";
 export const isInside = (address, outer) => address === outer || address.startsWith(`${outer}.`);
+/** Whether a step runs the function of a workflow. */
+export const isCode = ({ id }) => id.endsWith(":code");
 
 /** The name of the workflow that is all of `plan`, as in a run that was started with a workflow's name. */
 export const workflowOf = (plan) => (plan?.steps?.length === 1 ? plan.steps[0].workflow : undefined);
@@ -117,9 +121,10 @@ export class Run {
       for (const need of step?.depends_on ?? []) reached.add(this.byId.get(need));
       reached.add(parent);
     }
-    // The plan has no dependencies between the turns and calls of an agent.
-    for (const agent of [...reached].filter((step) => step?.tool_name === "agent" && isInside(id, step.id))) {
-      for (const step of this.children.get(agent.id) ?? []) reached.add(step);
+    // The plan has no dependencies between the turns and calls of an agent, or the calls of a workflow.
+    const grows = (step) => step?.tool_name === "agent" || step?.kind === "workflow";
+    for (const around of [...reached].filter((step) => grows(step) && isInside(id.replace(/:code$/, ""), step.id))) {
+      for (const step of this.children.get(around.id) ?? []) reached.add(step);
     }
     return this.steps
       .filter((step) => reached.has(step) && step.id !== id && hasEnded(step) && step.completed_at <= since)

@@ -20,6 +20,7 @@ mod secrets;
 mod showing;
 mod stalls;
 mod waits;
+mod workflows;
 
 use serde_json::{Value, json};
 

@@ -13,6 +13,7 @@ mod forks;
 mod live;
 mod pages;
 mod surprises;
+mod workflows;
 
 use serde_json::{Value, json};
 

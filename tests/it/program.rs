@@ -12,6 +12,7 @@ pub(crate) mod process;
 pub(crate) mod serving;
 pub(crate) mod targets;
 pub(crate) mod terminal;
+pub(crate) mod workflow;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -9,13 +9,13 @@ use crate::program::serving::{Connection, request};
 const JSON: &str = "content-type: application/json\r\n";
 
 /// Markup that names its field.
-fn markup(field: &str) -> String {
+pub(super) fn markup(field: &str) -> String {
     format!("'><img src=x onerror=alert(1) id=planted>{field}")
 }
 
 /// The source of axe-core, from the file that `AXE_CORE` names.
 #[allow(clippy::print_stdout, reason = "reports what is skipped")]
-fn axe() -> Option<String> {
+pub(super) fn axe() -> Option<String> {
     let path = std::env::var_os("AXE_CORE");
     if path.is_none() {
         let is_required = std::env::var_os("CRANE_REQUIRE_ALL").is_some_and(|value| value == "1");
@@ -37,7 +37,7 @@ const AUDIT: &str = "
 
 /// Waits until the page shows the markup of these fields, and audits it in light, in dark and on a phone.
 #[track_caller]
-fn check(console: &Console, fields: &str) {
+pub(super) fn check(console: &Console, fields: &str) {
     see_as_text(console, fields);
     for (scheme, width) in [("light", 390), ("dark", 1280), ("light", 1280)] {
         let media = json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]});

@@ -67,7 +67,15 @@ export function eventsPanel({ run, url, signal, chosen }) {
 
 /** An event without its values, which may be large. */
 function brief({ seq, at, type, step, attempt, by, data }) {
-  const text = data.error?.message ?? data.error ?? data.text ?? data.model ?? data.worker ?? decision(data.data);
+  const text =
+    data.error?.message ??
+    data.error ??
+    data.text ??
+    data.model ??
+    data.worker ??
+    data.step ??
+    data.reason ??
+    decision(data.data);
   return { seq, at, type, step, detail: cut(line(attempt > 1 && `attempt ${attempt}`, by && `by ${by}`, text), 200) };
 }
 

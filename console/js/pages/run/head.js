@@ -17,7 +17,11 @@ const MOST_NAMED = 8;
 /** `retried` is called after a retry. */
 export function head(run, retried) {
   const { view } = run;
-  const done = run.steps.filter((step) => step.status === "completed" || step.status === "skipped").length;
+  // A workflow is as far as its calls are.
+  const calls = run.steps.filter((step) => step.called_by);
+  const isWorkflow = calls.length > 0 && run.children.get("").length === 1;
+  const counted = isWorkflow ? calls : run.steps;
+  const done = counted.filter((step) => step.status === "completed" || step.status === "skipped").length;
   return [
     h(
       ".row.spread",
@@ -51,9 +55,9 @@ export function head(run, retried) {
       {},
       tile("Time", duration(elapsed(view))),
       tile(
-        run.children.size > 1 ? "Steps, also nested" : "Steps done",
-        [number(done), soft(` of ${number(run.steps.length)}`)],
-        meter(view.status === "completed" ? 1 : done / run.steps.length, view.status),
+        isWorkflow ? "Calls done" : run.children.size > 1 ? "Steps, also nested" : "Steps done",
+        [number(done), soft(` of ${number(counted.length)}`)],
+        meter(view.status === "completed" ? 1 : done / counted.length, view.status),
       ),
       spending(view),
     ),

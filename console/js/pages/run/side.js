@@ -4,7 +4,7 @@ import { here, runLink } from "../../address.js";
 import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, cut, dollars, duration, line, number, sum, waiting, words } from "../../format.js";
-import { elapsed, hasEnded, isInside } from "../../model.js";
+import { elapsed, hasEnded, isCode, isInside } from "../../model.js";
 import { paced } from "../../pace.js";
 import { excerpt, value } from "../../parts/value.js";
 import { badge, facts, meter, moment, note, section, soft } from "../../parts/widgets.js";
@@ -86,7 +86,9 @@ export function sidePanel({ run, url, signal, chosen }) {
 function hasConversation(run, step) {
   const isLoop = run.children.get(step.id)?.[0].tool_name === step.tool_name;
   const isTurn = step.tool_name === "llm" && run.byId.get(step.parent)?.tool_name === "agent";
-  return ["agent", "llm"].includes(step.tool_name) && (step.attempts > 0 || step.kept) && !isLoop && !isTurn;
+  return (
+    ["agent", "llm"].includes(step.tool_name) && !step.local && (step.attempts > 0 || step.kept) && !isLoop && !isTurn
+  );
 }
 
 /** To a fork, `page.3` is an item. With `child_runs: N` the step with that address is a slice of other items. */
@@ -102,9 +104,19 @@ function stepFacts(step, parent, view) {
       h("a.button.quiet", { href: here({ step: "-" }) }, "Overview"),
     ),
     step.error && excerpt(step.error, (text) => h("p.callout", { "data-status": "failed" }, text)),
+    isCode(step) &&
+      step.status === "waiting" &&
+      !step.waiting_for &&
+      note("The function is suspended, and no worker holds it. It runs again from the top when one of its calls ends."),
     step.waiting_for && h("p.callout", { "data-status": "waiting" }, cut(waiting(step.waiting_for), 400)),
     facts([
-      ["Tool", step.tool_name && h("a", { href: path`#/tools?find=${step.tool_name}` }, step.tool_name)],
+      ["Function", step.local && `${step.target}, in the workflow's process`],
+      ["Label", step.called_by && step.name],
+      ["Exception", step.error_type && h("code", {}, step.error_type)],
+      [
+        step.kind === "workflow" || isCode(step) ? "Workflow" : "Tool",
+        step.tool_name && !step.local && h("a", { href: path`#/tools?find=${step.tool_name}` }, step.tool_name),
+      ],
       ["Child run", step.child_run && h("a", { href: runLink(step.child_run) }, step.child_run)],
       ["Undone by", step.undone && stepLink(`${step.id}:undo`)],
       ["Part of", parent && stepLink(parent)],
@@ -136,7 +148,7 @@ function stepFacts(step, parent, view) {
       ["Cost", step.model && hasEnded(step) && dollars(step.cost_usd)],
     ]),
     step.spent && h(".tiles", {}, spending(step)),
-    h(".row", {}, tryNowButton(view, step), !isSlice(step) && forkButton(view.run_id, step.id)),
+    h(".row", {}, tryNowButton(view, step), !isSlice(step) && !isCode(step) && forkButton(view.run_id, step.id)),
   ];
 }
 
@@ -163,12 +175,18 @@ function stepValues(step, url) {
       Date.parse(one.retry_at) > Date.now() && note("Next attempt ", moment(one.retry_at)),
     );
   return [
+    typeof step.error_data?.traceback === "string" && section("Traceback", excerpt(step.error_data.traceback)),
     step.status === "completed" && value("Output", step.output, `${url}/output`),
     step.tool_input != null &&
       value(step.edited ? "Input, changed by a person" : "Input", step.tool_input, `${url}/input`),
     step.history.length > 0 && section("Attempts", h("ul.stack.tight", {}, step.history.map(attempt))),
     Object.keys(step.options ?? {}).length > 0 &&
-      h("details", {}, h("summary", {}, "As written in the plan"), value("Options", step.options)),
+      h(
+        "details",
+        {},
+        h("summary", {}, step.called_by ? "Options of the call" : "As written in the plan"),
+        value("Options", step.options),
+      ),
   ];
 }
 
@@ -176,7 +194,7 @@ function stepValues(step, url) {
 function slowest(run) {
   const chain = run.criticalPath();
   // A single step explains nothing, but the steps inside of it do.
-  const inside = chain.length === 1 && run.children.get(chain[0].id);
+  const inside = chain.length === 1 && run.children.get(chain[0].id)?.filter((step) => !isCode(step));
   const timed = (inside || chain).map((step) => ({ step, ms: elapsed(step) })).filter(({ ms }) => ms >= 0);
   const longest = timed.sort((a, b) => b.ms - a.ms).slice(0, 5);
   const row = ({ step, ms }) =>

@@ -3,7 +3,7 @@
 import { here, param } from "../../address.js";
 import { h, patch } from "../../dom.js";
 import { count, duration, line, number, words } from "../../format.js";
-import { elapsed, isActive, tally } from "../../model.js";
+import { elapsed, isActive, isCode, tally } from "../../model.js";
 import { untouched, virtualList } from "../../parts/rows.js";
 import { chip, empty, searchField, sign } from "../../parts/widgets.js";
 
@@ -40,8 +40,17 @@ export function timelinePanel({ run, signal, chosen }) {
     rows.show(steps);
     if (!current && isUntouched()) navigate();
   }
-  const navigate = () => rows.reveal(current ?? run.steps.find((step) => isActive(step) && !run.children.has(step.id)));
+  const navigate = () =>
+    rows.reveal(current ?? run.steps.find((step) => isActive(step) && !run.children.has(step.id) && !isCode(step)));
   return { element: h("section.card.stack", { id: "timeline" }, top, chips, rows.element, nothing), draw, navigate };
+}
+
+/** What a step calls, unless its address says so. */
+function kindOf(step) {
+  if (isCode(step)) return step.status === "waiting" && !step.waiting_for ? "suspended" : "function";
+  if (step.kind === "workflow") return "workflow";
+  const kind = step.target ?? step.tool_name ?? step.plan_name ?? step.kind;
+  return step.called_by && step.id.split(".").at(-2) === kind ? "" : kind;
 }
 
 function row(run, step, isChosen) {
@@ -49,7 +58,7 @@ function row(run, step, isChosen) {
   const percent = (ms) => `${Math.min((100 * ms) / Math.max(elapsed(run.view), 1), 100).toFixed(1)}%`;
   const style = { left: percent(Date.parse(start) - Date.parse(run.view.started_at)), width: percent(elapsed(step)) };
   const detail = line(
-    step.tool_name ?? step.plan_name ?? step.kind,
+    kindOf(step),
     step.edited && "edited",
     step.model,
     attempts > 1 && count(attempts, "attempt"),
@@ -70,7 +79,7 @@ function row(run, step, isChosen) {
       { style: { paddingLeft: `${step.depth * 12}px` } },
       sign(status),
       " ",
-      id,
+      step.called_by ? id.slice(step.called_by.length + 1) : id,
       " ",
       h("span.soft.detail", {}, detail),
     ),

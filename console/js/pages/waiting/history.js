@@ -34,7 +34,7 @@ async function read(wait, signal) {
     steps: steps.map((step) => ({
       id: step.id,
       status: step.status,
-      about: line(step.tool_name, step.started_at && duration(elapsed(step))),
+      about: line(step.target ?? step.tool_name, step.started_at && duration(elapsed(step))),
       result: outcome(step),
     })),
   };

@@ -1,0 +1,36 @@
+//! Starts a workflow by the address that a script prints, and decides about it when it is held.
+
+use super::pages::{axe, check, markup};
+use super::*;
+use crate::program::workflow::Function;
+
+#[test]
+fn starts_a_workflow_and_compares_the_calls_that_hold_it() {
+    let Some(console) = Console::start("") else {
+        return;
+    };
+    Function::declare(&console.node);
+    console.visit("/new?source=workflow&token=secret");
+    console.fill(".fields textarea", "visa");
+    assert_eq!(
+        console.run("return location.hash + sessionStorage.token"),
+        "#/new?source=workflowsecret"
+    );
+    console.click("button", "Start run");
+    Function::diverge(&console.node, &markup("card"));
+
+    console.see("#timeline .step", "charge.1");
+    console.see(".sides mark", "4200");
+    console.see(".sides mark", "4300");
+    assert!(!console.has(".sides mark", "card"));
+    if let Some(source) = axe() {
+        console.inject(&source);
+    }
+    check(&console, "card");
+
+    console.visit("/waiting");
+    console.click("button", "Make the new call");
+    console.confirm();
+    console.see("article", "Answered \"repeat\"");
+    console.assert_no_errors();
+}

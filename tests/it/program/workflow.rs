@@ -1,0 +1,60 @@
+//! The test as the worker of a workflow: it takes the function's task, and sends the entries that an SDK would.
+
+use serde_json::{Value, json};
+
+use super::serving::Serving;
+
+/// One attempt of the function of the workflow `order`.
+pub(crate) struct Function<'a> {
+    node: &'a Serving,
+    task: Value,
+    entries: u32,
+}
+
+impl<'a> Function<'a> {
+    /// Declares the workflow, which has the parameter `card`.
+    pub(crate) fn declare(node: &Serving) {
+        let schema = json!({"type": "object", "properties": {"card": {"type": "string"}}});
+        let body = json!({"input_schema": schema, "workflow": {}}).to_string();
+        let json = "content-type: application/json\r\n";
+        let declared = node.ask("PUT", "/api/v1/tools/order", json, body.as_bytes());
+        assert!(declared.status < 300, "{}", declared.text());
+    }
+
+    /// Waits for the next attempt.
+    pub(crate) fn take(node: &'a Serving) -> Self {
+        let poll = json!({
+            "session": "s", "tools": ["order"], "slots": 0, "workflow_slots": 1, "holding": [], "wait": "30s",
+        });
+        let response = node.post("/work", &poll).json();
+        let task = response["tasks"][0]["task"].clone();
+        assert!(task.is_string(), "{response}");
+        Self {
+            node,
+            task,
+            entries: 0,
+        }
+    }
+
+    /// Sends an entry with these members, and returns its answer.
+    pub(crate) fn send(&mut self, mut entry: Value) -> Value {
+        self.entries += 1;
+        (entry["task"], entry["n"]) = (self.task.clone(), json!(self.entries));
+        let body = json!({"session": "s", "entries": [entry]});
+        let response = self.node.post("/work/calls", &body);
+        assert_eq!(response.status, 200, "{}", response.text());
+        response.json()["entries"][0].take()
+    }
+
+    /// Charges 4,200 cents to `card`. In the next attempt it charges 4,300 instead, so that the run is held.
+    pub(crate) fn diverge(node: &'a Serving, card: &str) {
+        let charge = |id: &str, cents: u32| json!({"id": id, "step": "charge", "input": {"card": card, "cents": cents}});
+        let mut first = Self::take(node);
+        first.send(json!({"calls": [charge("a", 4200)]}));
+        first.send(
+            json!({"results": [{"id": "a", "attempt": 1, "output": "paid"}], "suspend": true}),
+        );
+        let changed = json!({"unreached": ["a"], "calls": [charge("b", 4300)]});
+        assert_eq!(Self::take(node).send(changed)["reason"], "diverged");
+    }
+}
