@@ -53,6 +53,7 @@ fn table(workers: &[WorkerSession]) -> String {
         "FREE",
         "NODE",
         "FIRST SEEN",
+        "GROUP",
         "TOOLS",
     ]);
     for worker in workers {
@@ -63,8 +64,10 @@ fn table(workers: &[WorkerSession]) -> String {
             worker.slots.to_string(),
             worker.node.clone(),
             seconds(worker.since),
+            one_line(worker.group.as_deref().unwrap_or_default(), WORKER_NAME_BYTES),
             worker.tools.join(", "),
         ]);
     }
+    table.remove_if_empty("GROUP");
     table.render()
 }
