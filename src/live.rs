@@ -132,8 +132,9 @@ impl Live {
 
     fn begins_with(&mut self, run: &Run, state: &str) {
         let (ended, total) = progress(run);
-        let calls = (0..run.steps.len()).map(StepIndex::from_position);
-        let calls = calls
+        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        let calls = steps
+            .clone()
             .filter(|step| run.recorded_call(*step).is_some())
             .count();
         let text = match total {
@@ -146,6 +147,13 @@ impl Live {
             _ => format!("run {} {state}; {ended} of {total} steps are done", run.id),
         };
         output::note(&self.paint.bold(text));
+        // The commands that decide about a held function would otherwise come without their reason.
+        for step in steps.filter(|_| !self.asks) {
+            if let Some(held) = run.divergence(step) {
+                let name = self.paint.bold(sentence::address(run, step));
+                output::note(&format!("{name}: {}", sentence::held(held, self.paint)));
+            }
+        }
         self.progress = (ended, total);
         self.show_progress(run);
     }

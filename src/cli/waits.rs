@@ -151,7 +151,12 @@ fn table(waits: &[OpenWait]) -> String {
     let whole = table.cut_rows().into_iter().filter_map(|row| {
         let wait = &waits[row];
         let text = one_line(wait.text.as_deref()?, usize::MAX);
-        Some(format!("{} {} asks: {text}", wait.run_id, wait.step))
+        let verb = if wait.kind == WaitKind::Diverged {
+            "is held"
+        } else {
+            "asks"
+        };
+        Some(format!("{} {} {verb}: {text}", wait.run_id, wait.step))
     });
     let parts: Vec<String> = std::iter::once(table.render()).chain(whole).collect();
     parts.join("\n\n")

@@ -97,7 +97,7 @@ pub(super) fn how_to_end_hold(
 }
 
 /// Whether a script has started the run on its own node, so that no other worker serves it.
-fn is_of_script(run: &Run) -> bool {
+pub(super) fn is_of_script(run: &Run) -> bool {
     let group = run
         .accepted
         .as_ref()

@@ -64,7 +64,10 @@ fn table(workers: &[WorkerSession]) -> String {
             worker.slots.to_string(),
             worker.node.clone(),
             seconds(worker.since),
-            one_line(worker.group.as_deref().unwrap_or_default(), WORKER_NAME_BYTES),
+            one_line(
+                worker.group.as_deref().unwrap_or_default(),
+                WORKER_NAME_BYTES,
+            ),
             worker.tools.join(", "),
         ]);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crane_core::event::{Event, WaitKind};
+use crane_core::event::{Divergence, Event, WaitKind};
 use crane_core::plan::WaitFor;
 use crane_core::run::view::without_credentials;
 use crane_core::tool::{ErrorKind, ToolError};
@@ -23,9 +23,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
     let text = match &record.event {
         Event::StepKept { .. } => paint.dim("kept"),
         Event::StepStarted { .. } if run.is_code(step) => "runs again from the top".to_owned(),
-        Event::CodeDiverged(held) => {
-            format!("{}: {}", paint.warn("held"), divergence::describe(held))
-        }
+        Event::CodeDiverged(why) => held(why, paint),
         Event::CodeSuspended { resumes: false, .. } => {
             paint.dim("suspended until one of its calls ends")
         }
@@ -131,6 +129,11 @@ fn started(run: &Run, step: StepIndex, input: &Json, paint: Paint) -> String {
         (None, Some(call)) => calls(call.name.as_str(), input),
         (None, None) => paint.step(StepStatus::Running),
     }
+}
+
+/// Why a function is held, on several lines.
+pub(super) fn held(why: &Divergence, paint: Paint) -> String {
+    format!("{}: {}", paint.warn("held"), divergence::describe(why))
 }
 
 fn unmatched(steps: &[Address]) -> String {

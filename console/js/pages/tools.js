@@ -38,6 +38,8 @@ export function toolsPage(root, signal) {
     patch(
       body,
       others.length > 0 && note(`Each node has its own breakers. "State" and "Now" are those of ${cluster.node}.`),
+      workflows.length > 0 &&
+        listed("Workflows", workflows, ["Workflow", "State", "Now", "Settings", "Actions"], workflowRow),
       listed(
         "Models",
         models,
@@ -45,8 +47,6 @@ export function toolsPage(root, signal) {
         (model) => modelRow(model, refresh),
         "No models are configured. Add [models.NAME] to crane.toml.",
       ),
-      workflows.length > 0 &&
-        listed("Workflows", workflows, ["Workflow", "State", "Now", "Settings", "Actions"], workflowRow),
       listed(
         "Tools",
         tools.filter((tool) => !tool.workflow),
@@ -87,7 +87,7 @@ const load = ({ running, waiting, concurrency, workers }) =>
     waiting && `${number(waiting)} waiting`,
   ) || "idle";
 
-const summary = ({ description }) => cut(description.split(/(?<=\.) /)[0], 100);
+const summary = ({ name, description }) => description !== name && cut(description.split(/(?<=\.) /)[0], 100);
 
 function toolRow(tool, usage, refresh) {
   const { name } = tool;

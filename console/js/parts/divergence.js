@@ -9,7 +9,7 @@ import { button, note, soft } from "./widgets.js";
 
 /**
  * @typedef {{ step?: string, target: string, name: string | null, input: unknown }} Call
- * @typedef {{ reason: string, call: Call | null, error: string | null, recorded: Call[] }} Divergence
+ * @typedef {{ reason: string, call: Call | null, error: string | null, recorded: Call[], may_keep?: boolean }} Divergence
  * @typedef {{ run_id: string, divergence: Divergence }} Hold
  */
 
@@ -52,7 +52,7 @@ export function comparison({ run_id: run, divergence: { reason, call, error, rec
       ? [title("The code raises instead"), h("p.callout", { "data-status": "failed" }, error)]
       : [title("The code returns instead"), note("It ends without these calls.")];
   return [
-    h("p.asked", {}, h("b", {}, "This workflow is held. "), soft(reason)),
+    h("p.asked", {}, h("b", {}, "This workflow is held: "), soft(`${reason}.`)),
     h(".sides", {}, recorded.length > 0 && h(".stack.tight", {}, recorded.map(before)), h(".stack.tight", {}, instead)),
   ];
 }
@@ -63,18 +63,19 @@ export function comparison({ run_id: run, divergence: { reason, call, error, rec
  * @param {(choice: string) => Promise<void>} answer
  * @param {() => Promise<void>} runAgain
  */
-export function choices({ divergence: { call } }, answer, runAgain) {
+export function choices({ divergence: { call, may_keep: mayKeep = true } }, answer, runAgain) {
   /** @type {(text: string, question: string, consequence: string, choice: string) => Element} */
   const confirmed = (text, question, consequence, choice) =>
     button(`${text}…`, () => dialog(question, h("p", {}, consequence), text, () => answer(choice)));
   const ways = call
     ? [
-        confirmed(
-          "Keep the recorded result",
-          "Keep the recorded result?",
-          `The new call of ${call.target} is not made. The code gets the result of the recorded call, and continues.`,
-          "keep",
-        ),
+        mayKeep &&
+          confirmed(
+            "Keep the recorded result",
+            "Keep the recorded result?",
+            `The new call of ${call.target} is not made. The code gets the result of the recorded call, and continues.`,
+            "keep",
+          ),
         confirmed(
           "Make the new call",
           "Make the new call as well?",

@@ -2,6 +2,7 @@
 
 import { s } from "../dom.js";
 import { count, cut, number, words } from "../format.js";
+import { isCode } from "../model.js";
 import { SIGNS, note } from "./widgets.js";
 
 const [WIDTH, HEIGHT, COLUMN, ROW, MARGIN] = [144, 42, 184, 60, 18];
@@ -65,7 +66,7 @@ function drawEdge(from, to, boxes, height) {
 
 function drawBox(box) {
   const { id, label, status, width, height, frame, href, steps, counts } = box;
-  const kind = box.tool_name ?? words(box.kind);
+  const kind = isCode(box) ? "function" : box.kind === "workflow" ? box.kind : (box.tool_name ?? words(box.kind));
   const detail =
     steps.length > 1 && counts.length ? counts.map(([one, many]) => `${number(many)} ${SIGNS[one]}`).join("  ") : "";
   const name = `${href ? "a" : "g"}.${frame ? "frame" : "box"}${box.isDimmed ? ".dimmed" : ""}`;

@@ -25,9 +25,22 @@ function callOf({ kind, step, text }) {
   }
 }
 
+/** The same for a workflow's call, whose arguments cannot be edited. Its address is like `order.charge.1`. */
+function workflowCallOf({ kind, step, text }) {
+  const match = kind === "approval" && /\.\D[^.]*\.\d+$/.test(step) && text.match(/^Call (\S+) with (\{.*\})\?$/s);
+  try {
+    // A question that only looks like a call must lose nothing, such as a repeated name.
+    return match && JSON.stringify(parse(match[2])) === match[2] && { tool: match[1], input: parse(match[2]) };
+  } catch {
+    return null;
+  }
+}
+
 /** What is asked. It is never shortened, since a person decides by it. */
 export function question(wait) {
   if (wait.divergence) return comparison(wait);
+  const own = workflowCallOf(wait);
+  if (own) return [h("p.asked", {}, "Call ", h("code", {}, own.tool), " with this input?"), code(json(own.input))];
   const call = callOf(wait);
   if (call) {
     const tool = h("code", {}, call.tool);

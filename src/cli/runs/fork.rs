@@ -280,6 +280,12 @@ fn print_preview(preview: &ForkPreview, arguments: &Arguments) -> std::io::Resul
         };
         lines.push(format!("  {step}{remark}"));
     }
+    if preview.called.iter().any(|step| step.ends_with(":code")) {
+        lines.push(
+            "a workflow's code runs again, and keeps only the calls that it makes in the same way"
+                .to_owned(),
+        );
+    }
     let error = preview.error.as_deref().map(harmless);
     lines.extend(error.map(|error| format!("it would fail: {error}")));
     let warning = repeat_warning(&preview.unknown_outcomes, &arguments.repeat);

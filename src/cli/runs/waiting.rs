@@ -255,7 +255,12 @@ pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<Strin
         watch::how_to_end_hold(run.id, &step, &divergence::choices(why), option)
     }));
     let unserved = held_up_tools(run, WaitKind::NoWorker);
-    if !unserved.is_empty() {
+    if !unserved.is_empty() && watch::is_of_script(run) {
+        hints.push(
+            "hint: only the script that has started this run serves it; start that script again"
+                .to_owned(),
+        );
+    } else if !unserved.is_empty() {
         let workers = client.workers().await.unwrap_or_default();
         for tool in unserved {
             let served = workers.iter().flat_map(|worker| &worker.tools);

@@ -19,7 +19,8 @@ export function head(run, retried) {
   const { view } = run;
   // A workflow is as far as its calls are.
   const calls = run.steps.filter((step) => step.called_by);
-  const isWorkflow = calls.length > 0 && run.children.get("").length === 1;
+  const isWorkflow =
+    calls.length > 0 && run.children.get("").every((step) => step.kind === "workflow" || step.id.endsWith(":undo"));
   const counted = isWorkflow ? calls : run.steps;
   const done = counted.filter((step) => step.status === "completed" || step.status === "skipped").length;
   return [

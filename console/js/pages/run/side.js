@@ -126,9 +126,15 @@ function stepFacts(step, parent, view) {
           h(".row", {}, needs.slice(0, 8).map(stepLink), needs.length > 8 && `and ${number(needs.length - 8)} more`),
       ],
       ["Started", step.started_at && new Date(step.started_at).toLocaleString()],
-      ["Time", step.started_at && hasEnded(step) && `ran ${duration(step.ran_ms)}, waited ${duration(step.waited_ms)}`],
       [
-        "Parts",
+        "Time",
+        step.started_at &&
+          hasEnded(step) &&
+          step.kind !== "workflow" &&
+          `ran ${duration(step.ran_ms)}, waited ${duration(step.waited_ms)}`,
+      ],
+      [
+        step.kind === "workflow" ? "Calls" : "Parts",
         parts &&
           line(
             `${number(parts.completed)} of ${number(parts.total)} done`,
@@ -175,7 +181,8 @@ function stepValues(step, url) {
       Date.parse(one.retry_at) > Date.now() && note("Next attempt ", moment(one.retry_at)),
     );
   return [
-    typeof step.error_data?.traceback === "string" && section("Traceback", excerpt(step.error_data.traceback)),
+    typeof step.error_data?.traceback === "string" &&
+      section("Traceback", h(".traceback", {}, excerpt(step.error_data.traceback))),
     step.status === "completed" && value("Output", step.output, `${url}/output`),
     step.tool_input != null &&
       value(step.edited ? "Input, changed by a person" : "Input", step.tool_input, `${url}/input`),
@@ -196,14 +203,22 @@ function slowest(run) {
   // A single step explains nothing, but the steps inside of it do.
   const inside = chain.length === 1 && run.children.get(chain[0].id)?.filter((step) => !isCode(step));
   const timed = (inside || chain).map((step) => ({ step, ms: elapsed(step) })).filter(({ ms }) => ms >= 0);
-  const longest = timed.sort((a, b) => b.ms - a.ms).slice(0, 5);
-  const row = ({ step, ms }) =>
+  // The calls of a workflow count together if they call the same.
+  const sums = [...Map.groupBy(timed, ({ step }) => step.target ?? step).values()].map((same) => ({
+    step: same[0].step,
+    many: same.length,
+    ms: sum(same, ({ ms }) => ms),
+  }));
+  const longest = sums.sort((a, b) => b.ms - a.ms).slice(0, 5);
+  const row = ({ step, many, ms }) =>
     h(
       ".share",
       {},
-      stepLink(step.id),
+      many > 1
+        ? h("a", { href: here({ find: step.target }) }, `${step.target}, ${count(many, "call")}`)
+        : stepLink(step.id),
       meter(ms / elapsed(run.view)),
-      h("span.figure", {}, hasEnded(step) ? duration(ms) : step.status),
+      h("span.figure", {}, many > 1 || hasEnded(step) ? duration(ms) : step.status),
     );
   return longest.length > 0 && section("Where the time went", longest.map(row));
 }

@@ -14,7 +14,8 @@ export function stepFilter() {
   const hasStatus = (step) =>
     status === "unfinished" ? !["completed", "skipped"].includes(step.status) : step.status === status;
   return (step) =>
-    (!status || hasStatus(step)) && `${step.id} ${step.tool_name ?? step.plan_name ?? ""}`.toLowerCase().includes(text);
+    (!status || hasStatus(step)) &&
+    `${step.id} ${step.target ?? step.tool_name ?? step.plan_name ?? ""}`.toLowerCase().includes(text);
 }
 
 export function timelinePanel({ run, signal, chosen }) {
@@ -47,7 +48,8 @@ export function timelinePanel({ run, signal, chosen }) {
 
 /** What a step calls, unless its address says so. */
 function kindOf(step) {
-  if (isCode(step)) return step.status === "waiting" && !step.waiting_for ? "suspended" : "function";
+  if (isCode(step) && step.status !== "waiting") return "";
+  if (isCode(step)) return words(step.waiting_for?.kind ?? "suspended");
   if (step.kind === "workflow") return "workflow";
   const kind = step.target ?? step.tool_name ?? step.plan_name ?? step.kind;
   return step.called_by && step.id.split(".").at(-2) === kind ? "" : kind;
@@ -62,7 +64,7 @@ function row(run, step, isChosen) {
     step.edited && "edited",
     step.model,
     attempts > 1 && count(attempts, "attempt"),
-    step.waiting_for && words(step.waiting_for.kind),
+    step.waiting_for && !isCode(step) && words(step.waiting_for.kind),
   );
   return h(
     "a.step",
@@ -79,7 +81,7 @@ function row(run, step, isChosen) {
       { style: { paddingLeft: `${step.depth * 12}px` } },
       sign(status),
       " ",
-      step.called_by ? id.slice(step.called_by.length + 1) : id,
+      step.called_by || isCode(step) ? id.slice((step.called_by ?? step.parent).length + 1) : id,
       " ",
       h("span.soft.detail", {}, detail),
     ),
