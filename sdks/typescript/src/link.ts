@@ -232,6 +232,7 @@ export class Link implements Starter {
         workflows: {
           ...{ slots: workflowSlots, errors, logger, replays, log },
           code: (pass) => workflows.get(pass.task.tool)!.code(pass),
+          onHeld: (task) => this.#onHeld(task),
           onThrow: (task, error) => this.#onThrow(task, error),
         },
       })
@@ -322,6 +323,14 @@ export class Link implements Starter {
     return output
       ? rebuild(output, run.result, `the result of run ${run.run_id} does not fit its schema: `)
       : run.result
+  }
+
+  #onHeld({ run_id, tool }: Task): void {
+    // `run` shows the two calls.
+    if (this.#borrowed) return
+    this.log(
+      `workflow ${tool} of run ${run_id} is held, since it differs from its record; see crane runs show ${run_id}`,
+    )
   }
 
   #onThrow({ run_id, tool }: Task, error: unknown): void {

@@ -61,14 +61,18 @@ export type StepOptions = Omit<Step, 'id' | 'tool' | 'input'>
 export interface Tool<I, O> {
   /** In a workflow, a recorded call that any worker may serve. Elsewhere it checks the input and calls the function. */
   (input: I, context?: Context): Promise<O>
-  /** Returns the tool with options for a call in a workflow. */
-  options(options: CallOptions<I>): (input: I) => Promise<O>
   /** Returns a step that calls this tool. */
   step(id: string, input: StepInput<I>, options?: StepOptions): Step
   /** Returns a call of this tool for the `undo` of a step; '${output}' is the output of that step. */
   asUndo(input: StepInput<I>): NonNullable<Step['undo']>
   /** The body of `PUT /tools/{name}`. */
   readonly declaration: Record<string, unknown>
+}
+
+/** A tool as `worker.tool` returns it. */
+export interface WorkerTool<I, O> extends Tool<I, O> {
+  /** Returns the tool with options for a call in a workflow. */
+  options(options: CallOptions<I>): (input: I) => Promise<O>
 }
 
 /** Returns a context for a call outside of a run. */
@@ -86,7 +90,10 @@ export function testContext(): Context {
 }
 
 /** Makes a tool of a function and its settings. */
-export function defineTool<S extends z.ZodType, O>(name: string, options: ToolOptions<S, O>): Tool<z.input<S>, O> {
+export function defineTool<S extends z.ZodType, O>(
+  name: string,
+  options: ToolOptions<S, O>,
+): WorkerTool<z.input<S>, O> {
   const { input, output, run, description = name, timeout, lease, maxParallel, rateLimit, ...rest } = options
   if (!(input instanceof z.core.$ZodType)) {
     throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)

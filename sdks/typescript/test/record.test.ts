@@ -1,12 +1,13 @@
 // Workflows without replays on purpose: running ahead, large values, many calls, and the ids that records depend on.
 
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
+import { EventEmitter, once } from 'node:events'
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { describe, it } from 'node:test'
-import { OutcomeUnknown, step, Worker } from 'crane-runtime'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { current, OutcomeUnknown, step, Transient, Worker } from 'crane-runtime'
 import { z } from 'zod'
 import { caught, prepare } from './flows.js'
 
@@ -106,6 +107,30 @@ describe('the record', () => {
         [false, false, true],
       )
     }))
+
+  it('holds a run only when its step that is not idempotent has ended, with the calls that this needs', async () => {
+    let [passes, paid] = [0, 0]
+    const payment = new EventEmitter()
+    const pay = step(
+      'pay',
+      async () => {
+        payment.emit('start')
+        // Longer than the guard waits for the recorded call.
+        await sleep(1_300)
+        paid = await current().run('amount', () => 5)
+      },
+      { idempotent: false },
+    )
+    const held = run(async () => {
+      if (++passes === 1) {
+        await echo('recorded')
+        throw new Transient('again', { retryAfter: 1 })
+      }
+      await Promise.all([once(payment, 'start').then(() => echo('changed')), pay()])
+    })
+    await assert.rejects(held, /is held: [^]*new call: echo/)
+    assert.equal(paid, 5)
+  })
 
   it('aborts a step when its run is cancelled', async () => {
     let onStart: () => void

@@ -173,11 +173,11 @@ function describe({ run_id, step, kind, text, divergence }: Wait): string {
 
 function command({ run_id, step, kind, text }: Wait, flag: string): string {
   const where = `${run_id} ${word(kind === 'signal' ? (text ?? '') : step)}${flag}`
-  if (kind === 'approval') return `to answer: crane runs approve ${where}   (or reject, in place of approve)`
+  if (kind === 'approval') return `to answer: crane runs approve ${where}   # or reject, in place of approve`
   if (kind === 'signal') return `to continue: crane runs signal ${where} --data JSON`
   if (kind !== 'diverged') return `to answer: crane runs answer ${where} --data JSON`
   return (
-    `to use the recorded result: crane runs answer ${where} --data '"keep"'   (or "repeat", or "fail")\n` +
+    `to use the recorded result: crane runs answer ${where} --data keep   # or repeat, or fail\n` +
     `  after a fix of the code: crane runs try-now ${where}`
   )
 }

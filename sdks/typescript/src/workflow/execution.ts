@@ -136,12 +136,7 @@ export class Execution implements Sender {
   }
 
   #end(reason: string): void {
-    if (reason === 'diverged') {
-      const { tool, run_id } = this.task
-      this.host.log(
-        `workflow ${tool} of run ${run_id} is held, since it differs from its record; see crane runs show ${run_id}`,
-      )
-    }
+    if (reason === 'diverged') this.host.onHeld(this.task)
     // A held function goes on later, like a suspended one.
     this.stop(reason === 'diverged' ? 'suspended' : reason)
   }

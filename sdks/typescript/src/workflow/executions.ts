@@ -26,6 +26,7 @@ export class Executions implements Host {
   readonly replays: boolean
   readonly log: Surroundings['log']
   readonly onThrow: Surroundings['onThrow']
+  readonly onHeld: Surroundings['onHeld']
   readonly code: Workflows['code']
   readonly #all = new Map<string, Execution>()
   readonly #slots: number
@@ -44,6 +45,7 @@ export class Executions implements Host {
     this.replays = workflows.replays
     this.log = workflows.log
     this.onThrow = workflows.onThrow
+    this.onHeld = workflows.onHeld
     this.code = workflows.code
     this.#slots = workflows.slots
     if (!isWatchingRejections) process.on('unhandledRejection', onUnhandledRejection)

@@ -1,6 +1,6 @@
 // What makes two calls the same. Records outlive versions of the SDK, so nothing here may change an id.
 
-import { createHash } from 'node:crypto'
+import crypto from 'node:crypto'
 import { isPlain, typeName } from '../json/content.js'
 import { encode } from '../json/encode.js'
 
@@ -9,7 +9,10 @@ export type Ignored = number | string
 
 /** 132 bits of SHA-256. */
 export function hash(text: string): string {
-  return createHash('sha256').update(text).digest('base64url').slice(0, 22)
+  // Node has the faster function since 20.12.
+  const digest =
+    crypto.hash?.('sha256', text, 'base64url') ?? crypto.createHash('sha256').update(text).digest('base64url')
+  return digest.slice(0, 22)
 }
 
 /** JSON in which members and sets are sorted. */

@@ -28,6 +28,7 @@ export interface Surroundings {
   log(message: string): void
   /** Gets what the function of a run has thrown. */
   onThrow(task: Task, error: unknown): void
+  onHeld(task: Task): void
 }
 
 /** What keeps a function from ending: its own steps, calls elsewhere, only waits, or nothing that Crane knows of. */
