@@ -5,11 +5,14 @@ import dataclasses
 import inspect
 import itertools
 import threading
+import traceback
 from collections.abc import Callable, Iterator
 from datetime import date, timedelta
 from typing import Any, Literal
 
+import httpx
 import pytest
+import requests
 from pydantic import BaseModel
 
 import crane
@@ -206,6 +209,19 @@ def test_other_exception_comes_back_as_call_failed(error: BaseException):
     again = round_trip(error)
     assert isinstance(again, crane.CallFailed)
     assert (str(again), again.type, again.step) == ("the message", f"builtins.{type(error).__name__}", "pay.1")
+
+
+def test_error_of_a_client_is_caught_by_its_class_and_explains_what_it_lacks():
+    request = httpx.Request("GET", "http://shop.test/")
+    error = httpx.HTTPStatusError("500", request=request, response=httpx.Response(500))
+    vars(error)["status"] = 500
+    for again in (round_trip(error), round_trip(round_trip(error))):
+        assert isinstance(again, httpx.HTTPStatusError) and isinstance(again, crane.CallFailed)
+        assert (again.type, vars(again)["status"]) == ("httpx.HTTPStatusError", 500)
+        with pytest.raises(AttributeError, match='has no "response" here.*catch it inside the step'):
+            _ = again.response
+        assert "the message" in "".join(traceback.format_exception(again))
+    assert isinstance(round_trip(requests.HTTPError("500", response=requests.Response())), requests.HTTPError)
 
 
 def test_permanent_comes_back_without_what_cannot_be_recorded():

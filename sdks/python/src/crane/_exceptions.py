@@ -1,6 +1,7 @@
 """Exceptions on their way into the record of a workflow, and back. Nothing is imported or unpickled for that."""
 
 import builtins
+import functools
 import sys
 import traceback
 from collections.abc import Iterator
@@ -27,6 +28,22 @@ class RecordedTraceback(Exception):
     """The cause of an exception that was raised in another attempt or process. Its text is the traceback there."""
 
 
+class _StandIn(CallFailed):
+    """The base of a `CallFailed` that is also of the original class, so that `except` with that class catches it."""
+
+    def __str__(self) -> str:
+        return BaseException.__str__(self)
+
+    def __repr__(self) -> str:
+        return BaseException.__repr__(self)
+
+    def __getattr__(self, name: str) -> Any:
+        raise AttributeError(
+            f'the {vars(self).get("type")} of step {vars(self).get("step")} has no "{name}" here, because the record '
+            "keeps only attributes that are plain JSON; catch it inside the step, and return or raise what you need"
+        )
+
+
 def recorded(error: BaseException, kind: str, message: str) -> dict[str, Any]:
     """An error of the protocol, with what `rebuilt` needs."""
     return {"kind": kind, "message": message[:_MESSAGE_CHARACTERS], **details(error)}
@@ -34,7 +51,7 @@ def recorded(error: BaseException, kind: str, message: str) -> dict[str, Any]:
 
 def details(error: BaseException) -> dict[str, Any]:
     """The members `type` and `data` of an error."""
-    data = _state(error) or {}
+    data = _state(error) or _remains(error)
     text = "".join(traceback.format_exception(type(error), error, own_traceback(error)))[-_DATA_BYTES:]
     while text and len(encode(data | {"traceback": text})) > _DATA_BYTES:
         text = text[len(text) // 4 + 1 :].partition("\n")[2]
@@ -47,7 +64,10 @@ def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | N
     data = cast(dict[str, Any], error["data"]) if isinstance(error.get("data"), dict) else {}
     if original is not None and _name(type(original)) != name:
         original = None
-    built = _build(name, data, message, original) if name and kind not in _BY_KIND else None
+    cls = None if not name or kind in _BY_KIND else _find(name) if original is None else _own_class(type(original))
+    built = _build(cls, data, message) if cls and issubclass(cls, Exception) else None
+    if isinstance(built, _StandIn):
+        vars(built).update(kind=kind, type=name, step=step)
     cause: BaseException | None = None
     if original is None:
         cause = RecordedTraceback(f"in step {step}\n{data['traceback']}".rstrip()) if data.get("traceback") else None
@@ -89,7 +109,12 @@ def own_traceback(error: BaseException) -> TracebackType | None:
     return entry or error.__traceback__
 
 
-def _name(cls: type) -> str:
+def _own_class(cls: type[BaseException]) -> type[BaseException]:
+    return cls.__bases__[1] if issubclass(cls, _StandIn) else cls
+
+
+def _name(cls: type[BaseException]) -> str:
+    cls = _own_class(cls)
     module = __package__ if cls.__module__ == CallFailed.__module__ else cls.__module__
     return f"{module}.{cls.__qualname__}"
 
@@ -100,7 +125,7 @@ def _state(error: BaseException) -> dict[str, Any] | None:
     args = list(cast(Any, OSError.__reduce__(error))[1] if isinstance(error, OSError) else error.args)
     attributes = {name: value for name, value in vars(error).items() if name != RECORDED}
     state: dict[str, Any] = {"args": args, "attributes": attributes}
-    if not_plain(state, ()):
+    if isinstance(error, _StandIn) or not_plain(state, ()):
         return None
     with suppress(Exception):
         if str(_instance(type(error), state)) != str(error):
@@ -111,16 +136,26 @@ def _state(error: BaseException) -> dict[str, Any] | None:
     return None
 
 
-def _build(name: str, data: dict[str, Any], message: str, original: BaseException | None) -> Exception | None:
-    cls = _find(name) if original is None else type(original)
-    if cls is None or not issubclass(cls, Exception):
-        return None
+def _remains(error: BaseException) -> dict[str, Any]:
+    """The small and plain attributes of an exception that cannot be recorded whole, such as a status code."""
+    kept = {name: one for name, one in vars(error).items() if name != RECORDED and not not_plain(one, ())}
+    small = {name: one for name, one in kept.items() if len(encode(one)) <= _TEXT_CHARACTERS}
+    return {"attributes": small} if len(encode(small)) <= _DATA_BYTES // 2 else {}
+
+
+def _build(cls: type[Exception], data: dict[str, Any], message: str) -> Exception | None:
     with suppress(Exception):
-        if "args" in data:
-            return _instance(cls, from_json(encode(data)))
-        if issubclass(cls, Permanent):
-            return _instance(cls, {"args": [message]})
+        state = from_json(encode(data))
+        if "args" in state:
+            return _instance(cls, state)
+        return _instance(cls if issubclass(cls, Permanent) else _stand_in(cls), state | {"args": [message]})
     return None
+
+
+@functools.lru_cache(maxsize=256)
+def _stand_in(cls: type[Exception]) -> type[Exception]:
+    """Raises `TypeError` for a class that allows no such subclass."""
+    return type(CallFailed.__name__, (_StandIn, cls), {"__module__": __package__})
 
 
 def _instance(cls: type[E], state: dict[str, Any]) -> E:
@@ -147,6 +182,7 @@ def _find(name: str) -> type[BaseException] | None:
 
 
 def _subclasses(cls: type[BaseException]) -> Iterator[type[BaseException]]:
-    yield cls
-    for subclass in type.__subclasses__(cls):
-        yield from _subclasses(subclass)
+    if not issubclass(cls, _StandIn):
+        yield cls
+        for subclass in type.__subclasses__(cls):
+            yield from _subclasses(subclass)
