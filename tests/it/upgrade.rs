@@ -6,6 +6,7 @@
 )]
 
 pub(crate) mod format1;
+mod workflows;
 
 use std::process::Command;
 
