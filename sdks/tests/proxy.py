@@ -35,6 +35,10 @@ class Proxy(ThreadingHTTPServer):
         """Decides whether the connection is closed in place of a response."""
         self.refuses: Callable[[dict[str, Any]], bool] = lambda _: False
         """Decides whether the connection is closed before a request is forwarded."""
+        self.before_entries: Callable[[list[dict[str, Any]]], None] = lambda _: None
+        """Sees the entries of a `POST /work/calls` before they are forwarded."""
+        self.after_entries: Callable[[list[dict[str, Any]], list[dict[str, Any]]], None] = lambda _, __: None
+        """Gets them with their answers, which it may change, or drop by raising `ConnectionAbortedError`."""
         self.connected = threading.Event()
         """While this is clear, nothing passes and nothing is closed, as on a cut network."""
         self.connected.set()
@@ -75,7 +79,14 @@ class _Handler(BaseHTTPRequestHandler):
         is_work = self.path.endswith("/work")
         if is_work and proxy.refuses(json.loads(body)):
             raise ConnectionAbortedError
+        has_entries = self.path.endswith("/work/calls")
+        if has_entries:
+            proxy.before_entries(json.loads(body)["entries"])
         status, data = self.ask_server(proxy, body)
+        if has_entries and status == 200:
+            response = json.loads(data)
+            proxy.after_entries(json.loads(body)["entries"], response["entries"])
+            data = json.dumps(response).encode()
         if is_work and status == 200:
             exchange = Exchange(json.loads(body), json.loads(data), len(body))
             with proxy.changed:

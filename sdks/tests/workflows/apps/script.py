@@ -1,0 +1,67 @@
+"""A user's script, which needs no server: `script.py ITEM...` runs a workflow for each item and prints its result.
+
+The items "bug" and "ask" fail and wait for an approval, and those that begin with "slow" wait for a file of their name.
+"web" serves as a web application does.
+"""
+
+import asyncio
+import os
+import sys
+
+import crane
+
+worker = crane.Worker()
+loops = set[asyncio.AbstractEventLoop]()
+
+
+def share_loop() -> None:
+    """Stands for a client that the module creates once, and that works on one event loop only."""
+    loops.add(asyncio.get_running_loop())
+    assert len(loops) == 1
+
+
+@crane.step(idempotent=False)
+async def charge(item: str) -> None:
+    share_loop()
+    with open("charges", "a") as file:
+        file.write(f"{item}\n")
+
+
+@worker.tool(lease=300, timeout=300)
+async def pack(item: str) -> str:
+    share_loop()
+    print(f"packing {item}", flush=True)
+    while item.startswith("slow") and not os.path.exists(item):
+        await asyncio.sleep(0.05)
+    return f"packed {item}"
+
+
+def weigh() -> None:
+    raise ValueError("a bug")
+
+
+# A test that waited for this lease would time out.
+@worker.workflow(lease=300)
+async def order(ctx: crane.Flow, item: str) -> str:
+    share_loop()
+    await charge(item)
+    if item == "bug":
+        weigh()
+    if item == "ask":
+        await ctx.approve("Ship it?")
+    return await pack(item)
+
+
+async def web() -> None:
+    share_loop()
+    async with worker.running():
+        handle = await order.start_async("web")
+        streamed = [item async for item in handle.stream()]
+        print(handle.run_id, getattr(streamed[-1], "type", None), await handle.result())
+
+
+for item in sys.argv[1:]:
+    if item == "web":
+        asyncio.run(web())
+    else:
+        print(order.run(item), flush=True)

@@ -1,0 +1,43 @@
+"""The tests of one process share a node for each language, and its workers."""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from functools import cache
+
+import pytest
+
+import crane
+from workflows.provider import Provider
+from workflows.sites import Site
+
+
+@pytest.fixture(scope="session")
+def provider() -> Iterator[Provider]:
+    with Provider() as provider:
+        yield provider
+
+
+@pytest.fixture(scope="session")
+def sites(provider: Provider, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], Site]]:
+    with ExitStack() as stack:
+
+        @cache
+        def site(language: str) -> Site:
+            server = crane.testing.Server(tmp_path_factory.mktemp("node"))
+            (server.directory / "crane.toml").write_text(provider.config)
+            stack.callback(server.kill)
+            server.start()
+            site = Site(language, tmp_path_factory.mktemp(language), server)
+            stack.callback(site.close)
+            return site
+
+        yield site
+
+
+@pytest.fixture
+def site(sites: Callable[[str], Site], language: str) -> Iterator[Site]:
+    site = sites(language)
+    (site.folder / "log").write_text("")
+    yield site
+    print(site.log()[-4000:])
+    site.tidy()

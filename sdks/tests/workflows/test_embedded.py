@@ -1,0 +1,182 @@
+"""A script as the whole set-up. It is apps/script.py, or its twin."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+
+import crane
+from workflows.sites import Site, ask, command, until
+
+pytestmark = pytest.mark.server_rule
+
+
+class Script(subprocess.Popen[str]):
+    """A started script, whose two streams are one."""
+
+    def read_until(self, pattern: str) -> re.Match[str]:
+        """Waits for a line."""
+        assert self.stdout
+        for line in self.stdout:
+            print(self.pid, line, end="")
+            if found := re.search(pattern, line):
+                return found
+        raise AssertionError(f'the script ended without printing "{pattern}"')
+
+    def rest(self, code: int = 0) -> str:
+        """Waits for the end of the script and of its streams, which a node that inherited them would keep open."""
+        assert self.stdout
+        output = self.stdout.read()
+        print(self.pid, output)
+        assert self.wait() == code
+        return output
+
+
+class Folder:
+    """An empty folder in which scripts run."""
+
+    def __init__(self, language: str, path: Path, stack: ExitStack) -> None:
+        self.path = path
+        self.script = command(language, "script")
+        self._stack = stack
+        self._environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
+        self._environment["CRANE_BIN"] = crane.testing.binary()
+
+    def start(self, *words: str, **variables: str) -> Script:
+        """Starts a command."""
+        script = Script(
+            words,
+            cwd=self.path,
+            env=self._environment | variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+        self._stack.enter_context(script)
+        self._stack.callback(script.kill)
+        return script
+
+    def run(self, *items: str, **variables: str) -> Script:
+        """Starts the script."""
+        return self.start(*self.script, *items, **variables)
+
+    def charges(self) -> list[str]:
+        """The effects so far."""
+        return (self.path / "charges").read_text().split()
+
+    def node(self) -> tuple[str, str]:
+        """The address and the token of the running node."""
+        node = json.loads((self.path / "crane-data/node.json").read_text())
+        return node["address"], node["token"]
+
+
+@pytest.fixture
+def folder(language: str, tmp_path: Path) -> Iterator[Folder]:
+    with ExitStack() as stack:
+        yield Folder(language, tmp_path, stack)
+
+
+def has_ended(url: str) -> bool:
+    with suppress(OSError):
+        ask(url, "GET", "/health")
+        return False
+    return True
+
+
+@pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGINT], ids=["kill", "ctrl-c"])
+def test_continues_when_same_command_follows_signal(folder: Folder, end: signal.Signals):
+    items = ["tea", "tea", "slow"]
+    first = folder.run(*items)
+    first.read_until("packing slow")
+    first.send_signal(end)
+    assert first.wait() != 0
+    (folder.path / "slow").touch()
+
+    output = folder.run(*items).rest()
+    assert re.findall("^packed (.*)", output, re.MULTILINE) == folder.charges() == items
+    assert "packing tea" not in output
+    assert len(re.findall("join|continu", output)) >= 3
+    if end == signal.SIGKILL:
+        folder.run("tea").rest()
+        assert folder.charges() == [*items, "tea"]
+
+
+def test_shares_node_but_no_run_when_processes_live_side_by_side(folder: Folder):
+    first, second = folder.run("slow"), folder.run("slow", "slower")
+    addresses = {script.read_until(r"http://\S+")[0] for script in (first, second)}
+    url, token = folder.node()
+    assert all(address.startswith(url) and token in address for address in addresses)
+    assert ask(url, "GET", "/runs")[0] == 401
+    until(lambda: (folder.path / "charges").exists() and folder.charges() == ["slow", "slow"])
+
+    (folder.path / "slow").touch()
+    until(lambda: "slower" in folder.charges())
+    # Either process may serve the other's run, so the first one cannot always end before the second.
+    assert len(ask(url, "GET", "/runs", token=token)[1]) == 3
+    (folder.path / "slower").touch()
+    assert "packed slow" in first.rest() and "packed slower" in second.rest()
+    until(lambda: has_ended(url))
+
+
+def test_serves_run_only_by_script_that_started_it(folder: Folder):
+    *interpreter, original = folder.script
+    # A copy beside the original finds the same packages.
+    copy = Path(original).with_stem(f"copy-{os.getpid()}") if interpreter == ["node"] else folder.path / "other.py"
+    shutil.copy(original, copy)
+    try:
+        first = folder.run("ask", "slow")
+        first.read_until("Ship it")
+        other = folder.start(*interpreter, str(copy), "slower")
+        other.read_until("packing slower")
+    finally:
+        copy.unlink()
+    url, token = folder.node()
+    first.terminate()
+    first.wait()
+    (waiting,) = ask(url, "GET", "/waits", token=token)[1]
+    path = f"/runs/{waiting['run_id']}"
+    assert ask(url, "POST", f"{path}/steps/{waiting['step']}/approve", token=token)[0] < 300
+    until(lambda: "no_worker" in str(ask(url, "GET", path, token=token)[1]["waiting_for"]))
+
+    # The node has outlived the process that started it.
+    (folder.path / "slower").touch()
+    assert "packing ask" not in other.rest()
+    until(lambda: has_ended(url))
+
+
+def test_prints_command_that_answers_and_raises_with_original_traceback(folder: Folder):
+    script = folder.run("ask", "bug")
+    words = script.read_until(r"crane\S* (runs approve \S+ \S+)")[1].split()
+    folder.start(crane.testing.binary(), *words).rest()
+    output = script.rest(1)
+    assert "packed ask" in output and "a bug" in output and "weigh" in output
+
+    # An error clears the notes as any ordinary exit does.
+    folder.run("bug").rest(1)
+    assert folder.charges() == ["ask", "bug", "bug"]
+
+
+def test_starts_nothing_at_top_level_when_crane_has_started_script(folder: Folder):
+    work = shlex.join([*folder.script, "top"])
+    started = folder.start(crane.testing.binary(), "run", "--work", work, "--workflow", "order", "--input", "item=tea")
+    assert "packed tea" in started.rest()
+    assert folder.charges() == ["tea"]
+
+
+def test_serves_for_lifespan_of_web_application(folder: Folder):
+    assert re.search(r"^[0-9a-f-]{36} run_completed packed web$", folder.run("web").rest(), re.MULTILINE)
+
+
+def test_uses_server_when_one_is_named(folder: Folder, site: Site):
+    assert "packed tea" in folder.run("tea", CRANE_SERVER=site.server.url).rest()
+    assert site.api("GET", "/runs?limit=1")[0]["result"] == "packed tea"
+    assert not (folder.path / "crane-data").exists()

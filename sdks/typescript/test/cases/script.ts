@@ -1,0 +1,51 @@
+// A user's script, which needs no server. It is the twin of sdks/tests/workflows/apps/script.py.
+
+import { appendFileSync, existsSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { step, Worker } from 'crane-runtime'
+import { z } from 'zod'
+
+const worker = new Worker()
+const input = z.object({ item: z.string() })
+const charge = step('charge', (item: string) => appendFileSync('charges', `${item}\n`), { idempotent: false })
+
+const pack = worker.tool('pack', {
+  input,
+  lease: '300s',
+  timeout: '300s',
+  async run({ item }, { signal }) {
+    console.log(`packing ${item}`)
+    while (item.startsWith('slow') && !existsSync(item)) await sleep(50, undefined, { signal })
+    return `packed ${item}`
+  },
+})
+
+function weigh(): void {
+  throw new RangeError('a bug')
+}
+
+const order = worker.workflow('order', {
+  input,
+  // A test that waited for this lease would time out.
+  lease: '300s',
+  async run({ item }, ctx) {
+    await charge(item)
+    if (item === 'bug') weigh()
+    if (item === 'ask') await ctx.approve('Ship it?')
+    return pack({ item })
+  },
+})
+
+async function web(): Promise<void> {
+  const serving = await worker.running()
+  const handle = await order.start({ item: 'web' })
+  let last: unknown
+  for await (const item of handle.stream()) last = item
+  console.log(handle.runId, (last as { type?: string }).type, await handle.result())
+  await serving.stop()
+}
+
+for (const item of process.argv.slice(2)) {
+  if (item === 'web') await web()
+  else console.log(await order.run({ item }))
+}
