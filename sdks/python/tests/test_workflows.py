@@ -102,6 +102,11 @@ def shout(text: str, ctx: crane.Context | None = None) -> str:
     return text.upper()
 
 
+@crane.step
+def huge() -> int:
+    return 2**70
+
+
 def test_result_is_rebuilt_in_the_first_attempt():
     original = Stay(date(2027, 1, 31), {1, 2})
 
@@ -113,6 +118,7 @@ def test_result_is_rebuilt_in_the_first_attempt():
         return [(got := stay()) == original, got is original]
 
     assert run(program) == [True, False]
+    assert run_blocking(lambda _: huge() % 10) == 4
 
 
 def test_explains_a_result_that_does_not_come_back():
@@ -122,10 +128,12 @@ def test_explains_a_result_that_does_not_come_back():
     def mistyped() -> int:
         return "many"  # pyright: ignore[reportReturnType]
 
-    with pytest.raises(TypeError, match=r'step "untyped": output.days\[0\] is a date.*declare the return type'):
+    with pytest.raises(TypeError, match=r'step "untyped": output.days\[0\] is a date.*declare a return type'):
         run_blocking(lambda _: crane.step(untyped)())
-    with pytest.raises(crane.OutcomeUnknown, match="is a date"):
+    with pytest.raises(crane.OutcomeUnknown, match='step "untyped" has run.*is a date'):
         run_blocking(lambda _: crane.step(untyped, idempotent=False)())
+    with pytest.raises(TypeError, match="above 64 bits"):
+        run_blocking(lambda _: crane.step(lambda: 2**70, name="large")())
     with pytest.raises(TypeError, match='output of step "mistyped" does not fit .* recorded as "many"'):
         run_blocking(lambda _: crane.step(mistyped)())
 
@@ -264,6 +272,7 @@ ADVICE: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {
     "is not awaited; put `await` before it": kept_wait,
     r"call blocking\(...\) like a function": run_in_workflow,
     "make @crane.step its outermost decorator": lambda ctx: ctx.call(functools.wraps(nap)(lambda: None)),
+    "is a call of double that is not awaited": lambda _: double(double(1)),  # pyright: ignore
     "has a default but no timeout": lambda ctx: ctx.signal("paid", default=None),
     "ctx.llm has no prompt": lambda ctx: ctx.llm("What is 2 + 2?"),
     "decorate it with @worker.tool": lambda ctx: ctx.agent("a", prompt="x", tools=[nap]),  # pyright: ignore
@@ -272,6 +281,7 @@ ADVICE: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {
 }
 
 
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 @pytest.mark.parametrize("advice", ADVICE)
 def test_gives_advice(advice: str):
     with pytest.raises((TypeError, ValueError, RuntimeError), match=advice):

@@ -9,7 +9,7 @@ INLINE_BYTES = 512 * 1024
 """A larger output gets a request of its own."""
 UNKNOWN = "outcome unknown: "
 """How a message begins that tells the server that the call may have had its effect."""
-INVALID_OUTPUT = f"{UNKNOWN}the tool has returned an invalid output: "
+_INVALID_OUTPUT = f"{UNKNOWN}the tool has returned an invalid output: "
 _REQUEST_BYTES = 999_000
 _MESSAGE_CHARACTERS = 4_000
 
@@ -27,7 +27,7 @@ def failure(task: str, kind: str, message: str, retry_after: str | None = None, 
 
 def invalid_output(task: str, reason: str) -> bytes:
     """Encodes the result of a tool that has returned, and so has had its effect, but whose output cannot be used."""
-    return failure(task, "permanent", INVALID_OUTPUT + reason)
+    return failure(task, "permanent", _INVALID_OUTPUT + reason)
 
 
 @dataclass(slots=True)

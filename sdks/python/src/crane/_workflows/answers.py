@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING, Any
 
-from .._ledger import INVALID_OUTPUT
+from .._ledger import UNKNOWN
 from .._values import encode
 from .attempt import Attempt
 from .outbox import Entry
@@ -97,8 +97,9 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
         outbox.is_careful = True
         outbox.restore(entry)
     elif entry.results and not (result := entry.results[0]).is_replaced:
-        prefix = INVALID_OUTPUT if result.call.form.is_once else ""
-        result.outcome = {"kind": "permanent", "message": f"{prefix}cannot send the result: {reason}"}
+        form = result.call.form
+        prefix = UNKNOWN if form.is_once else ""
+        result.outcome = {"kind": "permanent", "message": f"{prefix}cannot send the result of {form.what}: {reason}"}
         result.is_replaced, result.call.written = True, None
         outbox.restore(entry)
     elif entry.calls:

@@ -12,10 +12,11 @@ from .. import _exceptions, _failures
 from .._errors import Error, Transient
 from .._http import path
 from .._isolation import is_in_tool
-from .._ledger import INVALID_OUTPUT, UNKNOWN
+from .._ledger import UNKNOWN
 from .._outputs import Unwritable
 from .._values import encode
 from .attempt import Attempt
+from .identity import refuse_coroutine
 from .scope import Abandoned, Call, Scope, current, running_loop
 
 log = logging.getLogger("crane")
@@ -91,6 +92,7 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
     if error is None:
         definition = attempt.host.hosting.workflows[attempt.task["tool"]]
         try:
+            refuse_coroutine(value, "it", TypeError)
             end = b'{"output":%b}' % definition.output.write(definition.output.fitted(value))
         except Exception as unwritable:
             error = TypeError(f'cannot record the output of workflow "{definition.name}": {unwritable}')
@@ -177,7 +179,7 @@ def _written(call: Call, value: object) -> _Outcome:
         reason = str(problem) if isinstance(problem, Unwritable) else _failures.describe(problem)
     call.raised = error = TypeError(f"cannot record the output of {call.form.what}: {reason}")
     if call.form.is_once:
-        return {"kind": "permanent", "message": INVALID_OUTPUT + reason}
+        return {"kind": "permanent", "message": f"{UNKNOWN}{call.form.what} has run, but its output is lost: {reason}"}
     return _exceptions.recorded(error, "permanent", str(error))
 
 

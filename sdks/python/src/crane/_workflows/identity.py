@@ -5,6 +5,7 @@ import inspect
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from hashlib import blake2b
+from types import CoroutineType
 from typing import Any, Literal, cast, get_origin
 
 from pydantic import BaseModel, RootModel
@@ -95,6 +96,7 @@ class Parameters:
         return {name: value for name, value in {**given, **defaults}.items() if name not in self.ignored}
 
     def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any]:
+        refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
         if not isinstance(value, BaseModel) and hasattr(value, "tool_call_id"):
             value = value.tool_call_id
         try:
@@ -105,6 +107,16 @@ class Parameters:
             inside = "" if kind in str(error) else f" ({error})"
             problem = f'argument "{name}" of {self._what} is a {kind}, which has no JSON form{inside}'
             raise TypeError(f"{problem}; {advice.replace('NAME', name)}") from None
+
+
+def refuse_coroutine(value: object, place: str, error: type[Exception]) -> None:
+    """Raises for the result of a call that lacks its `await`."""
+    if type(value) is CoroutineType:
+        name = value.__name__
+        raise error(
+            f"{place} is a call of {name} that is not awaited; use `await {name}(...)`, "
+            f"or `ctx.call({name}, ...)` in code without `async`"
+        )
 
 
 def _json_form(value: object) -> Any:

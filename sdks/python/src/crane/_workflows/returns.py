@@ -12,15 +12,19 @@ from .._inputs import Misnamed, masks, with_accepted_names
 from .._outputs import Output, Unwritable
 from .._shapes import Path, dotted
 from .._values import encode, encode_plain
+from .identity import refuse_coroutine
 
-_SCALARS = frozenset({str, int, bool, type(None)})
+_SCALARS = frozenset({str, bool, type(None)})
+# The node stores other integers as strings.
+_INTEGERS = range(-(2**63), 2**64)
 _BY_SCHEMA: dict[str, tuple[type]] = {"str": (str,), "int": (int,), "bool": (bool,), "none": (type(None),)}
+_DECLARE = "return plain JSON, or declare a return type that describes it, such as a dataclass or a model"
 
 
 class Returns:
     """The type of an output. `what` names its source, as in `step "charge"`."""
 
-    def __init__(self, what: str, output: Output | None, advice: str = "declare the return type") -> None:
+    def __init__(self, what: str, output: Output | None, advice: str = _DECLARE) -> None:
         self._what = what
         self._output = output
         self._advice = advice
@@ -32,6 +36,7 @@ class Returns:
         """Encodes what a body has returned. Raises `Unwritable`."""
         if type(value) in self._exact:
             return encode_plain(value)
+        refuse_coroutine(value, "the output", Unwritable)
         if output := self._output:
             return output.write(output.fitted(value) if output.layout.shape else value)
         if found := not_plain(value, ("output",)):
@@ -95,6 +100,8 @@ def not_plain(value: object, path: Path) -> tuple[Path, str] | None:
     kind = type(value)
     if kind in _SCALARS:
         return None
+    if kind is int:
+        return None if value in _INTEGERS else (path, "number above 64 bits")
     if kind is float:
         return None if math.isfinite(cast(float, value)) else (path, f"float {value}")
     if len(path) > 100:
