@@ -93,6 +93,11 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   if (typeof name !== 'string' || typeof settings?.run !== 'function') {
     throw new TypeError("invalid arguments of worker.workflow; use a name and options, as in ('hello', { input, run })")
   }
+  if (!/^[A-Za-z_][\w.-]{0,63}$/.test(name)) {
+    throw new TypeError(
+      `invalid name of workflow "${name}"; use up to 64 letters, digits, _, - and ., and begin with a letter`,
+    )
+  }
   checkOptions(settings, SETTINGS, `workflow "${name}"`)
   const { input = z.object({}), output, run, description = name, strict, schedule, concurrency } = settings
   const schema = input instanceof z.core.$ZodType && z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })

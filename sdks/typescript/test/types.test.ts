@@ -75,8 +75,9 @@ describe('a step', () => {
 })
 
 describe('a workflow', () => {
-  it('is refused with a taken name, or an input that is no object', () => {
+  it('is refused with a taken or invalid name, or an input that is no object', () => {
     assert.throws(() => worker.workflow('tool', { run() {} }), /duplicate workflow "tool"/)
+    assert.throws(() => worker.workflow('Send Mail', { run() {} }), /invalid name of workflow "Send Mail"/)
     assert.throws(() => worker.workflow('a', { input: z.string(), run() {} }), /use z\.object/)
   })
 })

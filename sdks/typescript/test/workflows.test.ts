@@ -7,7 +7,17 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, describe, it } from 'node:test'
-import { CallFailed, current, OutcomeUnknown, Permanent, Rejected, RunFailed, step, Transient } from 'crane-runtime'
+import {
+  CallFailed,
+  current,
+  OutcomeUnknown,
+  Permanent,
+  Rejected,
+  RunFailed,
+  step,
+  Transient,
+  Worker,
+} from 'crane-runtime'
 import { z } from 'zod'
 import { caught, prepare } from './flows.js'
 
@@ -263,6 +273,12 @@ describe('a mistake in a workflow', { concurrency: true }, () => {
       run(async () => [await id.call({ n: 1 }), await id.call({ n: 2 })]),
       /on another object/,
     )
+  })
+
+  it('is explained: a schedule that the server refuses', async () => {
+    const other = new Worker()
+    other.workflow('nightly', { schedule: { cron: 'at night' }, run() {} })
+    await assert.rejects(node.attach(other), { status: 422, message: /^cannot declare "nightly": .*cron/ })
   })
 
   it('is explained: a payment without a workflow', async () => {

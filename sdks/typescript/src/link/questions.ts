@@ -15,15 +15,7 @@ const PROMPTS: Record<string, string | undefined> = {
   diverged: 'keep, repeat or fail: ',
 }
 
-interface DivergentCall {
-  step?: string | null
-  target: string
-  input?: unknown
-}
-
-type Wait = OpenWait & {
-  divergence?: { reason: string; call?: DivergentCall | null; error?: string | null; recorded: DivergentCall[] } | null
-}
+type DivergentCall = NonNullable<OpenWait['divergence']>['recorded'][number]
 
 /** Where the runs are, and how the command line gets there. */
 export interface Place {
@@ -80,7 +72,7 @@ export class Questions {
 
   async #look(signal: AbortSignal): Promise<void> {
     const open = new Set<string>()
-    for (const wait of (await this.place.client.waits({ limit: 100 + this.#runs.size })) as Wait[]) {
+    for (const wait of await this.place.client.waits({ limit: 100 + this.#runs.size })) {
       const watchers = this.#runs.get(wait.run_id) ?? this.#runs.get(await this.#root(wait.run_id))
       if (signal.aborted) return
       if (!watchers) continue
@@ -117,7 +109,7 @@ export class Questions {
     return this.#roots.get(runId) ?? runId
   }
 
-  async #ask(wait: Wait, over: AbortSignal): Promise<void> {
+  async #ask(wait: OpenWait, over: AbortSignal): Promise<void> {
     // The terminal's own line editing leaves Ctrl-C a signal.
     const terminal = createInterface({ input: process.stdin, output: process.stderr, terminal: false })
     const closed = new Promise<undefined>((resolve) => terminal.once('close', () => resolve(undefined)))
@@ -137,7 +129,7 @@ export class Questions {
   }
 
   /** Sends what a line means, or returns what is wrong with it. */
-  async #answer(wait: Wait, line: string): Promise<string | undefined> {
+  async #answer(wait: OpenWait, line: string): Promise<string | undefined> {
     const { client } = this.place
     if (wait.kind === 'approval') {
       const [, word, comment] = /^(y|yes|n|no)(?:[\s,]+(.*))?$/i.exec(line) ?? []
@@ -149,7 +141,7 @@ export class Questions {
   }
 }
 
-function typed(line: string, { schema }: Wait): unknown {
+function typed(line: string, { schema }: OpenWait): unknown {
   if (schema?.type === 'boolean' && /^(y|yes|n|no)$/i.test(line)) return /^y/i.test(line)
   try {
     return decode(line)
@@ -158,7 +150,7 @@ function typed(line: string, { schema }: Wait): unknown {
   }
 }
 
-function describe({ run_id, step, kind, text, divergence }: Wait): string {
+function describe({ run_id, step, kind, text, divergence }: OpenWait): string {
   const show = ({ target, input }: DivergentCall) => `${target} ${encode(input, 'input') ?? ''}`
   const lines = [`${step} of run ${run_id} ${kind === 'signal' ? 'waits for the signal' : 'asks:'} ${text ?? ''}`]
   if (divergence) {
@@ -171,7 +163,7 @@ function describe({ run_id, step, kind, text, divergence }: Wait): string {
   return lines.join('\n').replace(/(?!\n)\p{Cc}/gu, ' ')
 }
 
-function command({ run_id, step, kind, text }: Wait, flag: string): string {
+function command({ run_id, step, kind, text }: OpenWait, flag: string): string {
   const where = `${run_id} ${word(kind === 'signal' ? (text ?? '') : step)}${flag}`
   if (kind === 'approval') return `to answer: crane runs approve ${where}   # or reject, in place of approve`
   if (kind === 'signal') return `to continue: crane runs signal ${where} --data JSON`

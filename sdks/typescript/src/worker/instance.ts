@@ -102,7 +102,7 @@ export class Instance {
       case 'log':
         return this.hooks.log(notice.message)
       case 'refused':
-        return this.#end(new ApiError(notice.status, notice.body))
+        return this.#end(refusal(notice))
       case 'closed':
         return this.#end()
     }
@@ -119,4 +119,11 @@ export class Instance {
     this.#hasEnded = true
     this.#changed.notify()
   }
+}
+
+function refusal({ status, body, declaring }: Notice & { type: 'refused' }): ApiError {
+  const error = new ApiError(status, body)
+  if (!declaring) return error
+  const message = `cannot declare "${declaring}": ${error.message}`
+  return Object.assign(error, { stack: error.stack?.replace(error.message, () => message), message })
 }

@@ -88,7 +88,7 @@ export type Notice =
   | { type: 'news'; tasks: string[] }
   | { type: 'nodes'; urls: string[] }
   | { type: 'log'; message: string }
-  | { type: 'refused'; status: number; body: string }
+  | { type: 'refused'; status: number; body: string; declaring?: string }
   | { type: 'closed' }
 
 /** Encodes the result of a call that has returned, and whose output cannot be used. */

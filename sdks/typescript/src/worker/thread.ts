@@ -8,6 +8,9 @@ import { Nodes } from './nodes.js'
 import type { Command, Notice, Setup } from './protocol.js'
 import { Session } from './session.js'
 
+/** The tool or workflow whose declaration is on its way. */
+let declaring: string | undefined
+
 function send(notice: Notice): void {
   parentPort?.postMessage(notice)
 }
@@ -35,9 +38,11 @@ async function serve(setup: Setup): Promise<void> {
   const session = new Session(nodes, ledger, send)
   parentPort?.on('message', (command: Command) => handle(session, command))
   for (const [name, body] of setup.declarations) {
+    declaring = name
     const response = await nodes.request({ method: 'PUT', path: path('tools', name), body, timeoutMs: 10_000 })
     tools.push({ name, schema: JSON.parse(response).schema })
   }
+  declaring = undefined
   if (!setup.isQuiet) nodes.log(`serving ${tools.map(({ name }) => name).join(', ')} for ${nodes.current.url}`)
   send({ type: 'ready' })
   await session.run()
@@ -48,5 +53,5 @@ try {
 } catch (error) {
   if (!(error instanceof ApiError)) throw error
   // An error loses its class on the way between threads.
-  send({ type: 'refused', status: error.status, body: error.body })
+  send({ type: 'refused', status: error.status, body: error.body, declaring })
 }
