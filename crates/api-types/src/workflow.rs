@@ -51,6 +51,9 @@ pub struct Divergence {
     pub error: Option<String>,
     /// The recorded calls that the function has not made.
     pub recorded: Vec<DivergentCall>,
+    /// Whether `keep` is a possible answer.
+    #[serde(default)]
+    pub may_keep: bool,
 }
 
 /// One side of a divergence.

@@ -340,7 +340,10 @@ pub enum Event {
     /// The function of this workflow has made a new call.
     CallAdded(Arc<RecordedCall>),
     /// The function has asked again for this call, which was withdrawn or starts over with a retry.
-    CallRepeated,
+    CallRepeated {
+        /// The function had read its record up to this event.
+        after: Seq,
+    },
     /// The function of this workflow has drawn a time or a random value.
     ValueRecorded {
         /// What the function recognizes it by.
@@ -354,8 +357,9 @@ pub enum Event {
     ErrorRaised(Box<ErrorDetail>),
     /// The attempt of a function ends while its calls go on. The next one starts when one of them ends.
     CodeSuspended {
-        /// The ids of the open local calls that it has not reached, and that do not wake it.
-        unreached: Vec<Arc<str>>,
+        /// The ids of the local calls that do not wake it by becoming ready: those that it has not reached, and those that
+        /// only wait for a call of their own.
+        ignored: Vec<Arc<str>>,
         /// Whether the next attempt is due at once, since the function has news already.
         resumes: bool,
     },
@@ -467,7 +471,7 @@ impl Event {
             | Self::StepRetryRequested
             | Self::FormAdded { .. }
             | Self::CallAdded(_)
-            | Self::CallRepeated
+            | Self::CallRepeated { .. }
             | Self::ValueRecorded { .. }
             | Self::ErrorRaised(_)
             | Self::CodeSuspended { .. }

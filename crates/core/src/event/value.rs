@@ -53,7 +53,7 @@ macro_rules! value_of {
             | Event::RunAdmitted { .. }
             | Event::StepRetryRequested
             | Event::FormAdded { .. }
-            | Event::CallRepeated
+            | Event::CallRepeated { .. }
             | Event::ErrorRaised(_)
             | Event::CodeSuspended { .. }
             | Event::CodeDiverged(_)
@@ -101,7 +101,7 @@ impl Event {
                 id.len() + parent.as_deref().map_or(0, str::len)
             }
             Self::ErrorRaised(detail) => detail.content_bytes(),
-            Self::CodeSuspended { unreached, .. } => unreached.iter().map(|id| id.len()).sum(),
+            Self::CodeSuspended { ignored, .. } => ignored.iter().map(|id| id.len()).sum(),
             Self::CodeDiverged(divergence) => divergence.content_bytes(),
             Self::CallsUnmatched { steps } => steps.iter().map(|step| step.as_str().len()).sum(),
             Self::ChildEnded(end) => end.failures.iter().map(|item| item.message.len()).sum(),
@@ -136,7 +136,7 @@ impl Event {
             | Self::ParentOrdered(_)
             | Self::RunAdmitted { .. }
             | Self::StepRetryRequested
-            | Self::CallRepeated
+            | Self::CallRepeated { .. }
             | Self::DivergenceResolved { .. }
             | Self::RecordInherited { .. } => 0,
         };
@@ -188,7 +188,7 @@ impl Event {
             | Self::StepRetryRequested
             | Self::FormAdded { .. }
             | Self::CallAdded(_)
-            | Self::CallRepeated
+            | Self::CallRepeated { .. }
             | Self::ValueRecorded { .. }
             | Self::ErrorRaised(_)
             | Self::CodeSuspended { .. }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{Address, StepIndex, ToolName};
+use crate::ids::{Address, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{ERROR_DATA_BYTES, TARGET_BYTES};
 
@@ -33,6 +33,8 @@ pub struct RecordedCall {
     pub undo: Option<Json>,
     /// The id of the unreached call that it stands for, with `if_changed: repeat`.
     pub replaces: Option<Arc<str>>,
+    /// The function had read its record up to this event.
+    pub after: Seq,
 }
 
 /// What kind of thing a function calls.
@@ -118,7 +120,7 @@ pub struct Divergence {
     #[serde(default, rename = "_passed")]
     pub passed: Vec<StepIndex>,
     /// Whether `keep` is a possible answer. It is not if no recorded call is left for the new one.
-    #[serde(default, rename = "_may_keep")]
+    #[serde(default)]
     pub may_keep: bool,
 }
 

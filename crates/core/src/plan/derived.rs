@@ -27,11 +27,26 @@ pub(crate) struct Uses {
     pub(crate) step_accounts: bool,
 }
 
+impl Derived {
+    /// That of a plan which gets a form. Only a plan with a workflow does, and that has accounts already.
+    pub(super) fn with_form(plan: &Plan, form: &Plan) -> Self {
+        let own = plan.uses();
+        let uses = Uses {
+            links: own.links || form.source.as_str().contains("signals"),
+            ..own
+        };
+        Self {
+            uses: uses.into(),
+            view: OnceLock::new(),
+        }
+    }
+}
+
 impl Plan {
     pub(crate) fn uses(&self) -> Uses {
         *self.derived.uses.get_or_init(|| Uses {
             secrets: self.source.as_str().contains("secret://"),
-            links: self.texts().any(|text| text.as_str().contains("signals")),
+            links: self.source.as_str().contains("signals"),
             workflows: self.steps().any(Step::is_workflow),
             step_accounts: self.steps().any(|step| self.has_account(step)),
         })

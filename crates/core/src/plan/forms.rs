@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::derived::Derived;
 use super::{Action, Body, BodyKind, Plan, Step, unknown_input};
 use crate::event::{Event, Record};
 use crate::ids::BodyIndex;
@@ -54,7 +55,9 @@ impl Plan {
     /// Makes the lists of a compiled form a part of this plan.
     pub(crate) fn add_form(plan: &mut Arc<Self>, form: Self) {
         let written = Self::without_forms(plan).clone();
+        let derived = Derived::with_form(plan, &form);
         let plan = Arc::make_mut(plan);
+        plan.derived = derived;
         let body = BodyIndex(u32::try_from(plan.nested.len() + 1).unwrap_or(u32::MAX));
         let mut own = Body {
             kind: BodyKind::Single,
@@ -69,7 +72,6 @@ impl Plan {
         plan.nested.extend(lists.map(|list| list.moved_by(body.0)));
         plan.answers.signals.extend(form.answers.signals);
         plan.answers.questions.extend(form.answers.questions);
-        plan.derived = Default::default();
         let forms = &mut plan.forms;
         forms.written = Some(written);
         forms.numbers.insert(form.source.clone(), forms.count());
@@ -83,11 +85,6 @@ impl Plan {
     /// The plan as it was before a run added forms to it.
     pub(crate) fn without_forms(plan: &Arc<Self>) -> &Arc<Self> {
         plan.forms.written.as_ref().unwrap_or(plan)
-    }
-
-    /// Its own text, and those of its forms.
-    pub(super) fn texts(&self) -> impl Iterator<Item = &Json> {
-        std::iter::once(&self.source).chain(self.forms.list.iter().map(|form| &form.text))
     }
 
     /// How many forms it has.

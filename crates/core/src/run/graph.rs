@@ -268,7 +268,7 @@ impl Graph {
             | Event::RunAdmitted { .. }
             | Event::StepRetryRequested
             | Event::FormAdded { .. }
-            | Event::CallRepeated
+            | Event::CallRepeated { .. }
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
             | Event::CodeSuspended { .. }

@@ -161,6 +161,7 @@ impl Run {
             call: RecordedCall {
                 input: self.whole_value(&recorded.input),
                 replaces: None,
+                after: Seq(0),
                 ..recorded.clone()
             },
             is_value: false,
@@ -185,6 +186,7 @@ impl Run {
             input: self.whole_value(&drawn.value),
             undo: None,
             replaces: None,
+            after: Seq(0),
         };
         Inherited {
             call: RememberedCall {

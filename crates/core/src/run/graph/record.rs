@@ -193,9 +193,9 @@ impl Run {
         let has_returned =
             record.code.and_then(|code| self.status_of(code)) == Some(StepStatus::Completed);
         self.status_of(step) == Some(StepStatus::Failed)
-            // A budget further out has failed it, and the function was never told.
+            // A budget or a limit further out has failed it, and the function was never told.
             && self.part_of(step).failed.is_none()
-            && (has_returned || call.is_kept || record.last_call > call.ended)
+            && (has_returned || call.is_kept || record.acted_on >= call.ended)
     }
 
     /// The parts of a workflow that a retry opens again: its function, and the calls that have no outcome which counts.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::Role;
 use crate::event::{Divergence, ErrorDetail, RecordedCall, Resolution, WaitKind};
-use crate::ids::{Address, PartIndex, StepIndex};
+use crate::ids::{Address, PartIndex, Seq, StepIndex};
 use crate::json::Json;
 use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage};
 use crate::run::{Hold, Run, StepStatus, StepWait};
@@ -76,7 +76,7 @@ impl Run {
             verdict: None,
         };
         record.calls.insert(step, state);
-        record.last_call = seq;
+        record.acted_on = record.acted_on.max(call.after);
         if let Some((words, Ok(number))) = call
             .step
             .rsplit_once('.')
@@ -111,13 +111,13 @@ impl Run {
     }
 
     /// The fold of `call_repeated`, once the part of the call is open again.
-    pub(in crate::run) fn repeat_call(&mut self, step: StepIndex, at: Timestamp) {
-        let (seq, Some(workflow)) = (self.seq, self.parent_of(step)) else {
+    pub(in crate::run) fn repeat_call(&mut self, step: StepIndex, after: Seq, at: Timestamp) {
+        let Some(workflow) = self.parent_of(step) else {
             return;
         };
         self.admit(self.facts.graph.part_of(step), at);
         if let Some(record) = self.record_mut(workflow) {
-            record.last_call = seq;
+            record.acted_on = record.acted_on.max(after);
         }
         self.restage(workflow, step, at);
     }
@@ -150,17 +150,12 @@ impl Run {
     }
 
     /// The fold of `code_suspended`. The function has run well, so its earlier losses and failures count no more.
-    pub(in crate::run) fn suspend(
-        &mut self,
-        code: StepIndex,
-        unreached: &[Arc<str>],
-        resumes: bool,
-    ) {
+    pub(in crate::run) fn suspend(&mut self, code: StepIndex, ignored: &[Arc<str>], resumes: bool) {
         if let Some(record) = self
             .parent_of(code)
             .and_then(|workflow| self.record_mut(workflow))
         {
-            record.unreached = unreached.iter().cloned().collect();
+            record.ignored = ignored.iter().cloned().collect();
         }
         self.change(code, |state| {
             state.history = Default::default();
@@ -299,10 +294,26 @@ impl Run {
             workflows.details.remove(&code);
         }
         orphans.into_iter().for_each(|step| self.note(step));
+        if status == StepStatus::Failed {
+            self.spread_limit(code);
+        }
         if status.is_ended() {
             self.stop_inside(workflow);
             self.note(workflow);
             self.trim_ready();
+        }
+    }
+
+    /// If a function has failed at a limit, the functions around it cannot catch that: they share its limits.
+    fn spread_limit(&mut self, code: StepIndex) {
+        let error = self.step(code).and_then(|state| state.error.as_ref());
+        if error.is_some_and(|error| error.kind == ErrorKind::Limit) {
+            let around = Vec::from_iter(self.outward_steps(code).skip(1));
+            let outermost = around.iter().rposition(|step| self.is_workflow(*step));
+            self.facts
+                .ledger
+                .fatal
+                .extend(&around[..outermost.unwrap_or(0)]);
         }
     }
 
@@ -384,12 +395,12 @@ impl Run {
             self.step(*code)
                 .is_some_and(|state| state.waiting == Some(StepWait::Suspended))
         };
-        let is_reached = || {
+        let counts = || {
             let found = self.record(workflow).zip(self.recorded_call(step));
-            found.is_some_and(|(record, call)| !record.unreached.contains(&call.id))
+            found.is_some_and(|(record, call)| !record.ignored.contains(&call.id))
         };
         if let Some(code) = code.filter(is_suspended)
-            && (stage == Stage::Ended || stage == Stage::Ready && is_reached())
+            && (stage == Stage::Ended || stage == Stage::Ready && counts())
         {
             self.move_step(code, at, |run| run.resume_code(code));
         }

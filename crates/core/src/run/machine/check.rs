@@ -179,7 +179,7 @@ impl Run {
             | Event::ChildEnded(_)
             | Event::StepRetryRequested
             | Event::CallAdded(_)
-            | Event::CallRepeated
+            | Event::CallRepeated { .. }
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
             | Event::CodeSuspended { .. }
@@ -261,7 +261,7 @@ impl Run {
                 self.phase == Phase::Running && is_workflow() && has_form
             }
             Event::ValueRecorded { .. } | Event::RecordInherited { .. } => open && is_workflow(),
-            Event::CallRepeated => {
+            Event::CallRepeated { .. } => {
                 let stage = self.call_state(step.index).map(|call| call.stage);
                 self.phase == Phase::Running && stage == Some(Stage::Dormant)
             }

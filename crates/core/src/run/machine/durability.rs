@@ -81,7 +81,7 @@ impl Run {
             | Event::StepRetryRequested
             | Event::FormAdded { .. }
             | Event::CallAdded(_)
-            | Event::CallRepeated
+            | Event::CallRepeated { .. }
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
             | Event::CodeSuspended { .. }

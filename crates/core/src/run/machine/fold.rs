@@ -189,7 +189,7 @@ impl Run {
             | Event::ChildEnded(_)
             | Event::StepRetryRequested
             | Event::CallAdded(_)
-            | Event::CallRepeated
+            | Event::CallRepeated { .. }
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
             | Event::CodeSuspended { .. }

@@ -67,7 +67,7 @@ impl Mark {
             | Event::StepRetryRequested
             | Event::FormAdded { .. }
             | Event::CallAdded(_)
-            | Event::CallRepeated
+            | Event::CallRepeated { .. }
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
             | Event::CodeSuspended { .. }

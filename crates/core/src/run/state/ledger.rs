@@ -95,7 +95,7 @@ pub(in crate::run) struct Ledger {
     pub(in crate::run) planning: Amounts,
     /// What the next event asks a person.
     pub(in crate::run) question: Option<Hold>,
-    /// Steps that fail for a budget further out: neither `on_error` nor `tolerate` allows for that.
+    /// Steps that fail for a budget or a limit further out: neither `on_error` nor `tolerate` allows for that.
     pub(in crate::run) fatal: BTreeSet<StepIndex>,
 }
 

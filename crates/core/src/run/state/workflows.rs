@@ -49,8 +49,8 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) parents: HashSet<Arc<str>>,
     /// How many calls can end or become ready without the function.
     pub(in crate::run) open: u32,
-    /// The event of the last call that the function has made.
-    pub(in crate::run) last_call: Seq,
+    /// The function has made a call with the knowledge of its record up to this event.
+    pub(in crate::run) acted_on: Seq,
     /// The local calls that run in the current attempt of the function.
     pub(in crate::run) running: BTreeSet<StepIndex>,
     /// Those that still run though that attempt has ended, each with whether it was lost.
@@ -58,7 +58,7 @@ pub(in crate::run) struct Workflow {
     /// The calls with an unknown outcome, by their target.
     pub(in crate::run) unknown: BTreeSet<(ToolName, StepIndex)>,
     /// The ids of the local calls that do not wake the suspended function.
-    pub(in crate::run) unreached: HashSet<Arc<str>>,
+    pub(in crate::run) ignored: HashSet<Arc<str>>,
     /// Why the function was held last.
     pub(in crate::run) divergence: Option<Arc<Divergence>>,
     /// The guarded calls that the function has ended without.

@@ -278,6 +278,20 @@ impl Flow {
             .collect()
     }
 
+    /// The first events in short, for the message of a failure.
+    fn story(&self) -> String {
+        let line = |record: &Record| {
+            let step = record.step.map(|(step, _)| self.bench.run.name_of(step));
+            format!(
+                "{} {} {:.300}",
+                record.seq,
+                step.unwrap_or_default(),
+                format!("{:?}", record.event)
+            )
+        };
+        Vec::from_iter(self.bench.records.iter().take(300).map(line)).join("\n")
+    }
+
     fn view(&self) -> Value {
         let view = crate::run::view::run_view(&self.bench.run, "node");
         serde_json::from_str(&serde_json::to_string(&view).unwrap()).unwrap()

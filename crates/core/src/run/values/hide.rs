@@ -120,7 +120,7 @@ pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
         | Event::ParentOrdered(_)
         | Event::RunAdmitted { .. }
         | Event::StepRetryRequested
-        | Event::CallRepeated
+        | Event::CallRepeated { .. }
         | Event::ValueRecorded { .. }
         | Event::ErrorRaised(_)
         | Event::CodeSuspended { .. }

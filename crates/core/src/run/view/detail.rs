@@ -110,7 +110,7 @@ impl<'a> AttemptView<'a> {
             | Event::StepRetryRequested
             | Event::FormAdded { .. }
             | Event::CallAdded(_)
-            | Event::CallRepeated
+            | Event::CallRepeated { .. }
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
             | Event::DivergenceResolved { .. }

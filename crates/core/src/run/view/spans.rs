@@ -237,7 +237,7 @@ impl Ends {
             | Event::StepRetryRequested
             | Event::FormAdded { .. }
             | Event::CallAdded(_)
-            | Event::CallRepeated
+            | Event::CallRepeated { .. }
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
             | Event::CallsUnmatched { .. }

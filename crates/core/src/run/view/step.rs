@@ -12,6 +12,7 @@ use crate::ids::{Address, Attempt, PartIndex, RunId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::BRIEF_QUESTION_CHARS;
 use crate::plan::StepKind;
+use crate::run::state::workflows::Stage;
 use crate::run::values::hide;
 use crate::run::{ModelUse, Run, RunStatus, Spent, StepState, StepStatus};
 use crate::time::{Timestamp, milliseconds};
@@ -373,7 +374,15 @@ fn has_failed_step(run: &Run, part: PartIndex) -> bool {
 fn all_waits(run: &Run, step: StepIndex) -> bool {
     let parts = run.facts.graph.inside(step).iter();
     let is_open = |part: &&PartIndex| !run.part(**part).is_over && !run.part(**part).is_held;
-    let mut open = parts.filter(is_open).peekable();
+    // A local call that is ready does nothing by itself.
+    let is_idle = |step| {
+        run.call_state(step)
+            .is_some_and(|call| call.stage == Stage::Ready)
+    };
+    let open = parts.filter(is_open);
+    let mut open = open
+        .filter(|part| !steps_in(run, **part).take(1).any(is_idle))
+        .peekable();
     open.peek().is_some() && open.all(|part| is_waiting(run, *part))
 }
 

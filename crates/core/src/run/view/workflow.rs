@@ -51,6 +51,7 @@ pub(super) struct DivergenceView<'a> {
     call: Option<NewCall<'a>>,
     error: Option<&'a str>,
     recorded: &'a [ShownCall],
+    may_keep: bool,
 }
 
 /// A call that has no address, since it is not recorded.
@@ -72,6 +73,7 @@ impl<'a> DivergenceView<'a> {
             }),
             error: divergence.error.as_deref(),
             recorded: &divergence.recorded,
+            may_keep: divergence.may_keep,
         }
     }
 }

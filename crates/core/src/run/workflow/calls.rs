@@ -12,7 +12,7 @@ use super::entry::{Deciding, Dropped};
 use super::guard::shown_input;
 use super::request::{Reader, Request};
 use crate::event::{CallKind, Divergence, Event, RecordedCall, WaitKind};
-use crate::ids::{Attempt, StepIndex};
+use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
 use crate::plan::Plan;
 use crate::run::StepStatus;
@@ -65,6 +65,11 @@ impl Deciding<'_> {
         Ok(())
     }
 
+    /// How far the function has read its record; it cannot know the events of this entry.
+    fn read(&self) -> Seq {
+        self.reply.after.min(self.reply.events.0)
+    }
+
     /// Whether nothing new may begin in the workflow.
     fn is_stopped(&self) -> bool {
         self.run.part_of(self.reply.code).is_stopped
@@ -87,7 +92,10 @@ impl Deciding<'_> {
             Some((step, call))
                 if call.stage == Stage::Dormant && self.continues(step, &request) =>
             {
-                self.apply(self.run.about(step, Event::CallRepeated))?;
+                self.apply(
+                    self.run
+                        .about(step, Event::CallRepeated { after: self.read() }),
+                )?;
                 step
             }
             Some((_, call)) if call.stage == Stage::Dormant => self.add(&mut request)?,
@@ -171,6 +179,7 @@ impl Deciding<'_> {
             input: request.input.clone(),
             undo: request.undo.take(),
             replaces: request.replaces.take(),
+            after: self.read(),
         };
         let step = StepIndex::from_position(self.run.steps.len());
         self.apply(

@@ -227,20 +227,28 @@ impl Deciding<'_> {
                 .find(id)
                 .is_some_and(|(_, call)| matches!(call.stage, Stage::Blocked | Stage::Ready))
         };
-        let unreached = BTreeSet::from_iter(entry.unreached.iter().filter(is_idle_local).cloned());
+        let mut ignored =
+            BTreeSet::from_iter(entry.unreached.iter().filter(is_idle_local).cloned());
+        // The suspension cuts these off, and they would only wait again.
+        let open = record
+            .calls
+            .iter()
+            .filter(|(step, call)| call.stage.is_open() && !record.running.contains(step));
+        let callers = open.flat_map(|(step, _)| self.run.callers(*step));
+        ignored.extend(callers.filter_map(|step| Some(self.run.recorded_call(step)?.id.clone())));
         let ahead = entry.results.iter().filter(|result| result.ahead);
         let ahead = BTreeSet::from_iter(ahead.map(|result| &result.id));
         let is_news = |(_, slot)| {
             let Slot::Call(step) = slot else { return false };
             match record.calls.get(&step).zip(self.run.recorded_call(step)) {
                 Some((state, call)) if state.stage == Stage::Ended => !ahead.contains(&call.id),
-                Some((state, call)) if state.stage == Stage::Ready => !unreached.contains(&call.id),
+                Some((state, call)) if state.stage == Stage::Ready => !ignored.contains(&call.id),
                 _ => false,
             }
         };
         let event = Event::CodeSuspended {
             resumes: record.open == 0 || record.changed_after(entry.after).any(is_news),
-            unreached: unreached.into_iter().collect(),
+            ignored: ignored.into_iter().collect(),
         };
         self.apply(event.of(self.reply.code, self.reply.attempt))
     }

@@ -269,11 +269,17 @@ impl Run {
             };
             counts && !is_settled && !state.is_kept
         };
-        let calls = unreached
+        let listed = BTreeMap::from_iter(unreached.iter().filter_map(|id| record.find(id)));
+        // The function may end without waiting for a local call, whose own calls are then still to come.
+        let is_own = |step: &StepIndex| {
+            self.callers(*step)
+                .all(|caller| listed.contains_key(&caller))
+        };
+        let calls = listed
             .iter()
-            .filter_map(|id| record.find(id))
+            .map(|(step, state)| (*step, *state))
             .filter(stands);
-        let replaced = BTreeSet::from_iter(calls.map(|(step, _)| step));
+        let replaced = BTreeSet::from_iter(calls.map(|(step, _)| step).filter(is_own));
         let first = self.name_of(*replaced.first()?);
         let reason = match error {
             Some(_) => format!(

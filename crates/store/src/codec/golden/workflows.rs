@@ -20,6 +20,7 @@ fn call(kind: CallKind, guard: Guard) -> RecordedCall {
         input: Json::from_trusted(r#"{"cents":80}"#),
         undo: Some(Json::from_trusted(r#"{"tool":"refund"}"#)),
         replaces: Some("51e0.1".into()),
+        after: Seq(3),
     }
 }
 
@@ -54,7 +55,7 @@ pub(super) fn events() -> [Event; 11] {
             form: Json::from_trusted(r#"{"steps":[1]}"#),
         },
         Event::CallAdded(Arc::new(call(CallKind::Step, Guard::AtMostOnce))),
-        Event::CallRepeated,
+        Event::CallRepeated { after: Seq(3) },
         Event::ValueRecorded {
             id: "c01d.1".into(),
             parent: Some("77ab.1".into()),
@@ -62,7 +63,7 @@ pub(super) fn events() -> [Event; 11] {
         },
         Event::ErrorRaised(Box::new(detail)),
         Event::CodeSuspended {
-            unreached: vec!["9f2c.1".into()],
+            ignored: vec!["9f2c.1".into()],
             resumes: true,
         },
         Event::CodeDiverged(Arc::new(divergence)),

@@ -132,9 +132,9 @@ impl Run {
                     self.describe_error(added, detail);
                 }
             }
-            Event::CallRepeated => {
+            Event::CallRepeated { after } => {
                 self.reopen_call(step, at);
-                self.repeat_call(step, at);
+                self.repeat_call(step, *after, at);
             }
             Event::ValueRecorded { id, parent, value } => {
                 self.add_value(step, id, parent.as_ref(), value);
@@ -143,8 +143,8 @@ impl Run {
             Event::RecordInherited { source } => self.inherit_record(step, *source),
             Event::ErrorRaised(detail) => self.describe_error(step, (**detail).clone()),
             Event::CallsUnmatched { steps } => self.note_unmatched(step, steps),
-            Event::CodeSuspended { unreached, resumes } => {
-                self.move_step(step, at, |run| run.suspend(step, unreached, *resumes))
+            Event::CodeSuspended { ignored, resumes } => {
+                self.move_step(step, at, |run| run.suspend(step, ignored, *resumes))
             }
             Event::CodeDiverged(divergence) => {
                 self.move_step(step, at, |run| run.hold_code(step, divergence, at))

@@ -399,6 +399,20 @@ fn too_many_levels_or_forms_fail_the_workflow() {
 }
 
 #[test]
+fn no_workflow_around_can_catch_a_limit() {
+    let (mut flow, mut address) = (Flow::new(), "order".to_owned());
+    for _ in 0..8 {
+        flow.say_as(
+            &address,
+            json!({"calls": [{"id": "c", "workflow": "child"}]}),
+        );
+        address += ".child.1";
+    }
+    assert_eq!(flow.bench.run.failure, Some(FailureReason::Limit));
+    assert!(flow.bench.error().contains("8 levels"));
+}
+
+#[test]
 fn a_function_cannot_catch_the_end_of_its_budget() {
     let mut flow = Flow::of(
         &order(json!({"budget": {"tool_calls": 1}})),

@@ -114,6 +114,20 @@ fn nested_calls_count_in_the_scope_of_their_nearest_reached_caller() {
 }
 
 #[test]
+fn a_function_may_end_before_a_local_call_has_reached_its_own_calls() {
+    for (unreached, reason) in [(json!(["b"]), "ended"), (json!(["a", "b"]), "diverged")] {
+        let mut flow = Flow::new();
+        flow.say(json!({"calls": [local("a", "pack")]}));
+        flow.run_local(member(once("b", "pay"), "parent", "a"));
+        flow.kill();
+        assert_eq!(
+            flow.say(json!({"unreached": unreached, "end": {}}))["reason"],
+            reason
+        );
+    }
+}
+
+#[test]
 fn a_held_run_shows_both_calls_and_has_done_nothing() {
     let undo = json!({"tool": "orders.refund"});
     let mut flow = replaying(&[option(once("old", "pay"), "undo", undo)]);

@@ -139,6 +139,21 @@ fn a_ready_call_wakes_only_a_function_that_has_reached_it() {
 }
 
 #[test]
+fn a_local_call_that_only_waits_inside_lets_its_function_sleep() {
+    let mut flow = Flow::new();
+    let wait = json!({"id": "c", "parent": "b", "wait": {"for": "3d"}});
+    flow.say(json!({"calls": [local("a", "x"), member(local("b", "y"), "parent", "a"), wait]}));
+    flow.say(json!({"suspend": true}));
+    assert_eq!(flow.started(), [""; 0]);
+    assert_eq!(
+        flow.view()["execution_log"][0]["waiting_for"]["kind"],
+        "time"
+    );
+    assert_eq!(starts(flow.pass(3 * 24 * 3_600)).count(), 1);
+    assert_eq!(flow.say(json!({}))["ready"], json!(["a", "b"]));
+}
+
+#[test]
 fn a_pause_keeps_local_calls_from_starting() {
     let mut flow = Flow::new();
     flow.turn([Input::Control(Control::Pause)]);

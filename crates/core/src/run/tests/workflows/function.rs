@@ -122,7 +122,7 @@ impl Function {
     fn make_calls(&mut self) {
         for position in 0..self.branches.len() {
             let branch = &self.branches[position];
-            if branch.awaits.is_some() || self.has_raised && branch.body_of.is_none() {
+            if branch.awaits.is_some() || self.has_raised {
                 continue;
             }
             let Some(call) = branch
@@ -284,9 +284,11 @@ impl Function {
     }
 
     fn end_if_done(&mut self) {
-        let is_working =
-            !self.bodies.is_empty() || self.branches.iter().any(|branch| branch.body_of.is_some());
-        if self.has_raised && !is_working && self.entry.calls.is_empty() {
+        if self.has_raised {
+            // It lets its bodies finish, and makes no more calls.
+            self.entry.calls.clear();
+        }
+        if self.has_raised && self.bodies.is_empty() {
             let error = RaisedError {
                 kind: RaisedKind::Permanent,
                 ..RaisedError::default()

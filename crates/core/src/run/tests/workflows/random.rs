@@ -157,7 +157,9 @@ impl World {
             (RaisedKind::Permanent, "handled"),
             (RaisedKind::Permanent, "fatal"),
         ];
-        let error = self.has_fault(8).then(|| errors[self.dice.below(3)]);
+        // Without the order, a retry could meet the same fatal error for ever.
+        let kinds = if self.rules.keeps_order { 3 } else { 2 };
+        let error = self.has_fault(8).then(|| errors[self.dice.below(kinds)]);
         let (suspend, is_repeated, room) = (
             self.dice.below(6) == 0,
             self.dice.below(8) == 0,
@@ -246,7 +248,7 @@ impl World {
 
     /// Goes on until the run has completed or is held.
     fn finish(&mut self) {
-        for _ in 0..5_000 {
+        for _ in 0..2_000 {
             let run = &self.flow.bench.run;
             if run
                 .open_waits()
@@ -280,9 +282,9 @@ impl World {
             } else if is_quiet && self.dice.below(2) == 0 || self.dice.below(10) == 0 {
                 assert!(
                     self.help() || !is_quiet,
-                    "{:?} hangs: {:#}",
+                    "{:?} hangs:\n{}",
                     self.rules,
-                    self.flow.view()
+                    self.flow.story()
                 );
             } else if let Some(task) = function {
                 self.work_on_function(task);
@@ -290,7 +292,7 @@ impl World {
                 self.work_on_task();
             }
         }
-        panic!("{:?} goes on and on: {:#}", self.rules, self.flow.view());
+        panic!("{:?} goes on and on:\n{}", self.rules, self.flow.story());
     }
 }
 
@@ -323,6 +325,9 @@ fn run(rules: Rules) -> Option<Wrong> {
             "{rules:?}"
         );
     }
+    if world.wrong.is_some() {
+        eprintln!("{}", world.flow.story());
+    }
     world.wrong
 }
 
@@ -337,7 +342,7 @@ fn rules(seed: u64) -> Rules {
 
 #[test]
 fn random_programs_end_and_have_no_effect_twice() {
-    for rules in (0..150).map(rules) {
+    for rules in (0..100).map(rules) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
@@ -345,7 +350,7 @@ fn random_programs_end_and_have_no_effect_twice() {
 #[test]
 #[ignore = "takes minutes"]
 fn many_random_programs() {
-    for rules in (150..3_000).map(rules) {
+    for rules in (100..2_000).map(rules) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }

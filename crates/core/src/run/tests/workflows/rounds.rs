@@ -70,6 +70,17 @@ fn a_retry_can_name_a_handled_failure_and_need_not_reach_the_others() {
 }
 
 #[test]
+fn a_call_that_has_crossed_a_failure_has_not_handled_it() {
+    let mut flow = Flow::new();
+    flow.say(json!({"calls": [tool("a", "http")]}));
+    flow.report("order.http.1", failed(ErrorKind::Permanent));
+    flow.run_local(local("b", "greet"));
+    flow.raise();
+    flow.turn([retry(json!({}))]);
+    assert_eq!(flow.again(["a", "b"]), [true, false]);
+}
+
+#[test]
 fn a_retry_must_name_an_unknown_outcome() {
     let mut flow = Flow::new();
     flow.say(json!({"calls": [once("a", "pay")]}));
