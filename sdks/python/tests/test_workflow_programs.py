@@ -88,6 +88,18 @@ divide.run(0)
     assert ended.stderr.count('File "') <= 4
 
 
+def test_says_how_to_continue_after_an_unknown_outcome(tmp_path: Path):
+    source = """
+@crane.step(idempotent=False)
+def charge() -> None:
+    raise TimeoutError
+
+worker.workflow(lambda: charge(), name="pay").run()
+"""
+    errors = run(tmp_path, source).stderr
+    assert "--assume pay.charge.1=OUTPUT\n" in errors and "--repeat pay.charge.1\n" in errors, errors
+
+
 def test_asks_on_a_terminal(tmp_path: Path):
     source = """
 @worker.workflow

@@ -20,7 +20,6 @@ from typing import Any
 import pytest
 
 import crane
-from harness import eventually
 
 worker = crane.Worker()
 programs: dict[str, Callable[..., Any]] = {}
@@ -69,14 +68,6 @@ def client(server: crane.testing.Server) -> Iterator[crane.sync.Client]:
     ran.clear()
     with server.client() as client:
         yield client
-
-
-def question(client: crane.sync.Client, handle: crane.sync.RunHandle[Any]) -> crane.OpenWait:
-    def find() -> list[crane.OpenWait]:
-        return [wait for wait in client.waits() if wait.run_id == handle.run_id]
-
-    eventually(find)
-    return find()[0]
 
 
 @dataclass
@@ -211,7 +202,7 @@ def test_step_without_async_runs_where_it_is_called():
     assert run(program) == [True, False]
 
 
-def test_step_on_the_loop_is_retried_and_approved(client: crane.sync.Client):
+def test_step_on_the_loop_is_retried_and_approved(server: crane.testing.Server):
     @crane.step(approve=True, retry={"initial": 0.01})
     def refund(order: str, cents: int = 500) -> int:
         ran["refund"] += 1
@@ -221,10 +212,10 @@ def test_step_on_the_loop_is_retried_and_approved(client: crane.sync.Client):
         return refund("A-17")
 
     handle = start(program)
-    wait = question(client, handle)
+    wait = server.question(handle)
     assert "A-17" in str(wait.text) and "500" in str(wait.text)
     assert run(lambda _: double(1)) == 2
-    client.approve(wait, wait.step)
+    server.approve(handle)
     assert (handle.result(), ran["refund"]) == (500, 2)
 
 
@@ -423,17 +414,16 @@ def test_blocking_code_makes_calls_side_by_side():
     assert run_blocking(program) == [2, [4, 6], "A", 10]
 
 
-def test_waits_have_types_and_defaults(server: crane.testing.Server, client: crane.sync.Client):
+def test_waits_have_types_and_defaults(server: crane.testing.Server):
     async def program(ctx: crane.Flow) -> object:
         day = await ctx.ask("When?", date)
         approval = await ctx.approve("Go?", timeout="1d", default=False)
         return [day.month, bool(approval), await ctx.signal("paid", int, timeout="1d", default=None)]
 
     handle = start(program)
-    wait = question(client, handle)
     with pytest.raises(crane.ApiError):
-        client.answer(wait, wait.step, 7)
-    client.answer(wait, wait.step, "2027-03-01")
+        server.answer(handle, 7)
+    server.answer(handle, "2027-03-01")
     server.skip(handle)
     server.skip(handle)
     assert handle.result() == [3, False, None]
@@ -483,8 +473,17 @@ def test_asks_models():
 
 
 def test_key_gives_the_same_run():
-    keyed, program = awaiting.options(key=uuid.uuid4().hex), register(lambda _: double(1))
+    keyed, program = awaiting.options(key="invoice é 7"), register(lambda _: double(1))
     assert keyed.start(program).run_id == keyed.start(program).run_id != awaiting.start(program).run_id
+    with pytest.raises(crane.ApiError, match='the key "invoice é 7" belongs to a run with .*other arguments'):
+        keyed.start("other")
+
+
+def test_rejection_is_raised(server: crane.testing.Server):
+    handle = start(lambda ctx: ctx.approve("Pay?"))
+    server.reject(handle, comment="too much")
+    with pytest.raises(crane.Rejected, match="too much"):
+        handle.result()
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -22,6 +22,7 @@ from ._place import Place
 from ._service import Service
 from ._tool import Tool
 from ._worker import Worker
+from .models import OpenWait
 
 __all__ = ["Server", "binary", "call", "server"]
 
@@ -51,23 +52,42 @@ class Server:
 
         Waits up to `timeout` seconds for the run to have a timer, and then raises `TimeoutError`.
         """
-        deadline = time.monotonic() + timeout
+
+        def attempt(client: sync.Client, run_id: str) -> bool:
+            try:
+                return bool(client.skip_timer(run_id))
+            except ApiError as error:
+                if error.status != 409:
+                    raise
+                return False
+
+        self._until(attempt, run, "timer to skip", timeout)
+
+    def question(self, run: RunRef, *, timeout: float = 10) -> OpenWait:
+        """Waits until the run asks for an approval or an answer, or is held, and returns the oldest such wait."""
+        found: list[OpenWait] = []
+
+        def attempt(client: sync.Client, run_id: str) -> bool:
+            found.extend(wait for wait in client.waits(limit=10_000) if wait.run_id == run_id and wait.kind != "signal")
+            return bool(found)
+
+        self._until(attempt, run, "question", timeout)
+        return min(found, key=lambda wait: wait.since)
+
+    def approve(self, run: RunRef, *, comment: str | None = None) -> None:
+        """Says yes to the run's next `question`."""
         with self.client() as client:
-            while True:
-                try:
-                    client.skip_timer(run)
-                    return
-                except ApiError as error:
-                    if error.status != 409:
-                        raise
-                state = client.get(run)
-                if state.status in ("completed", "failed", "cancelled"):
-                    raise Error(
-                        f"cannot skip a timer of run {state.run_id}, which is {state.status}: {state.error or ''}"
-                    )
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"run {state.run_id} has had no timer to skip for {timeout:g}s")
-                time.sleep(0.02)
+            client.approve(wait := self.question(run), wait.step, comment=comment)
+
+    def reject(self, run: RunRef, *, comment: str | None = None) -> None:
+        """Says no to the run's next `question`."""
+        with self.client() as client:
+            client.reject(wait := self.question(run), wait.step, comment=comment)
+
+    def answer(self, run: RunRef, data: object) -> None:
+        """Answers the run's next `question`."""
+        with self.client() as client:
+            client.answer(wait := self.question(run), wait.step, data)
 
     def start(self) -> None:
         """Starts the server. After `kill` it has the same address and data as before."""
@@ -97,6 +117,19 @@ class Server:
             with self._process:
                 self._process.kill()
             self._process = None
+
+    def _until(self, attempt: Callable[[sync.Client, str], bool], run: RunRef, what: str, timeout: float) -> None:
+        deadline = time.monotonic() + timeout
+        with self.client() as client:
+            state = client.get(run)
+            while not attempt(client, state.run_id):
+                if state.status in ("completed", "failed", "cancelled"):
+                    reason = f": {state.error}" if state.error else ""
+                    raise Error(f"run {state.run_id}, which is {state.status}, has no {what}{reason}")
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"run {state.run_id} has had no {what} for {timeout:g}s")
+                time.sleep(0.02)
+                state = client.get(run)
 
 
 @contextmanager

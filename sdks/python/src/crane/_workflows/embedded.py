@@ -90,8 +90,8 @@ class Attachment:
             return greeting
         self.close(False)
         self.wait()
-        reason = greeting.get("error") or f"{self.program} has no `attach`, or has failed; install a newer Crane"
-        raise Error(f"cannot start the embedded node: {reason}. To use a server, set CRANE_SERVER")
+        unknown = f"{self.program} has no `attach`, or has failed; install a newer Crane, or set CRANE_SERVER"
+        raise Error(f"cannot start the embedded node: {greeting.get('error') or unknown}")
 
 
 def attach(directory: Path | None) -> Attachment:

@@ -71,7 +71,9 @@ class Outcome:
         if run["status"] not in self.ENDS:
             run = await self._follow(run)
         if run["status"] == "failed" and self._service and self._service.is_implicit:
-            explain_failure(run["run_id"], self._service, self._place)
+            if run.get("unknown_outcome_count"):
+                run = from_json((await self._transport.request("GET", path("runs", run["run_id"])))[0])
+            explain_failure(run["run_id"], run.get("unknown_outcomes") or [], self._service, self._place)
         if run["status"] != "completed":
             raise await self._error(run)
         result: object = run.get("result")

@@ -143,12 +143,21 @@ class Prompts:
         return f"to answer: {program} runs approve {target}   # or reject, in place of approve"
 
 
-def explain_failure(run_id: str, service: Service, place: Place) -> None:
+def explain_failure(run_id: str, unknown: list[str], service: Service, place: Place) -> None:
     """Prints how to continue a failed run, since starting the program again makes a new one."""
     program, where = _program(service, place)
     work = shlex.quote(shlex.join([Path(sys.executable).name, *sys.orig_argv[1:]]))
     retry = f"{program} runs retry {run_id}{where}" + (f" --work {work}" if place.node else "")
-    say(f"crane: run {run_id} has failed\n  to continue it after a fix, with its finished steps: {retry}\n")
+    if not unknown:
+        say(f"crane: run {run_id} has failed\n  to continue it after a fix, with its finished steps: {retry}\n")
+        return
+    assume = " ".join(f"--assume {step}=OUTPUT" for step in unknown)
+    repeat = " ".join(f"--repeat {step}" for step in unknown)
+    say(
+        f"crane: run {run_id} has failed, and {', '.join(unknown)} may or may not have had its effect; find that out\n"
+        f"  if it has, continue with its output as JSON: {retry} {assume}\n"
+        f"  if it has not, call it again: {retry} {repeat}\n"
+    )
 
 
 def _program(service: Service, place: Place) -> tuple[str, str]:

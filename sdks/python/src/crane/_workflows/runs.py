@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import signal
 import threading
 import uuid
@@ -113,7 +114,8 @@ class Launch:
     def _key(self, content: str) -> str:
         """Every request has a key, so that it can be repeated. In a workflow, a replay has the same one."""
         if key := self.options.get("key"):
-            return key
+            # A header takes only visible ASCII.
+            return key if re.fullmatch("[!-~]{1,255}", key) else digest("", b"key", key.encode(errors="surrogatepass"))
         if scope := current.get():
             return scope.next_id(digest(scope.key, b"run", content.encode()))
         return uuid.uuid4().hex
@@ -124,13 +126,25 @@ class Launch:
         if place.node and not is_declared:
             is_declared = await self._declare(transport)
         try:
-            data, _ = await transport.request("POST", "/runs", body, key=key)
+            run = await self._submit(transport, "", body, key)
         except ApiError as error:
             # A program that only starts runs may be older than the workers, so it replaces no declaration.
             if is_declared or error.status not in (400, 404, 422) or not await self._declare_if_unknown(transport):
                 raise
-            data, _ = await transport.request("POST", "/runs", body, key=key)
-        return from_json(data)["run_id"]
+            run = await self._submit(transport, "", body, key)
+        return run["run_id"]
+
+    async def _submit(self, transport: Transport, query: str, body: bytes, key: str) -> dict[str, Any]:
+        try:
+            return from_json((await transport.request("POST", f"/runs{query}", body, key=key))[0])
+        except ApiError as error:
+            # The server names a header that the caller has never seen.
+            if error.status == 409 and "Idempotency-Key" in error.detail and (given := self.options.get("key")):
+                error.detail = (
+                    f'the key "{given}" belongs to a run with another workflow, other arguments or other options; '
+                    "repeat that call exactly, or use a new key"
+                )
+            raise
 
     async def _declare_if_unknown(self, transport: Transport) -> bool:
         try:
@@ -159,7 +173,7 @@ class Launch:
             may_join = node is not None and node.is_resumed
             query = "" if may_join else "?wait=200ms" if outcome.is_attended else "?wait=10s"
             try:
-                run = from_json((await transport.request("POST", f"/runs{query}", body, key=key))[0])
+                run = await self._submit(transport, query, body, key)
                 if node and may_join and Run.model_validate(run).created_at < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")
