@@ -3,14 +3,15 @@
 
 import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
-import { parse, relative } from 'node:path'
+import { parse } from 'node:path'
 import { inspect } from 'node:util'
-import { Client } from './client.js'
+import { Client, type RunRef } from './client.js'
 import { ApiError, CraneError, recorded, RunFailed } from './errors.js'
 import { type Connection, endpoints, path } from './http.js'
 import { attach, type Embedded } from './link/embedded.js'
 import { Handle } from './link/handle.js'
 import { Questions, word } from './link/questions.js'
+import { explainKey, headerKey, isDeclared, note, retryAdvice, submission } from './link/runs.js'
 import { Serving } from './link/serving.js'
 import type { Tool } from './tool.js'
 import { Transport } from './transport.js'
@@ -20,9 +21,7 @@ import { Instance } from './worker/instance.js'
 import type { Task } from './worker/protocol.js'
 import { isVerdict } from './worker/verdict.js'
 import type { Definition, RunOptions, Starter } from './workflow.js'
-import { canonical, hash } from './workflow/identity.js'
 import { rebuild } from './workflow/outputs.js'
-import { budgetOf } from './workflow/requests.js'
 import { inTool, isInTask, outside, serving } from './workflow/scope.js'
 
 // Each request names all held tasks, and must have room for a result beside them.
@@ -125,11 +124,13 @@ export class Link implements Starter {
     const isNoted = isScript && !this.#own && options.key === undefined
     const server = await this.#connect()
     const { embedded } = server
-    const key = options.key ?? (embedded && isNoted ? note(embedded, definition, input, options) : randomUUID())
+    const key = headerKey(options) ?? (embedded && isNoted ? note(embedded, definition, input, options) : randomUUID())
     return this.#whileServing(definition, async () => {
       const mayJoin = embedded?.resumed && isNoted
       const more = { key, workerGroup: embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
-      const run = await server.client.submit({ ...submission(definition, input, options), ...more })
+      const run = await server.client
+        .submit({ ...submission(definition, input, options), ...more })
+        .catch((error: unknown) => explainKey(error, options))
       if (mayJoin && Date.parse(run.created_at) < embedded.attachedAt) {
         this.log(`joining run ${run.run_id} of ${definition.name}, which this script had started before it was stopped`)
       }
@@ -140,7 +141,8 @@ export class Link implements Starter {
   async start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
     const server = await this.#connect()
     const { client, connection, embedded } = server
-    const submit = () => client.submit({ ...submission(definition, input, options), key: options.key ?? randomUUID() })
+    const submit = () =>
+      client.submit({ ...submission(definition, input, options), key: headerKey(options) ?? randomUUID() })
     const declare = () =>
       new Transport(endpoints(connection), 15_000).request('PUT', path('tools', definition.name), {
         data: definition.declaration,
@@ -154,15 +156,24 @@ export class Link implements Starter {
       this.#declared.add(definition)
     }
     const run = await submit().catch(async (error: unknown) => {
-      if (!(error instanceof ApiError) || ![404, 422].includes(error.status)) throw error
+      if (!(error instanceof ApiError) || ![404, 422].includes(error.status)) return explainKey(error, options)
       if (await isDeclared(connection, definition.name)) throw error
       await declare().catch(() => Promise.reject(error))
       return submit()
     })
-    return new Handle(run.run_id, client, (signal) => {
+    return this.#handle(server, definition, run)
+  }
+
+  async handle(definition: Definition, run: RunRef): Promise<Handle<unknown>> {
+    const server = await this.#connect()
+    return this.#handle(server, definition, await server.client.get(run))
+  }
+
+  #handle(server: Server, definition: Definition, run: Run): Handle<unknown> {
+    return new Handle(run.run_id, server.client, (signal) => {
       const result = () => this.#result(server, definition, run, false, signal)
       // An embedded node may have no other worker.
-      return embedded ? this.#whileServing(definition, result) : result()
+      return server.embedded ? this.#whileServing(definition, result) : result()
     })
   }
 
@@ -344,31 +355,6 @@ export class Link implements Starter {
     if (this.#borrowed || isVerdict(error) || recorded.has(error as object)) return
     this.log(`workflow ${tool} of run ${run_id} has thrown ${inspect(error)}`)
   }
-}
-
-function submission({ name }: Definition, input: unknown, { labels, budget, timeout }: RunOptions) {
-  return { workflow: name, input: input as object, labels, budget: budgetOf(budget), timeout }
-}
-
-/** The idempotency key by which the script's next process finds the run of this call. */
-function note(embedded: Embedded, { name }: Definition, input: unknown, options: RunOptions): string {
-  const call = `${name}/${hash(canonical([input, options]))}`
-  const occurrence = (embedded.occurrences.get(call) ?? 0) + 1
-  embedded.occurrences.set(call, occurrence)
-  return `${embedded.key}/${call}/${occurrence}`
-}
-
-function retryAdvice({ run_id }: Run, flag: string): string {
-  const script = relative('.', process.argv[1] ?? '')
-  const command = ['node', ...process.execArgv, script, ...process.argv.slice(2)].map(word).join(' ')
-  return `\nto continue it without repeating what has succeeded: crane runs retry ${run_id}${flag} --work ${word(command)}`
-}
-
-function isDeclared(connection: Connection, name: string): Promise<boolean> {
-  return new Transport(endpoints(connection), 15_000).request('GET', path('tools', name)).then(
-    () => true,
-    (error: unknown) => !(error instanceof ApiError && error.status === 404),
-  )
 }
 
 /** Whether Crane has started this process with `--work`. */

@@ -3,12 +3,19 @@
 import type { z } from 'zod'
 import { CraneError } from './errors.js'
 import { decode } from './json/decode.js'
-import { encode } from './json/encode.js'
 import { milliseconds } from './values.js'
 import type { Request } from './workflow/call.js'
 import { canonical, type Ignored, inputOf, refuseInstance } from './workflow/identity.js'
 import { reader, type Recorded, writeOutput } from './workflow/outputs.js'
-import { checkOptions, COMMON_OPTIONS, type CommonOptions, make, members, undoOf } from './workflow/requests.js'
+import {
+  checkOptions,
+  COMMON_OPTIONS,
+  type CommonOptions,
+  encodeInput,
+  make,
+  members,
+  undoOf,
+} from './workflow/requests.js'
 import { currentScope, serving } from './workflow/scope.js'
 
 /** The settings of a step. `A` are its arguments. */
@@ -125,11 +132,9 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
 }
 
 function encodeArguments(input: object, place: string): string {
-  try {
-    return encode(input, 'input', ARGUMENTS)!
-  } catch (error) {
-    const { message } = error as Error
-    const advice = message.endsWith(ARGUMENTS.remedy) ? '' : ", or leave it out with the step's option `ignore`"
-    throw new TypeError(`cannot call ${place}: ${message}${advice}`, { cause: error })
-  }
+  return encodeInput(input, place, ARGUMENTS, (problem) =>
+    problem.endsWith(ARGUMENTS.remedy) || problem.endsWith('await it')
+      ? ''
+      : ", or leave it out with the step's option `ignore`",
+  )
 }

@@ -63,12 +63,16 @@ const UNIT_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_0
 export function milliseconds(value: Duration | undefined, what: string): number | undefined {
   if (value === undefined || (typeof value === 'number' && value >= 0)) return value
   let total = 0
-  const rest = String(value).replace(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/gy, (_, number: string, unit: string) => {
-    total += Number(number) * UNIT_MS[unit]!
-    return ''
-  })
+  const rest = String(value)
+    .trim()
+    .replace(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/gy, (_, number: string, unit: string) => {
+      total += Number(number) * UNIT_MS[unit]!
+      return ''
+    })
   if (value && !rest) return total
-  throw new TypeError(`invalid ${what} "${value}"; use milliseconds, or a string such as '5s', '1m30s' or '2h'`)
+  throw new TypeError(
+    `invalid duration "${value}" as the ${what}; use milliseconds, or a string such as '5s', '1m30s' or '2h'`,
+  )
 }
 
 /** Whether a value of a run stands for one that is too large to be shown there. */

@@ -1,6 +1,7 @@
 // A function as a workflow: its declaration, and the ways to call and to start it.
 
 import { z } from 'zod'
+import type { RunRef } from './client.js'
 import { CraneError, Permanent } from './errors.js'
 import type { Handle } from './link/handle.js'
 import { type Duration, duration } from './values.js'
@@ -45,7 +46,7 @@ export interface WorkflowOptions<S extends z.ZodType, R> {
 
 /** The options of a new run. */
 export interface RunOptions {
-  /** The same key again returns the same run. */
+  /** The same key again returns the same run. With another input, it throws `ApiError` (409). */
   key?: string
   labels?: Record<string, string>
   budget?: Budget
@@ -63,6 +64,8 @@ export interface Workflow<I, O> {
   run(...input: Arguments<I>): Promise<O>
   /** Starts a run, which is on disk when the promise resolves. */
   start(...input: Arguments<I>): Promise<Handle<O>>
+  /** Returns the handle of an earlier run of this workflow. */
+  handle(run: RunRef): Promise<Handle<O>>
   /** Returns the workflow with options for a run, or for a call from another workflow. */
   options(options: RunOptions & CallOptions<I>): Workflow<I, O>
   /** The body of `PUT /tools/{name}`. */
@@ -72,6 +75,7 @@ export interface Workflow<I, O> {
 /** A workflow as its worker sees it. */
 export interface Definition {
   name: string
+  hasInput: boolean
   output: z.ZodType | undefined
   declaration: Record<string, unknown>
   code(pass: Pass): Code
@@ -81,6 +85,7 @@ export interface Definition {
 export interface Starter {
   run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown>
   start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>>
+  handle(definition: Definition, run: RunRef): Promise<Handle<unknown>>
 }
 
 type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
@@ -109,6 +114,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   const write = (value: unknown) => writeOutput(value, output)
   return {
     name,
+    hasInput: !!settings.input,
     output,
     declaration: {
       description,
@@ -140,9 +146,13 @@ export function callable(
 ): Workflow<unknown, unknown> {
   const { name, output, declaration } = definition
   const place = `workflow "${name}"`
+  const checked = (input: unknown) => {
+    if (definition.hasInput || !Object.keys(input ?? {}).length) return input
+    throw new TypeError(`${place} declares no input, so it would not get this one; add input: z.object({ ... })`)
+  }
   const call = (input?: unknown): Promise<unknown> => {
     const scope = currentScope()
-    if (scope) return make(scope, () => remote(target, input, options))
+    if (scope) return make(scope, () => remote(target, checked(input), options))
     return Promise.reject(new CraneError(`${place} is called outside of a workflow; use .run(input) or .start(input)`))
   }
   const check = (method: string) => {
@@ -163,13 +173,14 @@ export function callable(
   Object.defineProperty(call, 'name', { value: name })
   return Object.assign(call, {
     declaration,
+    handle: (run: RunRef) => starter.handle(definition, run),
     async run(input: unknown = {}) {
       check('run')
-      return starter.run(definition, input, options)
+      return starter.run(definition, checked(input), options)
     },
     async start(input: unknown = {}) {
       check('start')
-      return starter.start(definition, input, options)
+      return starter.start(definition, checked(input), options)
     },
     options(more: RunOptions & CallOptions) {
       checkOptions(more, [...new Set([...RUN_OPTIONS, ...CALL_OPTIONS])], place)

@@ -69,12 +69,15 @@ describe('a step', () => {
   it('is refused with invalid options', () => {
     // @ts-expect-error: a misspelled option
     assert.throws(() => step('a', () => 1, { idempotant: false }), /unknown option "idempotant" of step "a"; use idem/)
-    assert.throws(() => step('a', () => 1, { timeout: '5 sec' }), /invalid timeout of step "a" "5 sec"/)
+    assert.throws(() => step('a', () => 1, { timeout: '5 sec' }), /"5 sec" as the timeout of step "a"/)
     assert.throws(() => step('a', () => 1, { pure: true, idempotent: false }), /pure but not idempotent/)
   })
 })
 
 describe('a workflow', () => {
+  it('refuses an input that it does not declare', () =>
+    assert.rejects(bare.run({ a: 1 } as never), /declares no input/))
+
   it('is refused with a taken or invalid name, or an input that is no object', () => {
     assert.throws(() => worker.workflow('tool', { run() {} }), /duplicate workflow "tool"/)
     assert.throws(() => worker.workflow('Send Mail', { run() {} }), /invalid name of workflow "Send Mail"/)

@@ -156,6 +156,16 @@ describe('the calls of a workflow', { concurrency: true }, () => {
   })
 })
 
+describe('a run', () => {
+  it('is found again by any key, and by its id', async () => {
+    const keyed = double.options({ key: 'ü 😀'.repeat(100) })
+    const { runId } = await keyed.start({ n: 4 })
+    assert.equal((await keyed.start({ n: 4 })).runId, runId)
+    assert.equal(await (await double.handle(runId)).result(), 8)
+    await assert.rejects(keyed.run({ n: 5 }), { status: 409, message: /the key "ü 😀.*another input/ })
+  })
+})
+
 describe('the waits of a workflow', { concurrency: true }, () => {
   it('are skipped, and end with their default', async () => {
     const handle = await start(async (ctx) => {
@@ -260,6 +270,8 @@ describe('a mistake in a workflow', { concurrency: true }, () => {
     ['an undo without its field', () => due.options({ undo: refund })({}), /undo "refund" needs "cents"/],
     ['a run inside of it', () => double.run({ n: 1 }), /another run at each replay/],
     ['a default without a timeout', (ctx) => ctx.signal('a', { default: 1 }), /add timeout/],
+    ['a forgotten await', () => echo({ a: echo(1) }), /step "echo": input\.a is a Promise.*; await it$/],
+    ['a misspelled time', (ctx) => ctx.sleep('5 seconds'), /"5 seconds" as the time of ctx\.sleep/],
     ['an unknown tool', (ctx) => ctx.call('missing'), /missing/],
     ['a fresh id in an input', () => echo(randomUUID()), /is held: [^]*new call: echo[^]*recorded: echo/],
   ]
@@ -273,6 +285,20 @@ describe('a mistake in a workflow', { concurrency: true }, () => {
       run(async () => [await id.call({ n: 1 }), await id.call({ n: 2 })]),
       /on another object/,
     )
+  })
+
+  it('is explained: a failed call that nothing awaits', async () => {
+    const fail = step('fail', (text: string) => Promise.reject(new Permanent(text)))
+    await run(async () => {
+      void fail('ignored')
+      const late = fail('awaited late')
+      await caught(fail('awaited'))
+      await caught(late)
+    })
+    const warnings = new Set(
+      log.flatMap((line) => /has not awaited any\.fail\.\d, which failed: (.*)/.exec(line)?.[1] ?? []),
+    )
+    assert.deepEqual([...warnings], ['ignored'])
   })
 
   it('is explained: a schedule that the server refuses', async () => {

@@ -36,7 +36,15 @@ class Writer {
 
   write(value: unknown, key: string | number): string | undefined {
     const { refuse, remedy = CONVERT } = this.rules
-    if (refuse && typeof value === 'object' && value && !Array.isArray(value) && !isPlain(value)) {
+    // A promise is refused below, with better advice.
+    if (
+      refuse &&
+      !(value instanceof Promise) &&
+      typeof value === 'object' &&
+      value &&
+      !Array.isArray(value) &&
+      !isPlain(value)
+    ) {
       const what = refuse(value)
       if (what) this.#refuse(what, remedy)
     }

@@ -139,6 +139,10 @@ export class Bodies {
       'output' in outcome && [...scope.open].find((call) => call.isNew && !call.isSent && call.request.kind !== 'wait')
     if (dropped)
       this.#log(scope, `has returned before its call of ${dropped.request.target} started; await it`, 'warning: ')
+    for (const { isForgotten, end } of scope.failed) {
+      if (isForgotten)
+        this.#log(scope, `has not awaited ${end?.step}, which failed: ${end?.error?.message}`, 'warning: ')
+    }
     this.pass.leave(scope)
   }
 

@@ -45,6 +45,11 @@ export interface Request {
 class Watched extends Promise<unknown> {
   isAwaited = false
 
+  static {
+    // Messages name the class of a value.
+    Object.defineProperty(this, 'name', { value: 'Promise' })
+  }
+
   static override get [Symbol.species](): PromiseConstructor {
     return Promise
   }
@@ -60,7 +65,7 @@ class Watched extends Promise<unknown> {
 
 /** A call and its promise. */
 export class Call {
-  readonly promise: Promise<unknown>
+  readonly promise: Watched
   /** Whether the record lacks it. */
   isNew = true
   /** Whether the node may be working on it. */
@@ -79,7 +84,7 @@ export class Call {
     readonly equals: Equals,
     public id: string,
   ) {
-    this.promise = new (request.mustBeAwaited ? Watched : Promise)((resolve, reject) => {
+    this.promise = new Watched((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
     })
@@ -91,9 +96,9 @@ export class Call {
     return promise instanceof Promise ? (promise as { [CALL]?: Call })[CALL] : undefined
   }
 
-  /** Whether it is a wait that the function has made and then ignored. */
+  /** Whether the function has made it and then ignored it. */
   get isForgotten(): boolean {
-    return this.promise instanceof Watched && !this.promise.isAwaited && !this.isCancelled
+    return !this.promise.isAwaited && !this.isCancelled
   }
 
   get json(): string {

@@ -24,7 +24,7 @@ const REVIVERS: Record<string, { fits(json: unknown): boolean; revive(json: neve
 
 const PLAIN = {
   refuse: (value: object) => `${typeName(value)}, which would not come back from the record as it is`,
-  remedy: 'return plain JSON, or describe the result with the option `output`, such as z.date()',
+  remedy: 'return plain JSON, or give a zod schema that rebuilds it as the option `output`',
 }
 
 /** Returns the JSON of a result, which must be plain unless a schema rebuilds it. Throws only `InvalidOutput`. */

@@ -146,6 +146,7 @@ export class Pass {
       if (!call.scope.open.has(call)) continue
       const { error, step = call.request.target, output = null } = call.end!
       this.#close(call)
+      if (error && call.isForgotten) call.scope.failed.push(call)
       if (error) call.fail(rebuildError(step, error, this.surroundings.errors))
       // The next attempt of a step gets the outputs of its calls again, and this one may change them.
       else call.succeed(call.scope.id && typeof output === 'object' ? structuredClone(output) : output)

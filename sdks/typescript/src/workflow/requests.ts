@@ -1,7 +1,7 @@
 // The options of calls, and the requests that follow from them.
 
 import type { z } from 'zod'
-import { encode } from '../json/encode.js'
+import { encode, type Rules } from '../json/encode.js'
 import { type Duration, duration } from '../values.js'
 import type { Request } from './call.js'
 import { canonical, identityOf } from './identity.js'
@@ -209,10 +209,19 @@ export function undoOf(
   return { tool: target?.name ?? tool, input: fields, with: extra.length ? extra : undefined }
 }
 
-function encodeInput(input: unknown, place: string): string {
+/** Returns the JSON of a call's input. `advice` adds to what is wrong with it. */
+export function encodeInput(
+  input: unknown,
+  place: string,
+  rules?: Rules,
+  advice?: (problem: string) => string,
+): string {
+  let problem: string
   try {
-    return encode(input, 'input') ?? '{}'
+    return encode(input, 'input', rules) ?? '{}'
   } catch (error) {
-    throw new TypeError(`cannot call ${place}: ${(error as Error).message}`, { cause: error })
+    problem = (error as Error).message
   }
+  // The stack of the first error ends inside the encoder. This one reaches the user's call.
+  throw new TypeError(`cannot call ${place}: ${problem}${advice?.(problem) ?? ''}`)
 }

@@ -25,6 +25,8 @@ export class Scope {
   readonly open = new Set<Call>()
   /** Its waits since its last other call, which somebody must await. */
   waits: Call[] = []
+  /** Its calls that have failed while nothing awaited them. */
+  readonly failed: Call[] = []
   /** How many of its steps have a body that runs. */
   bodies = 0
   isOver = false

@@ -1,7 +1,7 @@
 // The requests for timers, approvals, questions and signals.
 
 import { z } from 'zod'
-import { type Duration, duration } from '../values.js'
+import { type Duration, duration, milliseconds } from '../values.js'
 import type { Request } from './call.js'
 import { canonical } from './identity.js'
 import { reader } from './outputs.js'
@@ -44,6 +44,7 @@ export function sleep(time: Duration | Date, options: SleepOptions): Request {
   if (typeof time !== 'string' && !Number.isFinite(Number(time ?? NaN))) {
     throw new TypeError(`invalid time ${String(time)} of ctx.sleep; use milliseconds, a string such as '3d', or a Date`)
   }
+  if (typeof time === 'string') milliseconds(time, 'time of ctx.sleep')
   const wait = time instanceof Date ? { until: time.toISOString() } : { for: duration(time) }
   return { ...request('sleep', wait, wait, options), keeps: true, read: () => undefined }
 }
@@ -58,6 +59,7 @@ export function question(
   const method = METHODS[kind]
   checkOptions(options, WAIT_OPTIONS, method)
   if (typeof text !== 'string') throw new TypeError(`invalid first argument of ${method}; use a string`)
+  if (typeof options.timeout === 'string') milliseconds(options.timeout, `timeout of ${method}`)
   const fallback = 'default' in options ? canonical(options.default) : undefined
   if (fallback && options.timeout === undefined) {
     throw new TypeError(`${method} has a default but no timeout, so it would never be used; add timeout`)

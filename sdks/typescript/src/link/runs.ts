@@ -1,0 +1,63 @@
+// What `run` and `start` of a workflow send, and what they say when it goes wrong.
+
+import { relative } from 'node:path'
+import type { Submission } from '../client.js'
+import { ApiError } from '../errors.js'
+import { type Connection, endpoints, path } from '../http.js'
+import { Transport } from '../transport.js'
+import type { Run } from '../values.js'
+import type { Definition, RunOptions } from '../workflow.js'
+import { canonical, hash } from '../workflow/identity.js'
+import { budgetOf } from '../workflow/requests.js'
+import type { Embedded } from './embedded.js'
+import { word } from './questions.js'
+
+/** What starts a run, but for its key. */
+export function submission({ name }: Definition, input: unknown, { labels, budget, timeout }: RunOptions): Submission {
+  return { workflow: name, input: input as object, labels, budget: budgetOf(budget), timeout }
+}
+
+/** The idempotency key by which the script's next process finds the run of this call. */
+export function note(embedded: Embedded, { name }: Definition, input: unknown, options: RunOptions): string {
+  const call = `${name}/${hash(canonical([input, options]))}`
+  const occurrence = (embedded.occurrences.get(call) ?? 0) + 1
+  embedded.occurrences.set(call, occurrence)
+  return `${embedded.key}/${call}/${occurrence}`
+}
+
+/** The user's key, or its hash if a header cannot carry it. */
+export function headerKey({ key }: RunOptions): string | undefined {
+  if (key === undefined || /^[!-~]([ -~]{0,198}[!-~])?$/.test(key)) return key
+  if (!key) throw new TypeError('invalid empty key; leave the option out for a new run each time')
+  return `sha256:${hash(key)}`
+}
+
+/** Throws the error of a submission, with the user's key if that is what the server refuses. */
+export function explainKey(error: unknown, { key }: RunOptions): never {
+  if (key && error instanceof ApiError && error.status === 409 && /idempotency-key/i.test(error.detail)) {
+    error.message = `the key "${key}" belongs to a run with another input or other options; use a new key (409 conflict)`
+  }
+  throw error
+}
+
+/** How to continue a script's failed run. */
+export function retryAdvice({ run_id, unknown_outcomes: unknown = [] }: Run, flag: string): string {
+  const script = relative('.', process.argv[1] ?? '')
+  const work = ['node', ...process.execArgv, script, ...process.argv.slice(2)].map(word).join(' ')
+  const command = `crane runs retry ${run_id}${flag} --work ${word(work)}`
+  if (!unknown.length) return `\nto continue it without repeating what has succeeded: ${command}`
+  const each = (option: (step: string) => string) => unknown.map((step) => option(word(step))).join(' ')
+  return (
+    `\ncheck whether ${unknown.join(' and ')} had an effect, since a call with \`idempotent: false\` is not repeated` +
+    `\nif so, give its result: ${command} ${each((step) => `--assume ${step}=JSON`)}` +
+    `\nif not: ${command} ${each((step) => `--repeat ${step}`)}`
+  )
+}
+
+/** Whether the server knows a workflow, or does not say. */
+export function isDeclared(connection: Connection, name: string): Promise<boolean> {
+  return new Transport(endpoints(connection), 15_000).request('GET', path('tools', name)).then(
+    () => true,
+    (error: unknown) => !(error instanceof ApiError && error.status === 404),
+  )
+}
