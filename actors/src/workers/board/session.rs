@@ -155,6 +155,14 @@ impl Board {
     ) -> (i64, Duration, Vec<(TaskId, TaskToken)>) {
         let session = self.sessions.entry(visit.session.clone()).or_default();
         let is_current = session.note(visit, now);
+        // A question of a dead worker may still have been on its way.
+        if self
+            .dismissed
+            .at(&visit.session)
+            .is_some_and(|at| now.since(at) < limits::TASK_LEASE)
+        {
+            (session.slots, session.workflow_slots) = (0, None);
+        }
         let served = session
             .tools
             .iter()

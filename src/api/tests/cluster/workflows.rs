@@ -49,7 +49,7 @@ async fn a_function_keeps_its_record_and_gets_its_news_while_its_run_moves() {
     .await;
     assert_eq!(ended["reason"], "ended");
     assert_eq!(
-        pair.get_both(&format!("/runs/{run}")).await.json()["result"],
+        pair.a.get(&format!("/runs/{run}")).await.json()["result"],
         2
     );
 }

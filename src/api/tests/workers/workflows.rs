@@ -124,6 +124,8 @@ async fn the_tasks_of_a_dismissed_session_are_lost_at_once() {
         shop.ask("DELETE", "/workers/s", &json!({})).await.status,
         204
     );
+    let late = json!({ "session": "s.2", "workflow_slots": 1, "wait": "1s" });
+    assert_eq!(count(&shop.question(late).await), 0);
     assert_eq!(shop.take_function("next").await["attempt"], 2);
     assert!(begun.elapsed() < crane_core::limits::SHORTEST_LEASE);
 }
@@ -200,7 +202,7 @@ async fn a_token_with_tools_calls_only_what_its_lists_name() {
     let task = send("POST", "/work", question).await["tasks"][0]["task"].take();
     let calls = json!([
         { "id": "allowed", "tool": "calculator", "input": { "expression": "1 + 1" } },
-        { "id": "tool", "tool": "other" },
+        { "id": "tool", "tool": "echo" },
         { "id": "plan", "plan": "other" },
         { "id": "undo", "step": "pay", "options": { "undo": { "tool": "other" } } },
         { "id": "agent", "tool": "agent", "input": { "prompt": "p", "tools": [{ "name": "*" }] } },
