@@ -19,12 +19,15 @@ use crate::workflow::IfChanged;
 /// The local call that an unreached one belongs to in this attempt; `None` for the function itself.
 type Scope = Option<StepIndex>;
 
+/// An unreached call behind its scope, target and label.
+type Place<'r> = (Scope, &'r str, Option<&'r str>, StepIndex);
+
 /// The unreached calls that are guarded, in the orders in which new calls look for them.
 #[derive(Default)]
 struct Unreached<'r> {
-    by_site: BTreeSet<(Scope, &'r str, Option<&'r str>, StepIndex)>,
-    at_most_once: BTreeMap<Scope, Vec<StepIndex>>,
-    all: BTreeMap<Scope, Vec<StepIndex>>,
+    by_site: BTreeSet<Place<'r>>,
+    at_most_once: BTreeMap<Scope, BTreeSet<StepIndex>>,
+    all: BTreeMap<Scope, BTreeSet<StepIndex>>,
 }
 
 impl<'r> Unreached<'r> {
@@ -44,28 +47,35 @@ impl<'r> Unreached<'r> {
             unreached
                 .by_site
                 .insert((scope, call.target.as_str(), call.name.as_deref(), *step));
-            unreached.all.entry(scope).or_default().push(*step);
+            unreached.all.entry(scope).or_default().insert(*step);
             if call.guard == Guard::AtMostOnce {
-                unreached.at_most_once.entry(scope).or_default().push(*step);
+                unreached
+                    .at_most_once
+                    .entry(scope)
+                    .or_default()
+                    .insert(*step);
             }
         }
         unreached
     }
 
-    /// Those with the target of a new call, unless both have labels and these differ.
-    fn alike(&self, scopes: &[Scope], site: &CallSite) -> BTreeSet<StepIndex> {
-        let (target, mut found) = (site.target.as_str(), BTreeSet::new());
-        let firsts = std::iter::once(None).chain(site.name.as_deref().map(Some));
-        for (scope, first) in
-            firsts.flat_map(|first| scopes.iter().map(move |scope| (*scope, first)))
-        {
-            let from = self.by_site.range((scope, target, first, StepIndex(0))..);
-            let same = from.take_while(|other| {
-                (other.0, other.1) == (scope, target) && (site.name.is_none() || other.2 == first)
-            });
-            found.extend(same.map(|other| other.3));
-        }
-        found
+    /// Those with the target of a new call, unless both have labels and these differ. Each list has those of one scope
+    /// by label, and then the oldest first.
+    fn alike<'u>(
+        &'u self,
+        scopes: &'u [Scope],
+        site: &'u CallSite,
+    ) -> impl Iterator<Item = impl Iterator<Item = StepIndex>> {
+        let (by_site, target): (&'u BTreeSet<Place<'u>>, _) = (&self.by_site, site.target.as_str());
+        let labels = std::iter::once(None).chain(site.name.as_deref().map(Some));
+        let starts = labels.flat_map(move |label| scopes.iter().map(move |scope| (*scope, label)));
+        starts.map(move |(scope, label)| {
+            let from = by_site.range((scope, target, label, StepIndex(0))..);
+            let is_alike = move |other: &&Place<'u>| {
+                (other.0, other.1) == (scope, target) && (site.name.is_none() || other.2 == label)
+            };
+            from.take_while(is_alike).map(|other| other.3)
+        })
     }
 }
 
@@ -136,17 +146,17 @@ impl Run {
         scopes: &[Scope],
         site: &CallSite,
     ) -> Option<Arc<str>> {
-        let step = unreached.alike(scopes, site).pop_first()?;
+        let step = unreached
+            .alike(scopes, site)
+            .filter_map(|mut list| list.next())
+            .min()?;
         let call = self.recorded_call(step)?;
         for scope in scopes {
             unreached
                 .by_site
                 .remove(&(*scope, call.target.as_str(), call.name.as_deref(), step));
             for lists in [&mut unreached.all, &mut unreached.at_most_once] {
-                lists
-                    .entry(*scope)
-                    .or_default()
-                    .retain(|other| *other != step);
+                lists.entry(*scope).or_default().remove(&step);
             }
         }
         Some(call.id.clone())
@@ -167,12 +177,8 @@ impl Run {
                 .and_then(|call| call.verdict.as_ref());
             verdict.is_none_or(|verdict| !verdict.is_lifted && !verdict.passes.contains(&new.site))
         };
-        let alike = BTreeSet::from_iter(
-            unreached
-                .alike(scopes, &new.site)
-                .into_iter()
-                .filter(stands),
-        );
+        let alike =
+            BTreeSet::from_iter(unreached.alike(scopes, &new.site).flatten().filter(stands));
         let unknown = record
             .unknown
             .range((target.clone(), StepIndex(0))..=(target.clone(), StepIndex(u32::MAX)));
