@@ -76,7 +76,6 @@ impl Event {
     }
 
     /// Bytes of the strings and values in the event, without payloads that are stored apart.
-    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub fn content_bytes(&self) -> usize {
         let strings = match self {
             Self::RunAccepted(accepted) => {

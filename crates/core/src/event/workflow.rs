@@ -119,7 +119,7 @@ pub struct Divergence {
     /// The others that stand against it. After `repeat` they let this call pass, and stay guarded against others.
     #[serde(default, rename = "_passed")]
     pub passed: Vec<StepIndex>,
-    /// Whether `keep` is a possible answer. It is not if no recorded call is left for the new one.
+    /// Whether `keep` is a possible answer. It is not if no recorded call is left for the new one, or after an error.
     #[serde(default)]
     pub may_keep: bool,
 }

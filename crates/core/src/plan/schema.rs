@@ -120,22 +120,27 @@ fn steps(limits: &Limits) -> Value {
     })
 }
 
+/// A step does one thing.
+fn one_kind() -> Value {
+    json!({
+        "oneOf": [
+            { "required": ["tool"], "properties": { "tool": { "type": "string" } } },
+            { "required": ["tool_name"], "properties": { "tool_name": { "type": "string" } } },
+            { "required": ["wait"], "properties": { "wait": { "type": ["string", "object"] } } },
+            { "required": ["steps"], "properties": { "steps": { "type": "array" } } },
+            { "required": ["plan"], "properties": { "plan": { "type": "string" } } },
+            { "required": ["workflow"], "properties": { "workflow": { "type": "string" } } }
+        ]
+    })
+}
+
 fn step() -> Value {
     let mut step = json!({
         "type": "object",
         "additionalProperties": false,
         "required": ["id"],
         "allOf": [
-            {
-                "oneOf": [
-                    { "required": ["tool"], "properties": { "tool": { "type": "string" } } },
-                    { "required": ["tool_name"], "properties": { "tool_name": { "type": "string" } } },
-                    { "required": ["wait"], "properties": { "wait": { "type": ["string", "object"] } } },
-                    { "required": ["steps"], "properties": { "steps": { "type": "array" } } },
-                    { "required": ["plan"], "properties": { "plan": { "type": "string" } } },
-                    { "required": ["workflow"], "properties": { "workflow": { "type": "string" } } }
-                ]
-            },
+            one_kind(),
             { "not": { "required": ["input", "tool_input"] } }
         ],
         "properties": {

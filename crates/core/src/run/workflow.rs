@@ -13,6 +13,7 @@ mod answer;
 mod calls;
 pub(super) mod driver;
 mod entry;
+mod form;
 mod guard;
 mod request;
 mod resolve;

@@ -35,7 +35,7 @@ pub(super) fn note_records(records: Vec<Inherited>, decision: &mut Decision) {
             continue;
         };
         let next = u32::try_from(forms.len()).unwrap_or(u32::MAX);
-        call.call.form = *forms.entry(form.clone()).or_insert_with(|| {
+        call.call.form = *forms.entry(form.fingerprint()).or_insert_with(|| {
             decision.note(Event::FormAdded { form });
             next
         });

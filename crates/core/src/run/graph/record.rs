@@ -8,7 +8,7 @@
 //! ```
 //!
 //! All of them are parts directly inside of the workflow. Here are the questions that the machine, its features and the
-//! views ask about them; [`super::track`] has their fold.
+//! views ask about them; `track.rs` and `code.rs` have their fold.
 
 use super::Role;
 use crate::event::{Divergence, ErrorDetail, Event, Record, RecordedCall};

@@ -1,45 +1,22 @@
-//! The fold of a workflow: its record follows the steps in it, and these wake its function.
+//! The fold of the record of a workflow: it follows the steps of the calls, and their changes reach the function.
 //!
 //! ```text
-//!   a call ends, or a local one becomes ready ──> a change in the record ─┬─ the function runs ──────> news
-//!                                                                         └─ it is suspended ───────> next attempt
-//!   an attempt of the function ends ──> its running local calls are orphans, and end with it
-//!   the function ends for good ───────> the workflow is stopped: waits end, running calls finish
+//!   a call ends, or a local one becomes ready ──> a change in the record ─┬─ the function runs ──> news
+//!                                                                         └─ it is suspended ───> next attempt
 //! ```
 
 use std::sync::Arc;
 
 use super::Role;
-use crate::event::{Divergence, ErrorDetail, RecordedCall, Resolution, WaitKind};
-use crate::ids::{Address, PartIndex, Seq, StepIndex};
+use crate::event::{ErrorDetail, RecordedCall};
+use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage};
-use crate::run::{Hold, Run, StepStatus, StepWait};
+use crate::run::{Run, StepStatus, StepWait};
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
 impl Run {
-    /// A workflow begins. After undos it may have a record already, and its function runs again.
-    pub(super) fn begin_workflow(&mut self, workflow: StepIndex, at: Timestamp) {
-        let code = self.facts.workflows.all.entry(workflow).or_default().code;
-        let parts = self.facts.graph.inside(workflow).iter();
-        let open = parts.filter(|part| !self.part(**part).is_over).count();
-        if let Some(group) = self.facts.groups.get_mut(&workflow) {
-            group.open = u32::try_from(open).unwrap_or(u32::MAX);
-        }
-        if let Some(code) = code {
-            self.admit(self.facts.graph.part_of(code), at);
-        }
-    }
-
-    /// The part with the function of a workflow has come into the run.
-    pub(super) fn enter_code(&mut self, workflow: StepIndex, part: PartIndex) {
-        let code = self.facts.graph.part(part).map(|part| part.first);
-        if let Some(record) = self.record_mut(workflow) {
-            record.code = code;
-        }
-    }
-
     /// The fold of `call_added`. A call with the id of a dormant one takes its place in the record.
     pub(in crate::run) fn add_call(
         &mut self,
@@ -149,75 +126,6 @@ impl Run {
         self.facts.workflows.details.insert(step, detail);
     }
 
-    /// The fold of `code_suspended`. The function has run well, so its earlier losses and failures count no more.
-    pub(in crate::run) fn suspend(&mut self, code: StepIndex, ignored: &[Arc<str>], resumes: bool) {
-        if let Some(record) = self
-            .parent_of(code)
-            .and_then(|workflow| self.record_mut(workflow))
-        {
-            record.ignored = ignored.iter().cloned().collect();
-        }
-        self.change(code, |state| {
-            state.history = Default::default();
-            state.status = StepStatus::Waiting;
-            state.waiting = (!resumes).then_some(StepWait::Suspended);
-        });
-        if resumes {
-            self.resume_code(code);
-        }
-    }
-
-    /// The fold of `code_diverged`.
-    pub(in crate::run) fn hold_code(
-        &mut self,
-        code: StepIndex,
-        divergence: &Arc<Divergence>,
-        at: Timestamp,
-    ) {
-        if let Some(record) = self
-            .parent_of(code)
-            .and_then(|workflow| self.record_mut(workflow))
-        {
-            record.divergence = Some(divergence.clone());
-        }
-        self.change(code, |state| state.was_lost = false);
-        self.begin_hold(code, WaitKind::Diverged, Some(&divergence.reason), at);
-    }
-
-    /// The fold of `divergence_resolved`. The next attempt reads the whole record, so none of this counts as a change.
-    pub(in crate::run) fn resolve_divergence(&mut self, code: StepIndex, answer: Resolution) {
-        if let Some(record) = self
-            .parent_of(code)
-            .and_then(|workflow| self.record_mut(workflow))
-            && let Some(divergence) = record.divergence.take()
-        {
-            let site = divergence.call.as_ref().map(|call| call.site());
-            let keep_for = site.clone().filter(|_| answer == Resolution::Keep);
-            for step in &divergence.replaced {
-                if let Some(verdict) = record.verdict(*step) {
-                    verdict.is_lifted = keep_for.is_none();
-                    verdict.keep_for.clone_from(&keep_for);
-                }
-            }
-            for step in divergence
-                .passed
-                .iter()
-                .filter(|_| answer == Resolution::Repeat)
-            {
-                if let Some(verdict) = record.verdict(*step) {
-                    verdict.passes.extend(site.clone());
-                }
-            }
-        }
-        self.resume_code(code);
-    }
-
-    /// The next attempt of a function that has waited may start.
-    pub(in crate::run) fn resume_code(&mut self, code: StepIndex) {
-        self.change(code, |state| state.status = StepStatus::Pending);
-        self.release(code);
-    }
-
     /// The fold of `run_resumed`: local calls that the pause has kept from starting are news again.
     pub(in crate::run) fn offer_ready_calls(&mut self, at: Timestamp) {
         for (workflow, step) in self.all_calls() {
@@ -263,58 +171,6 @@ impl Run {
             self.track_local(workflow, step);
         }
         self.restage(workflow, step, at);
-    }
-
-    fn track_code(&mut self, workflow: StepIndex, code: StepIndex) {
-        let Some((status, was_lost)) = self.step(code).map(|state| (state.status, state.was_lost))
-        else {
-            return;
-        };
-        // Only its calls have effects.
-        self.change(code, |state| state.is_unanswered = false);
-        let Some(record) = self.record_mut(workflow) else {
-            return;
-        };
-        let is_running = status == StepStatus::Running;
-        let was_running = std::mem::replace(&mut record.is_running, is_running);
-        let orphans = match (was_running, is_running) {
-            (true, false) => std::mem::take(&mut record.running),
-            (false, true) => {
-                record.unmatched.clear();
-                Default::default()
-            }
-            _ => Default::default(),
-        };
-        record
-            .orphans
-            .extend(orphans.iter().map(|step| (*step, was_lost)));
-        let workflows = &mut *self.facts.workflows;
-        workflows.running = workflows.running + usize::from(is_running) - usize::from(was_running);
-        if is_running && !was_running {
-            workflows.details.remove(&code);
-        }
-        orphans.into_iter().for_each(|step| self.note(step));
-        if status == StepStatus::Failed {
-            self.spread_limit(code);
-        }
-        if status.is_ended() {
-            self.stop_inside(workflow);
-            self.note(workflow);
-            self.trim_ready();
-        }
-    }
-
-    /// If a function has failed at a limit, the functions around it cannot catch that: they share its limits.
-    fn spread_limit(&mut self, code: StepIndex) {
-        let error = self.step(code).and_then(|state| state.error.as_ref());
-        if error.is_some_and(|error| error.kind == ErrorKind::Limit) {
-            let around = Vec::from_iter(self.outward_steps(code).skip(1));
-            let outermost = around.iter().rposition(|step| self.is_workflow(*step));
-            self.facts
-                .ledger
-                .fatal
-                .extend(&around[..outermost.unwrap_or(0)]);
-        }
     }
 
     fn track_local(&mut self, workflow: StepIndex, step: StepIndex) {
@@ -404,24 +260,5 @@ impl Run {
         {
             self.move_step(code, at, |run| run.resume_code(code));
         }
-    }
-
-    /// The fold of `calls_unmatched`.
-    pub(in crate::run) fn note_unmatched(&mut self, code: StepIndex, steps: &[Address]) {
-        if let Some(record) = self
-            .parent_of(code)
-            .and_then(|workflow| self.record_mut(workflow))
-        {
-            record.unmatched = steps.to_vec();
-        }
-    }
-
-    /// Whether the step is a function that waits for nothing but its calls or a person.
-    pub(in crate::run) fn is_resting_code(&self, step: StepIndex) -> bool {
-        let waiting = self.step(step).and_then(|state| state.waiting);
-        matches!(
-            waiting,
-            Some(StepWait::Suspended | StepWait::Held(Hold::Diverged))
-        )
     }
 }

@@ -113,6 +113,7 @@ impl Run {
     }
 
     /// Whether this event may happen to the run as it is.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn may_follow(&self, event: &Event) -> bool {
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
         let quiet = self.part(PartIndex(0)).active == 0;

@@ -21,6 +21,7 @@ use crate::time::Timestamp;
 impl Run {
     /// What `input` leads to, into a buffer that a turn uses again for each input; the run is not changed. On
     /// refusal the buffer is as it was.
+    #[expect(clippy::too_many_lines, reason = "one arm for each input")]
     pub(super) fn decide_into(
         &self,
         input: Input,

@@ -51,7 +51,6 @@ struct AttemptView<'a> {
 
 impl<'a> AttemptView<'a> {
     #[deny(clippy::wildcard_enum_match_arm)]
-    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn apply(&mut self, record: &'a Record) {
         let (status, duration_us) = match &record.event {
             Event::StepTaken { worker, .. } => {

@@ -85,6 +85,24 @@ pub(super) struct StepCounts {
 }
 
 impl StepCounts {
+    /// The steps of the plan, and the calls of its workflows. A workflow that has completed is counted by these alone.
+    fn of_run(run: &Run) -> Self {
+        if !run.facts.workflows.is_used() {
+            let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
+            return Self::of(run.steps.iter().take(own).map(|step| step.status));
+        }
+        let status = |step| {
+            let has_calls = run
+                .record(step)
+                .is_some_and(|record| !record.calls.is_empty());
+            let counts = |status: &StepStatus| {
+                !(run.is_code(step) || has_calls && *status == StepStatus::Completed)
+            };
+            run.status_of(step).filter(counts)
+        };
+        Self::of(run.listed_steps().into_iter().filter_map(status))
+    }
+
     pub(super) fn of(statuses: impl Iterator<Item = StepStatus>) -> Self {
         let mut counts = Self::default();
         for status in statuses {
@@ -105,16 +123,13 @@ impl StepCounts {
 
 /// The run without its payloads; `status` and `node` as in [`run_view_as`](super::run_view_as).
 pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> SummaryView<'a> {
-    let own = run.plan.as_ref().map_or(0, |plan| plan.root.steps.len());
     SummaryView {
         run_id: run.id,
         forked_from: run.forked_from(),
         goal: goal(run),
         status: status.as_str(),
         labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
-        steps: Some(StepCounts::of(
-            run.steps.iter().take(own).map(|step| step.status),
-        )),
+        steps: Some(StepCounts::of_run(run)),
         retrying: retrying(run),
         unknown_outcome_count: Some(run.unchecked_calls().count()).filter(|count| *count > 0),
         waiting_for: run_waits_for(run, status).map(Waiting::brief),

@@ -225,19 +225,13 @@ impl Run {
             );
         }
         others.retain(|step| !replaced.contains(step));
-        let (name, target) = (new.site.name.clone(), target.clone());
+        let first = self.name_of(first);
+        let reason = format!(
+            "the function makes a new call of {target}, but the recorded call {first} {why}"
+        );
         Some(Divergence {
-            reason: format!(
-                "the function makes a new call of {target}, but the recorded call {} {why}",
-                self.name_of(first)
-            )
-            .into(),
-            call: Some(ShownCall {
-                step: None,
-                target,
-                name,
-                input: shown_input(&new.input),
-            }),
+            reason: reason.into(),
+            call: Some(new.shown()),
             error: None,
             recorded: self.shown_calls(replaced.iter().chain(&others)),
             replaced: replaced.into_iter().collect(),
@@ -302,7 +296,7 @@ impl Run {
             recorded: self.shown_calls(replaced.iter()),
             replaced: replaced.into_iter().collect(),
             passed: Vec::new(),
-            may_keep: true,
+            may_keep: error.is_none(),
         })
     }
 
@@ -337,6 +331,18 @@ impl Run {
             .take(limits::DIVERGED_CALLS)
             .filter_map(shown)
             .collect()
+    }
+}
+
+impl Request {
+    fn shown(&self) -> ShownCall {
+        let CallSite { target, name } = self.site.clone();
+        ShownCall {
+            step: None,
+            target,
+            name,
+            input: shown_input(&self.input),
+        }
     }
 }
 

@@ -1,28 +1,22 @@
-//! Reads a call as a function has sent it: what it calls, what the guard makes of it, and the text of its form.
+//! Reads a call as a function has sent it: what it calls, what the guard makes of it, and whether it is valid.
 
 use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use super::form::{PURE, form, local, word};
 use crate::event::{CallKind, CallSite, Guard};
 use crate::expr::depth;
 use crate::ids::ToolName;
 use crate::json::Json;
 use crate::limits::{self, Limits};
 use crate::model::{AGENT, LLM};
-use crate::plan::{LOCAL, check_workflow, parse_duration, unknown_tool};
+use crate::plan::{check_workflow, parse_duration, unknown_tool};
 use crate::run::values::payloads::over_payload;
 use crate::time::Timestamp;
 use crate::tool::{ToolCatalog, ToolError, ToolSpec};
 use crate::workflow::{Call, IfChanged, Options};
-
-/// The forms of local calls without further options, which most calls have.
-const PURE: &str = r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","pure":true}]}"#;
-const REPEATABLE: &str =
-    r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_least_once"}]}"#;
-const AT_MOST_ONCE: &str =
-    r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_most_once"}]}"#;
 
 /// A call that was read.
 pub(super) struct Request {
@@ -90,23 +84,6 @@ impl Request {
     }
 }
 
-/// Any text as a valid id of a step.
-fn word(text: &str) -> String {
-    let mut word = String::with_capacity(text.len() + 1);
-    if !text.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_') {
-        word.push('_');
-    }
-    for letter in text.chars() {
-        match letter {
-            '.' => word.push_str("__"),
-            _ if letter.is_ascii_alphanumeric() || letter == '-' => word.push(letter),
-            _ => word.push('_'),
-        }
-    }
-    word.truncate(limits::STEP_ID_BYTES);
-    word
-}
-
 /// A target or a label within its limit.
 fn short(text: &Arc<str>) -> Arc<str> {
     match text.len() <= limits::TARGET_BYTES {
@@ -148,6 +125,10 @@ impl Reader<'_> {
     }
 
     fn fill(self, call: &Call, request: &mut Request) -> Result<(), String> {
+        // It comes first, since other errors name tools that the caller may not know of.
+        if let Some(refusal) = &call.refusal {
+            return Err(refusal.to_string());
+        }
         let options = call.read_options()?;
         (request.if_changed, request.needs_approval) = (options.if_changed, options.approve);
         let mut step = Map::new();
@@ -346,44 +327,8 @@ impl Reader<'_> {
     }
 }
 
-/// Reads a local call. It leaves `step` empty if it has one of the common forms.
-fn local(options: &Options, request: &mut Request, step: &mut Map<String, Value>) {
-    let is_once = match &options.delivery {
-        Some(delivery) => delivery == "at_most_once",
-        None => !options.pure && !options.idempotent,
-    };
-    let (guard, form, field, value) = match (is_once, options.pure) {
-        (true, _) => (
-            Guard::AtMostOnce,
-            AT_MOST_ONCE,
-            "delivery",
-            Some("at_most_once"),
-        ),
-        (false, true) => (Guard::Ignored, PURE, "pure", None),
-        (false, false) => (
-            Guard::Repeatable,
-            REPEATABLE,
-            "delivery",
-            Some("at_least_once"),
-        ),
-    };
-    (request.kind, request.guard) = (CallKind::Step, guard);
-    if options.undo.is_none() && options.of_plans().iter().all(|(_, value)| value.is_none()) {
-        request.form = Json::from_trusted(form);
-    } else {
-        step.insert("tool".into(), json!(LOCAL));
-        step.insert(
-            field.into(),
-            value.map_or(json!(true), |value| json!(value)),
-        );
-    }
-}
-
 /// Checks what is the same for all kinds of calls.
 fn check_call(call: &Call, request: &Request) -> Result<(), String> {
-    if let Some(refusal) = &call.refusal {
-        return Err(refusal.to_string());
-    }
     let texts = [&call.step, &call.name];
     if texts
         .into_iter()
@@ -411,46 +356,4 @@ pub(super) fn check_depth(what: &str, value: &Json) -> Result<(), String> {
         )),
         false => Ok(()),
     }
-}
-
-/// The text of the form whose step has this action.
-fn form(
-    mut step: Map<String, Value>,
-    mut options: Options,
-    request: &Request,
-    plans: Option<&Json>,
-) -> Json {
-    if request.kind == CallKind::Step && request.guard == Guard::AtMostOnce {
-        // As for a tool that is declared like this, it has no effect.
-        options.retry = None;
-    }
-    let given = options.of_plans().into_iter();
-    step.extend(given.filter_map(|(field, value)| Some((field.to_owned(), value?.clone()))));
-    let target = request.site.target.as_str();
-    let id = match request.kind {
-        CallKind::Step => "step".to_owned(),
-        CallKind::Wait if target.starts_with("signal:") => "signal".to_owned(),
-        _ => word(target),
-    };
-    let mut plans = plans.map(ToString::to_string);
-    if request.kind == CallKind::Workflow
-        && options.child_runs.is_some_and(|wanted| wanted != false)
-    {
-        // A child run needs a plan, and this one stands for the workflow.
-        let mut inner = json!({ "id": id, "input": "${input}" });
-        for field in ["workflow", "retry", "start_within"] {
-            if let Some(value) = step.shift_remove(field) {
-                inner[field] = value;
-            }
-        }
-        step.insert("plan".into(), json!(id));
-        plans = Some(json!({ &id: { "name": target, "steps": [inner] } }).to_string());
-    }
-    step.insert("id".into(), json!(id));
-    step.insert("on_error".into(), json!("continue"));
-    let step = Value::Object(step);
-    Json::from_string(match plans {
-        Some(plans) => format!(r#"{{"steps":[{step}],"plans":{plans}}}"#),
-        None => format!(r#"{{"steps":[{step}]}}"#),
-    })
 }

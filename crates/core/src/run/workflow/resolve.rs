@@ -57,6 +57,10 @@ impl Run {
                     Err(Rejected::MayNotApprove(self.name_of(step)))
                 }
                 None => refuse("the answer must be \"keep\", \"repeat\" or \"fail\""),
+                // Either would only let the error fail the workflow.
+                Some(Some(_)) if divergence.error.is_some() => refuse(
+                    "the function has raised an error, so there is no call to keep or repeat; correct the code and use try-now, or answer \"fail\"",
+                ),
                 Some(Some(Resolution::Keep)) if !divergence.may_keep => {
                     refuse("no recorded result is left to keep; answer \"repeat\" or \"fail\"")
                 }

@@ -290,7 +290,7 @@ fn a_wrong_call_fails_alone() {
             "no local call has the id",
         ),
         (
-            member(tool("x", "http"), "_refusal", "not for this token"),
+            member(tool("x", "nothing"), "_refusal", "not for this token"),
             "not for this token",
         ),
     ];

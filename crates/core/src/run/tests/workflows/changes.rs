@@ -235,6 +235,13 @@ fn an_error_in_code_that_had_passed_is_held_until_it_is_tried_again() {
             flow.view()["execution_log"][1]["divergence"]["error"],
             "NameError"
         );
+        let refused =
+            flow.try_turn(["keep", "repeat"].map(|data| answer("order:code", json!(data))));
+        assert!(
+            refused
+                .iter()
+                .all(|result| matches!(result, Err(Rejected::UnfitAnswer(_))))
+        );
         flow.turn([Input::TryNow(Address::new(address))]);
     }
     flow.say(json!({"end": {}}));

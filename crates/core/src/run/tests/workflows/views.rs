@@ -1,7 +1,7 @@
 //! What users see of a workflow, and what a long one costs.
 
 use super::*;
-use crate::run::view::{DrawingOptions, draw, draw_plan, event_views};
+use crate::run::view::{DrawingOptions, draw, draw_plan, event_views, summary_view};
 use crate::workflow::{Call, CallResult};
 
 #[test]
@@ -41,6 +41,20 @@ fn the_calls_of_a_workflow_follow_it() {
     )))
     .unwrap();
     assert!(!(events + &view.to_string()).contains("hunter2"));
+}
+
+#[test]
+fn a_summary_counts_the_calls_of_a_workflow() {
+    let mut flow = Flow::new();
+    let counts = |run: &Run| {
+        let summary = serde_json::to_value(summary_view(run, run.status(), "node")).unwrap();
+        ["completed", "running"].map(|status| summary["steps"][status].as_u64().unwrap())
+    };
+    flow.run_local(local("a", "greet"));
+    flow.run_local(local("b", "greet"));
+    assert_eq!(counts(&flow.bench.run), [2, 1]);
+    flow.say(json!({"end": {}}));
+    assert_eq!(counts(&flow.bench.run), [2, 0]);
 }
 
 #[test]

@@ -1,0 +1,110 @@
+//! Writes the form of a call: a plan of one step with its action and options. Equal calls must get the same text.
+
+use serde_json::{Map, Value, json};
+
+use super::request::Request;
+use crate::event::{CallKind, Guard};
+use crate::json::Json;
+use crate::limits;
+use crate::plan::LOCAL;
+use crate::workflow::Options;
+
+/// The forms of local calls without further options, which most calls have.
+pub(super) const PURE: &str =
+    r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","pure":true}]}"#;
+const REPEATABLE: &str =
+    r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_least_once"}]}"#;
+const AT_MOST_ONCE: &str =
+    r#"{"steps":[{"id":"step","tool":":local","on_error":"continue","delivery":"at_most_once"}]}"#;
+
+/// Any text as a valid id of a step.
+pub(super) fn word(text: &str) -> String {
+    let mut word = String::with_capacity(text.len() + 1);
+    if !text.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_') {
+        word.push('_');
+    }
+    for letter in text.chars() {
+        match letter {
+            '.' => word.push_str("__"),
+            _ if letter.is_ascii_alphanumeric() || letter == '-' => word.push(letter),
+            _ => word.push('_'),
+        }
+    }
+    word.truncate(limits::STEP_ID_BYTES);
+    word
+}
+
+/// Reads a local call. It leaves `step` empty if it has one of the common forms.
+pub(super) fn local(options: &Options, request: &mut Request, step: &mut Map<String, Value>) {
+    let is_once = match &options.delivery {
+        Some(delivery) => delivery == "at_most_once",
+        None => !options.pure && !options.idempotent,
+    };
+    let (guard, form, field, value) = match (is_once, options.pure) {
+        (true, _) => (
+            Guard::AtMostOnce,
+            AT_MOST_ONCE,
+            "delivery",
+            Some("at_most_once"),
+        ),
+        (false, true) => (Guard::Ignored, PURE, "pure", None),
+        (false, false) => (
+            Guard::Repeatable,
+            REPEATABLE,
+            "delivery",
+            Some("at_least_once"),
+        ),
+    };
+    (request.kind, request.guard) = (CallKind::Step, guard);
+    if options.undo.is_none() && options.of_plans().iter().all(|(_, value)| value.is_none()) {
+        request.form = Json::from_trusted(form);
+    } else {
+        step.insert("tool".into(), json!(LOCAL));
+        step.insert(
+            field.into(),
+            value.map_or(json!(true), |value| json!(value)),
+        );
+    }
+}
+
+/// The text of the form whose step has this action.
+pub(super) fn form(
+    mut step: Map<String, Value>,
+    mut options: Options,
+    request: &Request,
+    plans: Option<&Json>,
+) -> Json {
+    if request.kind == CallKind::Step && request.guard == Guard::AtMostOnce {
+        // As for a tool that is declared like this, it has no effect.
+        options.retry = None;
+    }
+    let given = options.of_plans().into_iter();
+    step.extend(given.filter_map(|(field, value)| Some((field.to_owned(), value?.clone()))));
+    let target = request.site.target.as_str();
+    let id = match request.kind {
+        CallKind::Step => "step".to_owned(),
+        CallKind::Wait if target.starts_with("signal:") => "signal".to_owned(),
+        _ => word(target),
+    };
+    let mut plans = plans.map(ToString::to_string);
+    if request.kind == CallKind::Workflow
+        && options.child_runs.is_some_and(|wanted| wanted != false)
+    {
+        // A child run needs a plan, and this one stands for the workflow.
+        let mut inner = json!({ "id": id, "input": "${input}" });
+        for field in ["workflow", "retry", "start_within"] {
+            if let Some(value) = step.shift_remove(field) {
+                inner[field] = value;
+            }
+        }
+        step.insert("plan".into(), json!(id));
+        plans = Some(json!({ &id: { "name": target, "steps": [inner] } }).to_string());
+    }
+    step.insert("id".into(), json!(id));
+    step.insert("on_error".into(), json!("continue"));
+    let step = Value::Object(step);
+    Json::from_string(match plans {
+        Some(plans) => format!(r#"{{"steps":[{step}],"plans":{plans}}}"#),
+        None => format!(r#"{{"steps":[{step}]}}"#),
+    })
+}
