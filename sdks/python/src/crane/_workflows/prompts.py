@@ -157,6 +157,7 @@ def explain_failure(run_id: str, unknown: list[str], service: Service, place: Pl
         f"crane: run {run_id} has failed, and {', '.join(unknown)} may or may not have had its effect; find that out\n"
         f"  if it has, continue with its output as JSON: {retry} {assume}\n"
         f"  if it has not, call it again: {retry} {repeat}\n"
+        "  starting the program again makes a new run instead, which repeats every step\n"
     )
 
 
