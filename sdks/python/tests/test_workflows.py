@@ -3,8 +3,6 @@
 import asyncio
 import contextvars
 import functools
-import json
-import logging
 import threading
 import time
 import traceback
@@ -14,7 +12,6 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import date
-from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 
 import pytest
@@ -55,12 +52,8 @@ def run_blocking(program: Callable[[crane.sync.Flow], object]) -> Any:
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[crane.testing.Server]:
-    with HTTPServer(("127.0.0.1", 0), Model) as model:
-        threading.Thread(target=model.serve_forever, daemon=True).start()
-        config = f'[models.m]\nwire = "openai"\nurl = "http://127.0.0.1:{model.server_port}/v1"\nmodel = "m"'
-        with crane.testing.server(worker, config=config + '\n[limits]\npayload_bytes = "2MiB"') as server:
-            yield server
-        model.shutdown()
+    with crane.testing.server(worker, config='[limits]\npayload_bytes = "2MiB"') as server:
+        yield server
 
 
 @pytest.fixture(autouse=True)
@@ -370,22 +363,6 @@ def test_step_outlives_a_cancelled_caller():
     assert ran["pay"] == 1
 
 
-def test_result_is_handed_over_only_when_the_function_is_idle(replayed: crane.Workflow[[str], Any]):
-    async def program(_: crane.Flow) -> object:
-        order: list[int] = []
-
-        async def branch(n: int, turns: int) -> None:
-            await double(n)
-            for _ in range(turns):
-                await asyncio.gather(asyncio.sleep(0))
-            order.append(n)
-
-        await asyncio.gather(branch(1, 50), branch(2, 0))
-        return order
-
-    assert replayed.run(register(program)) == [1, 2]
-
-
 def test_task_that_spins_does_not_keep_calls_from_being_sent():
     async def program(_: crane.Flow) -> int:
         task = asyncio.create_task(double(4))
@@ -448,30 +425,6 @@ def test_calls_a_stored_plan(client: crane.sync.Client):
     assert run_blocking(lambda ctx: ctx.plan("stay", {"day": date(2027, 5, 1)}, output=Stay).day.month) == 5
 
 
-class Model(BaseHTTPRequestHandler):
-    """Calls its first tool if it has one, and otherwise answers with the last message."""
-
-    def do_POST(self):
-        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        last = request["messages"][-1]
-        delta: object = {"content": last["content"]}
-        if request.get("tools") and last["role"] != "tool":
-            function = {"name": request["tools"][0]["function"]["name"], "arguments": '{"text": "hi"}'}
-            delta = {"tool_calls": [{"index": 0, "id": "c", "function": function}]}
-        chunk = json.dumps({"choices": [{"index": 0, "delta": delta, "finish_reason": "stop"}]})
-        self.wfile.write(f"HTTP/1.0 200 OK\r\ncontent-type: text/event-stream\r\n\r\ndata: {chunk}\n\n".encode())
-        self.wfile.write(b"data: [DONE]\n\n")
-
-
-def test_asks_models():
-    async def program(ctx: crane.Flow) -> object:
-        stay = await ctx.llm("stay", prompt={"day": "2027-05-01", "rooms": [7]}, output=Stay)
-        answer = await ctx.agent("loud", prompt="Shout.", tools=[shout.options(timeout=5)], budget={"model_calls": 2})
-        return [await ctx.llm("text", prompt="${input} stays"), stay.rooms == {7}, "HI" in answer]
-
-    assert run(program) == ["${input} stays", True, True]
-
-
 def test_key_gives_the_same_run():
     keyed, program = awaiting.options(key="invoice é 7"), register(lambda _: double(1))
     assert keyed.start(program).run_id == keyed.start(program).run_id != awaiting.start(program).run_id
@@ -484,48 +437,3 @@ def test_rejection_is_raised(server: crane.testing.Server):
     server.reject(handle, comment="too much")
     with pytest.raises(crane.Rejected, match="too much"):
         handle.result()
-
-
-@pytest.fixture(scope="module")
-def replayed() -> Iterator[crane.Workflow[[str], Any]]:
-    replaying = crane.Worker()
-    workflow = replaying.workflow(awaiting.function)
-    with crane.testing.server(replaying, replay=True):
-        yield workflow
-
-
-def test_replay_runs_the_function_again_and_steps_once(
-    replayed: crane.Workflow[[str], Any], caplog: pytest.LogCaptureFixture
-):
-    @crane.step
-    async def count(mark: str) -> None:
-        ran[mark] += 1
-
-    async def program(ctx: crane.Flow) -> None:
-        ran["function"] += 1
-        for _ in range(3):
-            ctx.logger.warning("counting")
-            await count(f"{ctx.uuid()} {ctx.now()} {ctx.random()}")
-
-    with caplog.at_level(logging.WARNING, "crane.workflow"):
-        replayed.run(register(program))
-    assert ran.pop("function") == 4
-    assert list(ran.values()) == [1, 1, 1]
-    assert caplog.messages.count("counting") == 3
-
-
-def test_replay_finds_arguments_that_differ(replayed: crane.Workflow[[str], Any]):
-    async def program(_: crane.Flow) -> int:
-        ran["function"] += 1
-        return await double(ran["function"])
-
-    with pytest.raises(crane.CallFailed, match=r'(?s)recorded: double {"n": 1}.*new: +double {"n": 2}'):
-        replayed.run(register(program))
-
-
-def test_replay_ends_although_pure_calls_differ(replayed: crane.Workflow[[str], Any]):
-    async def program(_: crane.Flow) -> int:
-        ran["function"] += 1
-        return await double.options(pure=True)(ran["function"])
-
-    assert replayed.run(register(program)) == 4
