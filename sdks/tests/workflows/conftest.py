@@ -3,12 +3,20 @@
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import cache
+from pathlib import Path
 
 import pytest
 
 import crane
 from workflows.provider import Provider
-from workflows.sites import Site
+from workflows.sites import PATIENCE_SECONDS, Site
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Lets the waits of these tests run out first, because they describe the run that hangs."""
+    for item in items:
+        if item.path.parent == Path(__file__).parent:
+            item.add_marker(pytest.mark.timeout(2 * PATIENCE_SECONDS))
 
 
 @pytest.fixture(scope="session")

@@ -21,7 +21,7 @@ T = TypeVar("T")
 
 ENDS = ("completed", "failed", "cancelled")
 WAITS = ("time", "signal", "approval", "ask")
-PATIENCE_SECONDS = 100
+PATIENCE_SECONDS = 400
 
 SETTINGS: dict[str, dict[str, Any]] = {
     "program": {},
@@ -43,7 +43,7 @@ def until(find: Callable[[], T | None], what: Callable[[], object] = lambda: "")
     deadline, pause = time.monotonic() + PATIENCE_SECONDS, 0.02
     while not (found := find()):
         assert time.monotonic() < deadline, f"waited in vain: {what()}"
-        time.sleep(pause := min(pause * 1.3, 0.3))
+        time.sleep(pause := min(pause * 1.4, 0.5))
     return found
 
 

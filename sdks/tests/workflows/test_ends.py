@@ -1,7 +1,11 @@
 """How a workflow ends: with open calls, cancelled, with errors, and at its limits."""
 
+from contextlib import closing
+from pathlib import Path
+
 import pytest
 
+import crane
 from workflows.programs import (
     GO,
     Program,
@@ -113,15 +117,21 @@ def nested(levels: int) -> Program:
     return workflow(nested(levels - 1)) if levels else call("mail")
 
 
-@pytest.mark.parametrize(
-    "program", [many(10_001), many(1_001, forms=True), nested(9)], ids=["steps", "forms", "levels"]
-)
+def test_fails_when_limit_of_steps_is_passed(language: str, tmp_path: Path):
+    with (
+        crane.testing.server(config="[limits]\nsteps = 20") as server,
+        closing(Site(language, tmp_path, server)) as site,
+    ):
+        assert site.start(many(20)).result() == [20]
+        assert site.start(attempt(many(21))).rest().get("reason") == "limit_exceeded"
+
+
+@pytest.mark.parametrize("program", [many(1_001, forms=True), nested(9)], ids=["forms", "levels"])
 def test_fails_when_limit_is_passed(site: Site, program: Program):
     case = site.start(program)
     assert (case.rest().get("reason"), case.effects()) == ("limit_exceeded", [])
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize(("count", "size"), [(10_000, 1), (1_000, 16 * 1024)])
 def test_completes_large_workflow_with_default_settings(site: Site, count: int, size: int):
     """Values do not count as steps."""

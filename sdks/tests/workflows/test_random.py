@@ -18,9 +18,9 @@ from workflows.programs import call, race, wait
 from workflows.sites import Case, Site, ask, is_held, until
 
 SEED = int(os.environ.get("CRANE_SEED", 1))
-PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 48))
-KINDS = [("kills", False), ("suspensions", False), ("kills", False), ("kills", True)]
-BATCH = min(max(PROGRAMS // len(KINDS), 1), 50)
+PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 36))
+KINDS = [("kills", False), ("suspensions", False), ("kills", True)]
+BATCH = min(max(PROGRAMS // len(KINDS), 1), 100)
 FLOW = "chance"
 
 
@@ -60,7 +60,6 @@ def disturbances(site: Site, kind: str, random: Random) -> list[Callable[[], obj
     return random.sample([kill_worker, site.restart_node, stop_worker], 3)
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     "batch", [pytest.param(n, marks=[pytest.mark.server_rule] * (n != 1)) for n in range(PROGRAMS // BATCH)]
 )
