@@ -100,6 +100,29 @@ worker.workflow(lambda: charge(), name="pay").run()
     assert "--assume pay.charge.1=OUTPUT\n" in errors and "--repeat pay.charge.1\n" in errors, errors
 
 
+def test_node_outlives_the_process_that_keeps_it(tmp_path: Path):
+    source = """
+import os, pathlib
+
+@crane.step
+def kill_keeper() -> None:
+    for children in pathlib.Path("/proc/self/task").glob("*/children"):
+        for child in children.read_text().split():
+            os.kill(int(child), 9)
+            print("killed")
+
+@worker.workflow
+def survive(ctx: crane.sync.Flow) -> int:
+    kill_keeper()
+    ctx.sleep(2)
+    return ctx.call(double, 2)
+
+print(survive.run())
+"""
+    ended = run(tmp_path, source)
+    assert ended.stdout.startswith("killed\n") and ended.stdout.endswith("4\n"), ended.stderr
+
+
 def test_asks_on_a_terminal(tmp_path: Path):
     source = """
 @worker.workflow

@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 import threading
+import time
 from collections import Counter
 from contextlib import suppress
 from datetime import datetime, timezone
@@ -16,12 +17,14 @@ from .. import _http
 from .._binary import binary
 from .._errors import Error
 
-_START_SECONDS = 120
+_CLOSING_SECONDS = 10
+_RESTART_SECONDS = 0.2
 
 _lock = threading.Lock()
 _attachments: dict[Path | None, "Attachment"] = {}
 # A program may change its directory later.
 _script = os.path.abspath(getattr(sys.modules.get("__main__"), "__file__", None) or "interactive")
+_arguments = sys.argv[1:]
 
 
 class Attachment:
@@ -36,11 +39,11 @@ class Attachment:
         """Whether the last `run` was left before its end, so that the next process should join it."""
         self._occurrences = Counter[str]()
         self._sessions = itertools.count()
-        # In a session of its own, it does not get the Ctrl-C of the terminal.
-        command = [self.program, "attach", "--script", _script, *(["--data-dir", str(directory)] if directory else [])]
-        pipe = subprocess.PIPE
-        self._process = subprocess.Popen(command, stdin=pipe, stdout=pipe, bufsize=0, start_new_session=True)
-        greeting = self._greeting()
+        self._folder = os.getcwd()
+        self._is_closed = False
+        self.error: Exception | None = None
+        """Why the node is gone for good."""
+        greeting = self._connect()
         self.server: str = greeting["server"]
         self.token: str = greeting["token"]
         self.console: str = greeting["console"]
@@ -48,6 +51,7 @@ class Attachment:
         self.is_resumed = bool(greeting.get("resumed"))
         self._session: str = greeting["session"]
         self._key: str = greeting["key"]
+        threading.Thread(target=self._keep, name="crane-attach", daemon=True).start()
 
     def new_session(self) -> str:
         """A name that the next process of this script ends, if this one dies."""
@@ -63,35 +67,51 @@ class Attachment:
 
     def close(self, is_done: bool) -> None:
         """Lets go of the node. Unless the program `is_done`, the next process of this script continues its runs."""
+        self._is_closed = True
         if pipe := self._process.stdin:
             with suppress(OSError, ValueError), pipe:
                 if is_done:
                     pipe.write(b"done\n")
 
     def wait(self) -> None:
-        """Waits until the notes are cleared, which a process that starts right after this one relies on."""
+        """Waits until the notes are cleared and the folder is free, which the next command relies on."""
         with suppress(subprocess.TimeoutExpired):
-            self._process.wait(2)
+            self._process.wait(_CLOSING_SECONDS)
 
-    def _greeting(self) -> dict[str, str]:
-        assert self._process.stdout
-        watchdog = threading.Timer(_START_SECONDS, self._process.kill)
-        watchdog.daemon = True
-        watchdog.start()
-        try:
-            with self._process.stdout as output:
-                line = output.readline()
-        finally:
-            watchdog.cancel()
+    def _connect(self, *options: str) -> dict[str, str]:
+        place = ["--data-dir", str(self.directory)] if self.directory else []
+        command = [self.program, "attach", "--script", _script, *place, *options, "--", *_arguments]
+        pipe = subprocess.PIPE
+        # In a session of its own, it does not get the Ctrl-C of the terminal.
+        self._process = process = subprocess.Popen(
+            command, cwd=self._folder, stdin=pipe, stdout=pipe, bufsize=0, start_new_session=True
+        )
+        assert process.stdin and process.stdout
         greeting: dict[str, str] = {}
         with suppress(ValueError):
-            greeting = json.loads(line)
+            greeting = json.loads(process.stdout.readline())
         if "server" in greeting:
             return greeting
-        self.close(False)
-        self.wait()
+        process.communicate()
         unknown = f"{self.program} has no `attach`, or has failed; install a newer Crane, or set CRANE_SERVER"
         raise Error(f"cannot start the embedded node: {greeting.get('error') or unknown}")
+
+    def _keep(self) -> None:
+        """Starts `crane attach` again if somebody kills it, since the node would end without it."""
+        try:
+            while output := self._process.stdout:
+                with output:
+                    output.read()
+                time.sleep(_RESTART_SECONDS)
+                if self._is_closed:
+                    return
+                if self._process.stdin:
+                    self._process.stdin.close()
+                self._process.wait()
+                if (server := self._connect("--session", self._session)["server"]) != self.server:
+                    raise Error(f"the embedded node has moved to {server}; start this program again")
+        except (Error, OSError) as error:
+            self.error = error
 
 
 def attach(directory: Path | None) -> Attachment:

@@ -106,6 +106,8 @@ class Outcome:
                     return run
             if service and service.error:
                 raise service.error
+            if self._place.node and self._place.node.error:
+                raise self._place.node.error
             if time.monotonic() >= self._deadline:
                 raise TimeoutError(f"run {run_id} has not ended in time; it continues, so wait again or cancel it")
             if prompts:

@@ -23,8 +23,7 @@ from .._values import encode
 _Wait = dict[str, Any]
 
 _PAGES = 10
-_CHOICES = ("keep", "repeat", "fail")
-_PROMPTS = {"approval": "y or n, and a comment if you like: ", "ask": "answer: ", "diverged": "keep, repeat or fail: "}
+_PROMPTS = {"approval": "y or n, and a comment if you like: ", "ask": "answer: ", "diverged": ""}
 
 
 class Prompts:
@@ -85,7 +84,8 @@ class Prompts:
     def _ask(self, waits: list[_Wait]) -> None:
         if waits:
             Prompts._asking, self._question = self, waits[0]
-            say((f"{waits[0]['step']}: " if len(self._shown) > 1 else "") + _PROMPTS[waits[0]["kind"]])
+            prompt = _PROMPTS[waits[0]["kind"]] or f"{' or '.join(_choices(waits[0]))}: "
+            say(f"{waits[0]['step']}: {prompt}" if len(self._shown) > 1 else prompt)
 
     def _put_down(self, text: str = "") -> None:
         Prompts._asking = self._question = None
@@ -134,8 +134,10 @@ class Prompts:
         if wait["kind"] == "signal":
             return f"to continue: {program} runs signal {wait['run_id']} {shlex.quote(wait['text'])}{where} --data JSON"
         if wait["kind"] == "diverged":
+            first, *others = _choices(wait)
+            remark = "   # " + ", ".join(f"or {other}" for other in others) if others else ""
             return (
-                f"""to decide: {program} runs answer {target} --data keep   # or repeat, or fail\n"""
+                f"to decide: {program} runs answer {target} --data {first}{remark}\n"
                 f"  after a fix of the code: {program} runs try-now {target}"
             )
         if wait["kind"] == "ask":
@@ -178,6 +180,14 @@ def _refuse_holds(waits: list[_Wait]) -> None:
             raise CallFailed(f"{_describe(wait)}\n{advice}", kind="diverged", step=wait["step"])
 
 
+def _choices(wait: _Wait) -> list[str]:
+    """What a held run accepts. An unknown outcome has no result to keep, and a function that raises has no call."""
+    divergence: dict[str, Any] = wait.get("divergence") or {}
+    if divergence.get("may_keep", True):
+        return ["keep", "repeat", "fail"]
+    return ["fail"] if divergence.get("error") else ["repeat", "fail"]
+
+
 def _describe(wait: _Wait) -> str:
     step, text = wait["step"], wait.get("text") or ""
     if wait["kind"] == "signal":
@@ -207,7 +217,7 @@ def _reply(wait: _Wait, line: str) -> tuple[str, object] | None:
         verb = {"y": "approve", "yes": "approve", "n": "reject", "no": "reject"}.get(word)
         return (verb, {"comment": comment.strip()} if comment else {}) if verb else None
     if wait["kind"] == "diverged":
-        return ("answer", word) if word in _CHOICES else None
+        return ("answer", word) if word in _choices(wait) else None
     schema: dict[str, Any] = wait.get("schema") or {}
     if schema.get("type") == "boolean" and word in ("y", "yes", "n", "no"):
         return "answer", word[0] == "y"
