@@ -59,10 +59,13 @@ impl Launch {
         access: Access,
         start: impl AsyncFnOnce(&Connection<'_>) -> Result<Started, Failure>,
     ) -> Result<u8, Failure> {
-        let accepted = Cell::new(None);
+        let (accepted, lacks_worker) = (Cell::new(None), Cell::new(false));
         let work = target.open(access, async |connection| {
             let Started { run, from } = Box::pin(start(connection)).await?;
             accepted.set(Some(run.run_id));
+            let mut steps = run.plan.iter().flat_map(|plan| &plan.steps);
+            let is_alone = connection.local.is_some_and(|local| !local.has_workers());
+            lacks_worker.set(is_alone && steps.any(|step| step.workflow.is_some()));
             if self.detach {
                 return Ok((run, None));
             }
@@ -77,7 +80,7 @@ impl Launch {
             (Ok((run, None)), Shape::Text) => output::print(&run.run_id.to_string())?,
             (Ok((run, None)), Shape::Json) => output::print_json(&run)?,
             (Err(Failure::Interrupted), _) => {
-                note_interrupted(target, accepted.get());
+                note_interrupted(target, accepted.get(), lacks_worker.get());
                 return Err(Failure::Interrupted);
             }
             (Err(failure), _) => return Err(failure),
@@ -114,9 +117,9 @@ impl Launch {
     }
 }
 
-/// Prints what has become of the run after Ctrl-C, and how to continue.
-fn note_interrupted(target: &Target, accepted: Option<RunId>) {
-    let option = target.option_with_workers();
+/// Prints what has become of the run after Ctrl-C, and how to continue. `lacks_worker`: nothing here serves its workflow.
+fn note_interrupted(target: &Target, accepted: Option<RunId>, lacks_worker: bool) {
+    let option = target.option_with_workers() + if lacks_worker { watch::WORK } else { "" };
     output::note(&match (target, accepted) {
         (Target::Data(..), None) => return,
         (Target::Data(..), Some(id)) => {

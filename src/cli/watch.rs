@@ -23,7 +23,7 @@ pub(super) use advice::{print_unknown_calls, unknown_outcomes, with_flags};
 pub(super) use repeats::{names, steps};
 
 /// The option that a command needs to execute a workflow in its own process.
-const WORK: &str = " --work \"COMMAND\"";
+pub(super) const WORK: &str = " --work \"COMMAND\"";
 
 /// Follows a run from its next event to the end of that round, even over restarts of its server.
 pub(super) async fn to_the_end(
@@ -116,7 +116,7 @@ pub(super) fn how_to_continue(run: &Run, option: &str) -> String {
 }
 
 /// Whether the plan of a run has a workflow.
-fn has_workflow(run: &Run) -> bool {
+pub(super) fn has_workflow(run: &Run) -> bool {
     run.plan
         .as_ref()
         .is_some_and(|plan| plan.steps().any(Step::is_workflow))

@@ -55,6 +55,10 @@ pub(crate) fn describe(divergence: &Divergence) -> String {
 
 /// The answers that the hold takes, each with what it does.
 pub(crate) fn choices(divergence: &Divergence) -> Vec<(&'static str, &'static str)> {
+    let fail = ("fail", "fail the workflow");
+    if divergence.error.is_some() {
+        return vec![fail];
+    }
     let has_call = divergence.call.is_some();
     let keep = has_call && divergence.may_keep;
     let repeat = match has_call {
@@ -62,7 +66,7 @@ pub(crate) fn choices(divergence: &Divergence) -> Vec<(&'static str, &'static st
         false => "let the code end without the recorded calls",
     };
     let keep = keep.then_some(("keep", "use the recorded result"));
-    let others = [("repeat", repeat), ("fail", "fail the workflow")];
+    let others = [("repeat", repeat), fail];
     keep.into_iter().chain(others).collect()
 }
 

@@ -63,7 +63,7 @@ export function comparison({ run_id: run, divergence: { reason, call, error, rec
  * @param {(choice: string) => Promise<void>} answer
  * @param {() => Promise<void>} runAgain
  */
-export function choices({ divergence: { call, may_keep: mayKeep = true } }, answer, runAgain) {
+export function choices({ divergence: { call, error, may_keep: mayKeep = true } }, answer, runAgain) {
   /** @type {(text: string, question: string, consequence: string, choice: string) => Element} */
   const confirmed = (text, question, consequence, choice) =>
     button(`${text}…`, () => dialog(question, h("p", {}, consequence), text, () => answer(choice)));
@@ -83,7 +83,8 @@ export function choices({ divergence: { call, may_keep: mayKeep = true } }, answ
           "repeat",
         ),
       ]
-    : confirmed(
+    : error == null &&
+      confirmed(
         "Continue without them",
         "Continue without the recorded calls?",
         "The code runs again, and may end without them. What they have done is not undone.",

@@ -70,6 +70,13 @@ impl Retry {
             let client = &connection.client;
             let before = Box::new(client.folded(self.id.find(client).await?).await?);
             require_retryable(&before, &target)?;
+            if watch::is_of_script(&before) && connection.local.is_some_and(|local| !local.has_workers()) {
+                return Err(Failure::usage(format!(
+                    "only its script can serve run {}; add --work with the command that starts it, such as \
+                     --work \"python app.py\" or --work \"node app.ts\"",
+                    before.id
+                )));
+            }
             let retried = client.retry(before.id, before.seq, &options).await;
             retried.map_err(|error| refused(error, &before, &target))?;
             Ok(Started {

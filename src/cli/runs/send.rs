@@ -15,7 +15,8 @@ use crate::cli::format::Format;
 use crate::cli::request;
 use crate::cli::session::Access;
 use crate::cli::target::{Place, SenderPlace, Target};
-use crate::output::one_line;
+use crate::cli::watch;
+use crate::output::{self, one_line};
 
 /// Steps that are named when several wait.
 const NAMED: usize = 20;
@@ -116,7 +117,9 @@ fn json_text(text: &str) -> Result<Value, String> {
 fn answer(text: &str) -> Result<Value, String> {
     match is_resolution(text) {
         true => Ok(text.into()),
-        false => json_text(text),
+        false => json_text(text).map_err(|problem| {
+            format!("{problem}\na workflow that is held takes keep, repeat or fail")
+        }),
     }
 }
 
@@ -194,6 +197,26 @@ impl SendSignal {
     }
 }
 
+/// Notes that a workflow waits for another signal than the one that was `sent`. It accepts any name, also a mistyped one.
+async fn note_other_signal(client: &Client, run: &RunSummary, sent: &str) {
+    let wait = run
+        .waiting_for
+        .as_ref()
+        .filter(|wait| wait.kind == WaitKind::Signal.as_str());
+    if let Some(wanted) = wait
+        .and_then(|wait| wait.text.as_deref())
+        .filter(|name| *name != sent)
+        && let Ok(run) = client.folded(run.run_id).await
+        && watch::has_workflow(&run)
+        && run.unused_signals().contains_key(sent)
+    {
+        let wanted = one_line(wanted, QUESTION_CHARS);
+        output::note(&format!(
+            "note: the run waits for the signal {wanted}; it keeps {sent} until its code asks for that"
+        ));
+    }
+}
+
 impl Sending {
     async fn send(&self, target: &Target, format: Format) -> Result<u8, Failure> {
         let sent = change(target, Access::Save, format, async |connection| {
@@ -204,6 +227,9 @@ impl Sending {
                 .message
                 .send(client, id, Asker { step: &step, since })
                 .await?;
+            if matches!(self.message, Message::Signal(_)) {
+                Box::pin(note_other_signal(client, &run, &step)).await;
+            }
             let sentence = match self.message {
                 Message::Signal(_) => format!("{verb} signal {step} to run {id}"),
                 _ => format!("{verb} step {step} of run {id}"),

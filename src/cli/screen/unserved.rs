@@ -29,7 +29,7 @@ pub(super) async fn report(connection: &Connection<'_>, url: &str, data: &Path) 
                 output::note(&format!(
                     "no worker serves the workflow {name}\n\
                      press Ctrl-C, and then: crane run --resume{option} --work \"COMMAND\"\n\
-                     COMMAND starts the program that defines it, such as \"python app.py\""
+                     COMMAND starts the program that defines it, such as \"python app.py\" or \"node app.ts\""
                 ));
             } else if *count == 2 {
                 output::note(&format!(
