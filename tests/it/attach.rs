@@ -121,7 +121,7 @@ fn the_next_process_gets_the_key_of_a_killed_one() {
     // The script lives on, and starts the command again.
     blue.child.kill().unwrap();
     drop(blue);
-    let blue = start(&format!("--session {session}"));
+    let blue = start(&format!("--session {session} -- blue"));
     assert_eq!(
         [blue.text("key"), blue.text("session")],
         [&*blue_key, &session]

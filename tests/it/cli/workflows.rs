@@ -4,11 +4,17 @@ use super::*;
 use crate::program::serving::Serving;
 use crate::program::workflow::Function;
 
+/// A node with the workflow, which commands find through the default data directory.
+fn serve(home: &Home) -> Serving {
+    let node = Serving::spawn(home, home.command(["serve", "--listen", "127.0.0.1:0"]));
+    Function::declare(&node);
+    node
+}
+
 #[test]
 fn shows_both_calls_of_a_held_workflow_and_takes_the_decision() {
     let home = Home::new();
-    let node = Serving::start(&home);
-    Function::declare(&node);
+    let node = serve(&home);
     let unknown = home.crane("run --workflow ordr");
     assert!(
         unknown.code == Some(2) && unknown.stderr.contains("\"order\""),
@@ -56,8 +62,7 @@ fn shows_both_calls_of_a_held_workflow_and_takes_the_decision() {
 #[test]
 fn counts_the_calls_of_a_long_workflow_and_shows_those_that_fail() {
     let home = Home::new();
-    let node = Serving::start(&home);
-    Function::declare(&node);
+    let node = serve(&home);
     let mut run = home.start("run --workflow order");
     run.wait_for("accepted");
     let call = |n| json!({"id": format!("c{n}"), "step": "count", "input": {"n": n}});
