@@ -31,7 +31,7 @@ function drawCall(call, other) {
 }
 
 /** @type {(heading: string, ...more: Element[]) => Element} */
-const title = (heading, ...more) => h(".row", {}, h("h3", {}, heading), more);
+const title = (heading, ...more) => h(".row", {}, h("b", {}, heading), more);
 /** @param {Call} call */
 const nameOf = ({ target, name }) => h("code", {}, line(target, name));
 
