@@ -32,10 +32,14 @@ pub(super) fn run(worker: &Worker, task: &Value, has_news: &AtomicBool) -> Optio
         attempt.send(json!({}))?;
     }
     // As in an SDK, an id follows from the input, so a replay that gets another output makes another call.
-    let step = |name: &str, input: &Value| json!({ "id": format!("{name}/{input}"), "step": name, "input": { "after": input } });
-    let mut charge = step("charge", &json!(0));
-    charge["options"] = json!({ "idempotent": false });
-    let mut outputs = attempt.calls(&[charge])?;
+    let step = |name: &str, input: &Value| {
+        let (id, options) = (
+            format!("{name}/{input}"),
+            json!({ "idempotent": name != "charge" }),
+        );
+        json!({ "id": id, "step": name, "input": { "after": input }, "options": options })
+    };
+    let mut outputs = attempt.calls(&[step("charge", &json!(0))])?;
 
     let http = effect("fetch", task["input"]["url"].as_str()?, &[]);
     let options = json!({ "timeout": http["timeout"], "retry": http["retry"] });
