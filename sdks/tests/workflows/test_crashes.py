@@ -131,7 +131,7 @@ def test_adds_nothing_when_old_attempt_sends_calls(site: Site):
             case.expect("signal.1", "waiting")
 
             # The worker may learn from its poll that it is too late, so the test sends such an entry as well.
-            late: object = {
+            late: dict[str, Any] = {
                 "task": sent[0]["task"],
                 "n": 1000,
                 "after": 0,
