@@ -179,12 +179,9 @@ impl World {
         if function.is_idle() && !function.has_news && !suspend {
             return;
         }
-        let entry = entry_input(
-            task.0,
-            task.1,
-            function.take_entry(suspend && self.faults > 0),
-            room,
-        );
+        // The order matters only in a replay behind several ends, which is when most faults are used up.
+        let suspend = suspend && (self.faults > 0 || !self.rules.keeps_order);
+        let entry = entry_input(task.0, task.1, function.take_entry(suspend), room);
         if is_repeated {
             self.turn([entry.clone()]);
         }
@@ -250,10 +247,9 @@ impl World {
     fn finish(&mut self) {
         for _ in 0..2_000 {
             let run = &self.flow.bench.run;
-            if run
-                .open_waits()
-                .any(|(step, _)| run.divergence(step).is_some())
-            {
+            if let Some(divergence) = run.open_waits().find_map(|(step, _)| run.divergence(step)) {
+                // All branches call the same tool, so an unknown outcome of one holds the others.
+                let is_for_unknown = divergence.call.is_some() && !divergence.may_keep;
                 // After undos, calls may end in another order than those behind them have seen.
                 let has_undone = self
                     .flow
@@ -263,7 +259,8 @@ impl World {
                     .any(|record| record.event == Event::StepUndoing);
                 self.wrong = self
                     .wrong
-                    .or((!self.rules.has_nonces && !has_undone).then_some(Wrong::Held));
+                    .or((!self.rules.has_nonces && !has_undone && !is_for_unknown)
+                        .then_some(Wrong::Held));
                 return;
             } else if run.status() == RunStatus::Completed {
                 return;
