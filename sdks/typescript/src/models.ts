@@ -50,6 +50,8 @@ export interface components {
             call?: components["schemas"]["DivergentCall"] | null;
             /** @description What the function has raised, if it has. */
             error?: string | null;
+            /** @description Whether `keep` is a possible answer. */
+            may_keep?: boolean;
             /** @description What differs, for people. */
             reason: string;
             /** @description The recorded calls that the function has not made. */

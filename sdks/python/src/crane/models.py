@@ -252,6 +252,7 @@ class Divergence(BaseModel):
     )
     call: DivergentCall | None = None
     error: Annotated[str | None, Field(description="What the function has raised, if it has.")] = None
+    may_keep: Annotated[bool | None, Field(description="Whether `keep` is a possible answer.")] = None
     reason: Annotated[str, Field(description="What differs, for people.")]
     recorded: Annotated[list[DivergentCall], Field(description="The recorded calls that the function has not made.")]
 
