@@ -105,9 +105,10 @@ impl Question {
     /// The question with the name of its step, and `with_run` that of its run.
     pub(super) fn text(&self, with_run: bool) -> String {
         if self.kind == WaitKind::Diverged {
-            let run = with_run
-                .then(|| format!(" of run {}", self.run))
-                .unwrap_or_default();
+            let run = match with_run {
+                true => format!(" of run {}", self.run),
+                false => String::new(),
+            };
             let choices = self
                 .choices
                 .iter()
