@@ -8,6 +8,7 @@ import { z } from 'zod'
 import { isOpen, passage, settings, worker, write } from './world.js'
 
 // Programs are JSON of any shape.
+// eslint-disable-next-line @typescript-eslint/no-explicit-any
 type Program = any
 
 interface Scope {

@@ -26,7 +26,8 @@ class Shop {
 }
 Shop.prototype.sell = step(
   'sell',
-  function (this: Shop, item: string, _client: unknown) {
+  function (this: Shop, item: string, client: unknown) {
+    void client
     return this.connection && effect('sell', item)
   },
   {

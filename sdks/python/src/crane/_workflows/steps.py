@@ -71,7 +71,7 @@ def step(function: Callable[..., Any] | None = None, /, **settings: Any) -> Any:
     def decorate(function: Callable[..., Any]) -> Any:
         if isinstance(cast(object, function), classmethod | staticmethod):
             raise TypeError("@crane.step cannot decorate a classmethod or a staticmethod; put it below that decorator")
-        made = Step(_Source(function, name, [ignore] if isinstance(ignore, str) else ignore), settings)
+        made = LocalStep(_Source(function, name, [ignore] if isinstance(ignore, str) else ignore), settings)
         return _Method(made) if made.source.is_method else made.as_function()
 
     return decorate if function is None else decorate(function)
@@ -100,7 +100,7 @@ class _Source:
         return returns_of(self.what, self._described)
 
 
-class Step:
+class LocalStep:
     """A step with its options, and with its object if it is a method."""
 
     def __init__(
@@ -111,14 +111,14 @@ class Step:
         self._options = options
         self._bound = bound
 
-    def bind(self, instance: object) -> "Step":
+    def bind(self, instance: object) -> "LocalStep":
         """The step of one object."""
-        return Step(self.source, self._options, (instance,), self.form)
+        return LocalStep(self.source, self._options, (instance,), self.form)
 
     def options(self, **options: Any) -> Any:
         """Returns the same step with other options. `name` labels its calls."""
         check(options, StepOptions, self.source.what)
-        return Step(self.source, {**self._options, **options}, self._bound).as_function()
+        return LocalStep(self.source, {**self._options, **options}, self._bound).as_function()
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
         """A call with these arguments."""
@@ -170,7 +170,7 @@ class Step:
 class _Method:
     """A step in a class. Unlike a function, it passes the object on to `options` and `function`."""
 
-    def __init__(self, unbound: Step) -> None:
+    def __init__(self, unbound: LocalStep) -> None:
         self._step = unbound
         self._function = function = unbound.as_function()
         functools.update_wrapper(self, function)
@@ -186,7 +186,7 @@ class _Method:
         return self._function(*args, **kwargs)
 
 
-def step_of(function: Any) -> Step | None:
+def step_of(function: Any) -> LocalStep | None:
     """The step that a function is, unless another decorator is around it."""
     if inspect.ismethod(function) and (unbound := step_of(function.__func__)):
         return unbound.bind(function.__self__)
