@@ -123,7 +123,7 @@ export class Instance {
 
 function refusal({ status, body, declaring }: Notice & { type: 'refused' }): ApiError {
   const error = new ApiError(status, body)
-  if (!declaring) return error
+  if (!declaring || status !== 422) return error
   const message = `cannot declare "${declaring}": ${error.message}`
   return Object.assign(error, { stack: error.stack?.replace(error.message, () => message), message })
 }
