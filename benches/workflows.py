@@ -13,6 +13,7 @@ import json
 import math
 import os
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -133,6 +134,12 @@ def sleepers(client: crane.sync.Client) -> None:
             show(figure="sleepers", asleep=asleep, in_worker=counted[1], worker_mb=megabytes(process))
 
 
+async def serve() -> None:
+    """Stops in order on SIGTERM. Otherwise the next worker would first wait for the node to miss this one."""
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, worker.stop)
+    await worker.serve(on_ready=lambda: print("ready", flush=True))
+
+
 def main() -> None:
     figures: dict[str, Callable[[crane.sync.Client], None]] = {"replay": replay, "sleepers": sleepers}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -149,6 +156,6 @@ def main() -> None:
 
 if __name__ == "__main__":
     if sys.argv[1:] == ["--worker"]:
-        asyncio.run(worker.serve(on_ready=lambda: print("ready", flush=True)))
+        asyncio.run(serve())
     else:
         main()
