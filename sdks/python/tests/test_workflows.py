@@ -3,10 +3,12 @@
 import asyncio
 import contextvars
 import functools
+import gc
 import threading
 import time
 import traceback
 import uuid
+import weakref
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -423,6 +425,22 @@ def test_calls_a_stored_plan(client: crane.sync.Client):
     stay = {"day": "${input.day}", "rooms": [1]}
     client.put_plan("stay", {"input": {"day": ""}, "steps": [{"id": "a", "tool": "echo", "input": stay}]})
     assert run_blocking(lambda ctx: ctx.plan("stay", {"day": date(2027, 5, 1)}, output=Stay).day.month) == 5
+
+
+def test_ended_function_is_freed_without_the_collector():
+    attempts: list[weakref.ref[Any]] = []
+
+    async def program(ctx: Any) -> int:
+        attempts.append(weakref.ref(ctx._attempt))
+        return await double(1)
+
+    gc.disable()
+    try:
+        assert [run(program) for _ in range(5)] == [2] * 5
+        # Each thread that sends keeps its last batch.
+        assert any(attempt() is None for attempt in attempts)
+    finally:
+        gc.enable()
 
 
 def test_key_gives_the_same_run():

@@ -10,6 +10,7 @@ that it takes the host's lock, its caller holds it.
 import heapq
 import threading
 import time
+import weakref
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import to_json
@@ -238,6 +239,9 @@ class Attempt:
         self.fresh.clear()
         self.ended.clear()
         self.root.twins.clear()
+        self.root.task = None
+        self.root = Scope(weakref.proxy(self), None, self.task)
+        self.root.is_closed = True
 
     def _claim(self, call: Call, id: str) -> bool:
         """Gives the call this id. Returns whether the node has its end or works on it."""

@@ -56,6 +56,8 @@ def _start_function(attempt: Attempt) -> None:
 
 
 def _invoke(attempt: Attempt) -> Any:
+    if attempt.is_over:
+        raise Abandoned
     current.set(attempt.root)
     is_in_tool.set(True)
     return attempt.host.hosting.workflows[attempt.task["tool"]].enter(attempt)
@@ -125,7 +127,7 @@ def start_task(call: Call, scope: Scope) -> None:
             task = asyncio.Task(_await_body(call, scope), loop=loop, context=context, eager_start=True)
         else:
             task = call.context.run(asyncio.Task, _await_body(call, scope))
-        scope.task = task
+        scope.task = None if task.done() else task
         if scope.is_closed:
             task.cancel()
 

@@ -4,6 +4,7 @@ A lane knows only the good case: a small request to a node without TLS, and a qu
 else happens closes it, and the link's threads repeat its entries. Callers hold the host's lock.
 """
 
+import re
 import socket
 
 from .._http import PIECE_BYTES, Endpoint
@@ -15,6 +16,8 @@ Batch = list[tuple[Attempt, Entry]]
 
 LANE_BYTES = 64 * 1024
 """A larger request may not fit the socket's buffer."""
+# The usual response arrives in one piece. If it ends the connection, the next read shows that.
+_WHOLE = re.compile(rb"HTTP/1\.1 200 [^\r]*\r\n(?:[^\r]+\r\n)*?content-length: (\d+)\r\n(?:[^\r]+\r\n)*\r\n")
 
 
 class Lane:
@@ -28,18 +31,17 @@ class Lane:
         self.ticks = 0
         """How often the clock has found the request unanswered."""
         self._head = endpoint.encode("POST", "/work/calls", b"", {}).removesuffix(b"0\r\n\r\n")
-        self._response = Response()
+        self._response: Response | None = None
 
     def send(self, batch: Batch, body: bytes) -> None:
         """Sends a request. Raises `OSError`."""
-        self.batch, self.ticks, self._response = batch, 0, Response()
+        self.batch, self.ticks, self._response = batch, 0, None
         request = b"%b%d\r\n\r\n%b" % (self._head, len(body), body)
         if self.socket.send(request) < len(request):
             raise OSError("the request does not fit the buffer")
 
     def receive(self) -> bytes | None:
         """Reads what has arrived, and returns the body once it is complete. Raises `OSError` or `ValueError`."""
-        response = self._response
         while True:
             try:
                 data = self.socket.recv(PIECE_BYTES)
@@ -47,6 +49,9 @@ class Lane:
                 return None
             if not data or not self.batch:
                 raise ValueError("the connection has ended")
+            if not self._response and (whole := _WHOLE.match(data)) and len(data) == whole.end() + int(whole[1]):
+                return data[whole.end() :]
+            response = self._response = self._response or Response()
             response.feed(data)
             if response.is_complete:
                 if response.status != 200 or not response.keeps_alive:
