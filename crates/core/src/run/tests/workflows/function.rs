@@ -97,7 +97,8 @@ impl Function {
     fn call(&self, op: &Op, parent: Option<&LocalStart>) -> Call {
         // A finished local call is answered as a whole, so what happens inside of it must not show outside.
         let before = self.ended.last().filter(|_| parent.is_none());
-        let input = json!({"id": op.label, "before": before, "nonce": self.nonce});
+        let rank = before.and(self.rules.has_races.then_some(self.ended.len()));
+        let input = json!({"id": op.label, "before": before, "rank": rank, "nonce": self.nonce});
         let mut call = match op.kind {
             ONCE => once("", &op.label),
             NESTED if parent.is_none() => option(once("", &op.label), "pure", json!(true)),

@@ -24,6 +24,8 @@ pub(super) struct Rules {
     pub(super) seed: u64,
     /// Whether inputs differ from attempt to attempt.
     pub(super) has_nonces: bool,
+    /// Whether inputs depend on how many calls of other branches have ended before.
+    pub(super) has_races: bool,
     /// Whether the run is told what is unreached.
     pub(super) has_guard: bool,
     /// Whether ends are handed over in their recorded order.
@@ -332,6 +334,7 @@ fn rules(seed: u64) -> Rules {
     Rules {
         seed,
         has_nonces: seed.is_multiple_of(5),
+        has_races: false,
         has_guard: true,
         keeps_order: true,
     }
@@ -362,12 +365,26 @@ fn without_the_guard_an_effect_happens_twice() {
     assert!(all.any(|rules| run(rules) == Some(Wrong::Twice)));
 }
 
-#[test]
-fn without_the_recorded_order_a_deterministic_program_is_held() {
-    let mut all = (0..50).map(|seed| Rules {
+fn with_races(seed: u64) -> Rules {
+    Rules {
         has_nonces: false,
-        keeps_order: false,
+        has_races: true,
         ..rules(seed)
+    }
+}
+
+#[test]
+fn a_program_with_races_is_not_held() {
+    for rules in (0..30).map(with_races) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
+}
+
+#[test]
+fn without_the_recorded_order_a_program_with_races_is_held() {
+    let mut all = (0..30).map(|seed| Rules {
+        keeps_order: false,
+        ..with_races(seed)
     });
     assert!(all.any(|rules| run(rules) == Some(Wrong::Held)));
 }
