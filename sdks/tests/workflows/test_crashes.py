@@ -105,6 +105,8 @@ def test_adds_each_call_once_when_shards_move(language: str, tmp_path: Path):
             case.expect("book.1", "completed")
         site.server = cluster.join("b")
         until(lambda: any(case.get()["node"] == "b" for case in cases))
+        # The worker learns of the new node from the response that brings its next task.
+        site.start(call("post", "c")).result()
         cluster.kill("a")
         for case in cases:
             case.open("sent")
