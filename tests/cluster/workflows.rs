@@ -42,7 +42,7 @@ impl Workflows {
                 let input = json!({ "url": url, "releases": number % 3 == 0 });
                 json!({ "workflow": NAME, "input": input, "labels": { "name": name } })
             }),
-            every: Duration::from_millis(400),
+            every: Duration::from_secs(1),
             wait: None,
             to_follow: mpsc::channel().0,
             patience: PATIENCE,
