@@ -11,10 +11,13 @@ import sys
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
+
 import crane
 from harness import SDKS, eventually, reserve_port
 
 
+@pytest.mark.timeout(300)
 def test_examples_work_when_copied(language: str, tmp_path: Path):
     readme = (SDKS / language / "README.md").read_text().split("## Start in five minutes")[1]
     (tmp_path / "node_modules").symlink_to(os.environ["SDK_NODE_MODULES"])
