@@ -89,7 +89,9 @@ def _options(function: Callable[..., Any]) -> Tree:
     function = inspect.unwrap(function)
     module = sys.modules[function.__module__]
     pattern = rf"def {function.__name__}\((?:(?!def ).)*?Unpack\[(\w+)\]"
-    if not (found := re.search(pattern, inspect.getsource(module), re.DOTALL)):
+    # Another class of the module may have a method of the same name.
+    owner = getattr(module, function.__qualname__.rpartition(".")[0], module)
+    if not (found := re.search(pattern, inspect.getsource(owner), re.DOTALL)):
         return {}
     options = getattr(module, found[1])
     return {name: marked({}, name in options.__required_keys__) for name in options.__annotations__}
