@@ -4,6 +4,7 @@
 //!   run ── ModelCall { model, request } ──> a wire ──> provider ──> Completion { reply, usage } or ModelFailure
 //! ```
 
+mod attachment;
 pub(crate) mod conversation;
 pub(crate) mod grant;
 pub(crate) mod media;
@@ -19,6 +20,7 @@ use serde_json::Value;
 use crate::money::Usd;
 use crate::names::named;
 use crate::tool::ToolError;
+pub use attachment::{Attachment, ContentPart, FileContent};
 pub use conversation::Conversation;
 pub use specs::tool_specs;
 pub use task::EarlierStep;
@@ -153,7 +155,52 @@ pub struct ModelRequest {
     pub schema: Option<Value>,
     /// Most tokens of the answer.
     pub max_output: u64,
+    /// How random the answer is, from 0 to 2; `None` leaves it to the provider.
+    pub temperature: Option<f64>,
+    /// How much the model thinks before it answers; `None` leaves it to the provider.
+    pub reasoning: Option<Reasoning>,
 }
+
+/// How much a model thinks before it answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reasoning {
+    /// Not at all, or as little as it can.
+    Off,
+    /// Briefly.
+    Low,
+    /// Moderately.
+    Medium,
+    /// At length.
+    High,
+}
+
+impl Reasoning {
+    /// All levels.
+    pub const ALL: [Self; 4] = [Self::Off, Self::Low, Self::Medium, Self::High];
+
+    /// The level as users write it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Off => "off",
+            Self::Low => "low",
+            Self::Medium => "medium",
+            Self::High => "high",
+        }
+    }
+
+    /// The level in tokens, for providers that take a number. They are part of [`ModelRequest::max_output`], which a
+    /// budget or the step may have made smaller than this.
+    pub fn tokens(self) -> u64 {
+        match self {
+            Self::Off => 0,
+            Self::Low => 2_048,
+            Self::Medium => 8_192,
+            Self::High => 16_384,
+        }
+    }
+}
+
+named!(Reasoning);
 
 /// A tool as a model sees it.
 #[derive(Clone, Debug, PartialEq)]
@@ -176,6 +223,8 @@ pub enum Message {
     Assistant(Reply),
     /// The result of a call.
     Tool(CallResult),
+    /// Of a person or a plan, with at least one file.
+    Parts(Vec<ContentPart>),
 }
 
 /// An answer of a model. It is the output of an agent's model step.
@@ -225,6 +274,9 @@ pub struct CallResult {
     pub text: String,
     /// Whether the call has failed.
     pub is_error: bool,
+    /// The images in the output, to which the text refers by their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<Attachment>,
 }
 
 /// A whole answer, and what it took.

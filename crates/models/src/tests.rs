@@ -62,6 +62,7 @@ fn extend(request: &mut ModelRequest, mut reply: Reply) {
     for (place, call) in reply.calls.iter_mut().enumerate() {
         call.id = format!("call_{}_{place}", request.messages.len());
         results.push(Message::Tool(CallResult {
+            files: Vec::new(),
             id: call.id.clone(),
             name: call.name.clone(),
             text: "40".into(),

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::grant::wire_name;
-use super::{EarlierStep, Message, ModelRequest};
+use super::{ContentPart, EarlierStep, Message, ModelRequest};
 
 /// What a wire adds to each message, call and tool, in bytes.
 const FRAME_BYTES: usize = 48;
@@ -50,6 +50,7 @@ impl Conversation {
 fn shown(message: &Message) -> Value {
     match message {
         Message::User(text) => json!({ "role": "user", "text": text }),
+        Message::Parts(parts) => json!({ "role": "user", "text": ContentPart::text_of(parts) }),
         Message::Assistant(reply) => {
             let mut shown = json!({ "role": "assistant" });
             if !reply.text.is_empty() || reply.calls.is_empty() {
@@ -94,7 +95,7 @@ fn number_calls(messages: &mut [Message]) {
     let mut answer = 0;
     for message in messages {
         match message {
-            Message::User(_) => {}
+            Message::User(_) | Message::Parts(_) => {}
             Message::Assistant(reply) => {
                 answer += 1;
                 for (call, position) in reply.calls.iter_mut().zip(1..) {
@@ -111,7 +112,7 @@ pub(crate) fn for_wire(mut messages: Vec<Message>) -> Vec<Message> {
     number_calls(&mut messages);
     for message in &mut messages {
         match message {
-            Message::User(_) => {}
+            Message::User(_) | Message::Parts(_) => {}
             Message::Assistant(reply) => {
                 for call in &mut reply.calls {
                     call.name = wire_name(&call.name);
@@ -150,6 +151,7 @@ pub(crate) fn stub(bytes: usize) -> Option<String> {
 pub(crate) fn bytes(messages: &[Message]) -> usize {
     let content = |message: &Message| match message {
         Message::User(text) => text.len(),
+        Message::Parts(parts) => ContentPart::text_of(parts).len(),
         Message::Assistant(reply) => {
             let calls = reply
                 .calls

@@ -56,6 +56,7 @@ impl Signed {
                     require(!text.trim().is_empty(), "empty message")?;
                     text.hash(&mut hash);
                 }
+                Message::Parts(parts) => parts.len().hash(&mut hash),
                 Message::Assistant(reply) => {
                     self.check_reply(asked, reply, hash.finish())?;
                     for call in &reply.calls {

@@ -241,10 +241,11 @@ impl Parsed {
             .rev()
             .find_map(|message| match message {
                 Message::Assistant(reply) => reply.calls.iter().find(|call| *id == call.id),
-                Message::User(_) | Message::Tool(_) => None,
+                Message::User(_) | Message::Parts(_) | Message::Tool(_) => None,
             });
         let name = call.map(|call| call.name.clone()).unwrap_or_default();
         self.0.messages.push(Message::Tool(CallResult {
+            files: Vec::new(),
             id: text_of(id),
             name,
             text: text_of(content),

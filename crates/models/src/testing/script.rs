@@ -47,7 +47,7 @@ impl Asked {
             .rev()
             .find_map(|message| match message {
                 Message::User(text) => Some(text.as_str()),
-                Message::Assistant(_) | Message::Tool(_) => None,
+                Message::Parts(_) | Message::Assistant(_) | Message::Tool(_) => None,
             });
         last.unwrap_or_default()
     }
@@ -60,7 +60,7 @@ impl Asked {
             .iter()
             .filter_map(|message| match message {
                 Message::Tool(result) => Some(result),
-                Message::User(_) | Message::Assistant(_) => None,
+                Message::User(_) | Message::Parts(_) | Message::Assistant(_) => None,
             });
         results.collect()
     }

@@ -15,6 +15,12 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     for message in &request.messages {
         let (role, blocks) = match message {
             Message::User(text) => ("user", vec![json!({"type": "text", "text": filled(text)})]),
+            Message::Parts(parts) => (
+                "user",
+                vec![
+                    json!({"type": "text", "text": crane_core::model::ContentPart::text_of(parts)}),
+                ],
+            ),
             Message::Assistant(reply) => (
                 "assistant",
                 split(reply, &source)

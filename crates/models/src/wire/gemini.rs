@@ -34,6 +34,10 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     for message in &request.messages {
         let (role, parts) = match message {
             Message::User(text) => ("user", vec![json!({"text": filled(text)})]),
+            Message::Parts(parts) => (
+                "user",
+                vec![json!({"text": crane_core::model::ContentPart::text_of(parts)})],
+            ),
             Message::Assistant(reply) => ("model", answer(split(reply, &source))),
             Message::Tool(result) => {
                 let key = if result.is_error { "error" } else { "output" };

@@ -39,6 +39,9 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     let mut ids = CallIds::default();
     let messages = request.messages.iter().map(|message| match message {
         Message::User(text) => json!({"role": "user", "content": filled(text)}),
+        Message::Parts(parts) => {
+            json!({"role": "user", "content": crane_core::model::ContentPart::text_of(parts)})
+        }
         Message::Assistant(reply) => assistant(split(reply, &source), &mut ids),
         Message::Tool(result) => {
             json!({"role": "tool", "tool_call_id": ids.of(&result.id), "content": result.text})

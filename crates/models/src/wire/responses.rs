@@ -12,6 +12,9 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     let source = provider.source();
     let input = request.messages.iter().flat_map(|message| match message {
         Message::User(text) => vec![json!({"role": "user", "content": filled(text)})],
+        Message::Parts(parts) => {
+            vec![json!({"role": "user", "content": crane_core::model::ContentPart::text_of(parts)})]
+        }
         Message::Assistant(reply) => {
             let mut parts = split(reply, &source);
             // Reasoning without the item that follows it is refused.

@@ -133,6 +133,8 @@ impl Prompter<'_> {
             forbids_calls: is_last_turn || purpose == Purpose::LastAnswer,
             schema: self.task.schema.clone(),
             max_output: 0,
+            temperature: None,
+            reasoning: None,
         };
         Draft {
             bytes: request.bytes() as u64,

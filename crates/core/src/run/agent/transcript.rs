@@ -137,6 +137,7 @@ impl Run {
                     name: call.name.clone(),
                     is_error: result.is_err(),
                     text: result.unwrap_or_else(|error| error),
+                    files: Vec::new(),
                 }))
             });
             let results: Vec<Message> = results.collect();

@@ -199,7 +199,7 @@ fn results(turn: &Turn) -> Vec<&str> {
     let messages = asked(turn).request.messages.iter();
     let results = messages.filter_map(|message| match message {
         Message::Tool(result) => Some(&*result.text),
-        Message::User(_) | Message::Assistant(_) => None,
+        Message::User(_) | Message::Parts(_) | Message::Assistant(_) => None,
     });
     results.collect()
 }
@@ -215,7 +215,7 @@ pub(super) fn check_history(call: &ModelCall) {
     for message in &call.request.messages {
         match message {
             Message::Tool(result) => assert_eq!(open.remove(0), result.id),
-            Message::User(_) => assert!(open.is_empty()),
+            Message::User(_) | Message::Parts(_) => assert!(open.is_empty()),
             Message::Assistant(reply) => {
                 assert!(open.is_empty());
                 assert!(
