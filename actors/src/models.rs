@@ -16,5 +16,6 @@ pub(crate) mod port;
 
 pub(crate) use call::{Calling, ModelCalled, call};
 pub use port::{
-    LabelBudget, Model, ModelContext, ModelLocation, ModelOptions, ModelSettings, OnText,
+    LabelBudget, Model, ModelContext, ModelHeaders, ModelLocation, ModelOptions, ModelSettings,
+    OnText,
 };

@@ -10,6 +10,7 @@
 //!   step_completed  {"json":{"you_sent":"Bearer ***"}}                     recorded
 //! ```
 
+mod command;
 pub(crate) mod filter;
 mod masker;
 mod models;
@@ -28,7 +29,9 @@ use serde_json::Value;
 
 use crate::links::{self, GivenLink};
 use crate::tool::Outcome;
+pub use command::{RunCommand, SecretCommand};
 use masker::Masker;
+pub(crate) use models::Credentials;
 
 /// Shorter values are refused: to hide them would hide half of every output.
 pub const SECRET_CHARS: usize = 4;
@@ -40,6 +43,8 @@ pub enum Source {
     Value(Result<String, String>),
     /// A file, read at each call, so that the value can be replaced without a restart.
     File(PathBuf),
+    /// A command, which is run again when its value is too old.
+    Command(SecretCommand),
 }
 
 impl Source {
@@ -54,6 +59,7 @@ impl Source {
                 let value = tokio::fs::read(path).await.and_then(value_of_file);
                 valid(&value.map_err(|e| format!("cannot read {}: {e}", path.display()))?)
             }
+            Self::Command(command) => Box::pin(command.read()).await,
         }
     }
 }
@@ -90,6 +96,7 @@ impl fmt::Debug for Source {
         match self {
             Self::Value(_) => f.write_str(masker::MASK),
             Self::File(path) => path.fmt(f),
+            Self::Command(command) => command.fmt(f),
         }
     }
 }
@@ -107,7 +114,7 @@ pub struct Secret {
 #[derive(Default)]
 pub struct Secrets {
     configured: BTreeMap<String, Secret>,
-    /// Finds the values of the configuration, and all that its files have had since the start.
+    /// Finds the values of the configuration, and those that its files and commands have had since the start.
     masker: Arc<RwLock<Arc<Masker>>>,
 }
 
@@ -184,8 +191,9 @@ impl Secrets {
                 Source::Value(value) => value.clone().ok(),
                 // The first call that gets it reads it again.
                 Source::File(path) => std::fs::read(path).and_then(value_of_file).ok(),
+                Source::Command(_) => None,
             });
-        let masker = Masker::new(values.collect());
+        let masker = Masker::lasting(values.collect());
         Self {
             masker: Arc::new(RwLock::new(Arc::new(masker))),
             configured,
@@ -259,10 +267,15 @@ impl Secrets {
 
     /// From now on the value is hidden as well.
     fn remember(&self, value: &str) {
-        let known = self.masker();
-        if !known.knows(value) {
-            let masker = Arc::new(known.with(value));
-            *self.masker.write().unwrap_or_else(PoisonError::into_inner) = masker;
+        let mut known = self.masker();
+        while value.len() >= SECRET_CHARS && !known.knows(value) {
+            let next = Arc::new(known.with(value));
+            let mut current = self.masker.write().unwrap_or_else(PoisonError::into_inner);
+            // Another call may have added a value meanwhile, which must not get lost.
+            if Arc::ptr_eq(&current, &known) {
+                *current = next;
+            }
+            known = Arc::clone(&current);
         }
     }
 

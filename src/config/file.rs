@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use serde_json::Value as Json;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -30,6 +31,8 @@ pub(super) struct File {
     pub(super) path: Option<Arc<str>>,
     /// Tables and values, each table before its members.
     pub(super) entries: Vec<Entry>,
+    /// All of it, for the settings whose value may have any form.
+    pub(super) json: Json,
 }
 
 impl File {
@@ -75,6 +78,7 @@ impl File {
         Ok(Self {
             path: Some(file),
             entries,
+            json: json_of_table(table.get_ref()),
         })
     }
 
@@ -132,6 +136,28 @@ fn value_of(value: &DeValue<'_>) -> Value {
             .map_or(Value::Other("number with a fraction"), Value::Float),
         DeValue::Datetime(_) => Value::Other("date"),
         DeValue::Table(_) => Value::Other("table"),
+    }
+}
+
+fn json_of_table(table: &DeTable<'_>) -> Json {
+    let members = table.iter();
+    members
+        .map(|(key, value)| (key.get_ref().to_string(), json_of(value.get_ref())))
+        .collect()
+}
+
+fn json_of(value: &DeValue<'_>) -> Json {
+    match value {
+        DeValue::Table(table) => json_of_table(table),
+        DeValue::Array(members) => members.iter().map(|one| json_of(one.get_ref())).collect(),
+        DeValue::Datetime(date) => date.to_string().into(),
+        other => match value_of(other) {
+            Value::Text(text) => text.into(),
+            Value::Integer(number) => number.into(),
+            Value::Float(number) => number.into(),
+            Value::Boolean(boolean) => boolean.into(),
+            Value::List(_) | Value::Other(_) | Value::Words(_) => Json::Null,
+        },
     }
 }
 

@@ -1,14 +1,17 @@
 //! `[models]`, `[models.NAME]` and `[budgets.labels.NAME]`.
 
+mod additions;
+pub(super) mod environment;
+
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_actors::models::{LabelBudget, Model, ModelOptions, ModelSettings};
+use crane_actors::models::{LabelBudget, Model, ModelHeaders, ModelOptions, ModelSettings};
 use crane_core::model::{ModelSpec, Price};
 use crane_core::money::Usd;
-use crane_models::{HttpModel, Provider, Timeouts, Wire};
+use crane_models::{Additions, HttpModel, Provider, Timeouts, Wire};
 
 use super::reader::{Reader, Section};
 use super::secrets::is_name;
@@ -27,6 +30,8 @@ pub struct ModelsConfig {
     pub models: BTreeMap<Arc<str>, (ModelSettings, Provider)>,
     /// Their timeouts, by the same names.
     pub timeouts: BTreeMap<Arc<str>, Timeouts>,
+    /// What they add to their requests, by the same names.
+    pub additions: BTreeMap<Arc<str>, Additions>,
     /// The models of a step that names none, in the order of failover.
     pub default: Vec<Arc<str>>,
     /// `[budgets.labels]`
@@ -38,8 +43,9 @@ impl ModelsConfig {
     pub fn options(&self) -> ModelOptions {
         let models = self.models.iter().map(|(name, (settings, provider))| {
             let timeouts = self.timeouts.get(name).copied().unwrap_or_default();
-            let client: Arc<dyn Model> =
-                Arc::new(HttpModel::new(provider.clone()).with_timeouts(timeouts));
+            let additions = self.additions.get(name).cloned().unwrap_or_default();
+            let client = HttpModel::new(provider.clone()).with_timeouts(timeouts);
+            let client: Arc<dyn Model> = Arc::new(client.with_additions(additions));
             (name.clone(), (settings.clone(), client))
         });
         ModelOptions {
@@ -55,12 +61,18 @@ impl ModelsConfig {
 pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
     let mut names = names(reader, "models");
     names.retain(|name| name != "default");
-    let only = match names.as_slice() {
+    // An entry for any model serves only the proxy, whose requests name one.
+    let is_any = |name: &&String| reader.json(&["models", name, "model"]) == Provider::ANY_MODEL;
+    let callable: Vec<&String> = names.iter().filter(|name| !is_any(name)).collect();
+    let only = match callable.as_slice() {
         [only] => vec![Arc::from(only.as_str())],
         _ => Vec::new(),
     };
     let known = |name: String| match names.contains(&name) {
-        true => Ok(Arc::<str>::from(name)),
+        true if callable.contains(&&name) => Ok(Arc::<str>::from(name)),
+        true => Err(format!(
+            "model {name:?} has model = \"*\", which steps cannot use; name another"
+        )),
         false => Err(format!("unknown model {name:?}; add [models.{name}]")),
     };
     let is_table = reader.is_table("models.default");
@@ -79,8 +91,14 @@ pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
             model(reader, &format!("models.{name}"))?,
         ))
     });
+    let models: BTreeMap<Arc<str>, (ModelSettings, Provider)> = models.collect();
+    let additions = names.iter().map(|name| {
+        let wire = models.get(name.as_str()).map(|(_, provider)| provider.wire);
+        (name.as_str().into(), additions::read(reader, name, wire))
+    });
     ModelsConfig {
-        models: models.collect(),
+        additions: additions.collect(),
+        models,
         timeouts: names
             .iter()
             .map(|name| (name.as_str().into(), timeouts(reader, name)))
@@ -142,6 +160,7 @@ fn model(reader: &mut Reader, place: &str) -> Option<(ModelSettings, Provider)> 
     let settings = ModelSettings {
         spec,
         key,
+        headers: ModelHeaders(additions::headers(reader, place)),
         requests_per_minute,
         tokens_per_minute,
     };

@@ -103,6 +103,12 @@ impl Reader {
         keys.map(str::to_owned).collect()
     }
 
+    /// What the file has below these keys; null if nothing.
+    pub(super) fn json(&self, keys: &[&str]) -> Json {
+        let root = &self.layers.file.json;
+        keys.iter().fold(root, |json, key| &json[*key]).clone()
+    }
+
     /// Whether the file has a table in place of a value, and no later layer replaces it.
     pub(super) fn is_table(&self, name: &str) -> bool {
         let given = self.given(name).map(|(value, _)| value);

@@ -1,12 +1,19 @@
 //! `[secrets.NAME]`: where a secret comes from, and which tools and hosts may have it.
 
-use std::collections::BTreeMap;
+mod command;
 
-use crane_actors::secrets::{self, Secret, Source};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crane_actors::secrets::{self, Secret, SecretCommand, Source};
 use crane_core::ToolName;
 use crane_tools::http::{self, AllowedError, Recipient, Recipients};
 
 use super::reader::{Reader, Section};
+use super::workers;
+
+/// How long the output of a command is used by default.
+const REFRESH: Duration = Duration::from_secs(30 * 60);
 
 /// The variables of the environment, by name.
 pub(super) type Variables = BTreeMap<String, String>;
@@ -37,10 +44,14 @@ pub(super) fn read(
             }
             recipients.insert(name.clone(), hosts);
         }
+        let refresh = format!("{place}.refresh");
+        if reader.is_changed(&refresh) && !reader.is_set(&format!("{place}.command")) {
+            reader.complain(&refresh, "has no effect, requires command");
+        }
         let Some(source) = source else {
             reader.complain(
                 &place,
-                "missing source; set env or file, and only one of them",
+                "missing source; set env or file or command, and only one of them",
             );
             continue;
         };
@@ -58,6 +69,14 @@ fn secret(
 ) -> (Option<Source>, Vec<ToolName>, Vec<Recipient>) {
     let env = section.optional("env", |name| Ok(name.to_owned()), String::clone);
     let file = section.optional_path("file");
+    let words = section.read(
+        "command",
+        None,
+        |value| workers::command(value).map(Some),
+        |words| words.clone().into(),
+    );
+    let periods = Duration::from_millis(100)..=Duration::from_secs(30 * 86_400);
+    let refresh = section.duration("refresh", REFRESH, periods);
     let hosts = section.list(
         "hosts",
         |text| {
@@ -76,10 +95,14 @@ fn secret(
         |name| Ok(ToolName::new(name)),
         ToolName::to_string,
     );
-    let source = match (env, file) {
-        (Some(name), None) => Some(Source::Value(value(&name, variables))),
-        (None, Some(path)) => Some(Source::File(path)),
-        (Some(_), Some(_)) | (None, None) => None,
+    let source = match (env, file, words) {
+        (Some(name), None, None) => Some(Source::Value(value(&name, variables))),
+        (None, Some(path), None) => Some(Source::File(path)),
+        (None, None, Some(words)) => {
+            let command = SecretCommand::new(words, refresh, command::run);
+            Some(Source::Command(command))
+        }
+        _ => None,
     };
     (source, tools, hosts)
 }
@@ -88,6 +111,8 @@ fn secret(
 fn problem_of(source: &Source) -> Option<String> {
     match source {
         Source::Value(value) => value.clone().err(),
+        // Checking a configuration starts no program.
+        Source::Command(_) => None,
         // A pipe would be empty afterwards.
         Source::File(path) if !path.is_file() => None,
         Source::File(path) => {

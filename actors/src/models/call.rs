@@ -12,7 +12,8 @@ use tokio::time::Instant;
 
 use super::entry::ModelEntry;
 use super::ledger::LabelReservation;
-use super::port::{ModelContext, OnText};
+use super::port::OnText;
+use crate::secrets::Credentials;
 use crate::services::Services;
 use crate::term::ShardTerm;
 use crate::tool::Origin;
@@ -79,23 +80,15 @@ async fn admit_and_send(
             "unknown model \"{name}\"; add [models.{name}] to the configuration of every node"
         ))
     })?;
-    let key = match &entry.settings.key {
-        Some(secret) => Some(
-            services
-                .secrets
-                .key(secret)
-                .await
-                .map_err(|error| named(name, &error))?,
-        ),
-        None => None,
-    };
+    let credentials = services.secrets.credentials(&entry.settings).await;
+    let credentials = credentials.map_err(|error| named(name, &error))?;
     let (mut how, mut took, mut resends) = (*how, Duration::ZERO, 0);
     loop {
         let (permit, mut reservation) =
             admit_and_reserve(services, term, &entry, call, &how).await?;
         reservation.spend();
         let lessons = entry.model.lessons();
-        let result = send(services, &entry, call, &how, key.as_deref(), on_text).await;
+        let result = send(services, &entry, call, &how, &credentials, on_text).await;
         let last = report(permit, call, &result);
         reservation.settle(Some(&result)).await;
         took += last;
@@ -182,15 +175,11 @@ async fn send(
     entry: &ModelEntry,
     call: &ModelCall,
     how: &Calling<'_>,
-    key: Option<&str>,
+    credentials: &Credentials,
     on_text: OnText<'_>,
 ) -> Result<Completion, ModelFailure> {
     let secrets = &services.secrets;
-    let context = ModelContext {
-        key,
-        trace: how.trace,
-        now: services.clock.now(),
-    };
+    let context = credentials.context(how.trace, services.clock.now());
     let counted = entry.metrics.begin();
     let mut begun = Some(Instant::now());
     let mut first_token = || {

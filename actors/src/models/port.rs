@@ -56,6 +56,8 @@ pub struct ModelLocation {
 pub struct ModelContext<'a> {
     /// The key of the account, if the model has one.
     pub key: Option<&'a str>,
+    /// The headers of the model, with the values of their secrets.
+    pub headers: &'a [(String, String)],
     /// The span of the call, to pass on as `traceparent`, if the run has a trace.
     pub trace: Option<TraceContext>,
     /// When the request starts.
@@ -75,10 +77,24 @@ pub struct ModelSettings {
     pub spec: ModelSpec,
     /// The name of the secret that is its key.
     pub key: Option<String>,
+    /// What else each request has in its head.
+    pub headers: ModelHeaders,
     /// Most requests that this node starts in any minute.
     pub requests_per_minute: Option<u64>,
     /// Most tokens of the requests that this node starts in any minute.
     pub tokens_per_minute: Option<u64>,
+}
+
+/// Headers by their names in lower case. A value may contain `secret://NAME`.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct ModelHeaders(pub Vec<(String, String)>);
+
+impl fmt::Debug for ModelHeaders {
+    /// Without the values, which may be credentials.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = self.0.iter().map(|(name, _)| name);
+        f.debug_list().entries(names).finish()
+    }
 }
 
 /// The limit for all runs that have the same value of a label.

@@ -8,8 +8,10 @@ use serde_json::Value;
 /// What stands in place of a secret.
 pub(super) const MASK: &str = "***";
 
-/// The most values that are hidden: with those of the configuration, the former ones of files.
+/// The most values that are hidden: with those of the configuration, the former ones of files and commands.
 const VALUES: usize = 1_000;
+/// The most bytes of those former values. The search takes several hundred times as much memory.
+const FORMER_BYTES: usize = 128 << 10;
 
 /// Encoded values shorter than this are not searched for: they would be found by chance.
 const ENCODED_CHARS: usize = 8;
@@ -18,6 +20,8 @@ const ENCODED_CHARS: usize = 8;
 #[derive(Default)]
 pub(super) struct Masker {
     values: Vec<String>,
+    /// So many of the first values are never forgotten.
+    lasting: usize,
     /// The values in all their [`forms`].
     forms: Vec<String>,
     /// `None` when there is nothing to find.
@@ -44,15 +48,31 @@ impl Masker {
             decoded: finder(&decoded),
             forms,
             values,
+            lasting: 0,
         }
+    }
+
+    /// One that never forgets these values.
+    pub(super) fn lasting(values: Vec<String>) -> Self {
+        let mut masker = Self::new(values);
+        masker.lasting = masker.values.len();
+        masker
     }
 
     /// One that finds another value as well, in place of the oldest if there are too many.
     pub(super) fn with(&self, value: &str) -> Self {
-        let surplus = (self.values.len() + 1).saturating_sub(VALUES);
-        let mut values = self.values[surplus..].to_vec();
-        values.push(value.to_owned());
-        Self::new(values)
+        let (lasting, former) = self.values.split_at(self.lasting);
+        let mut bytes = 0;
+        let newest = former.iter().rev().take_while(|value| {
+            bytes += value.len();
+            bytes <= FORMER_BYTES
+        });
+        let room = VALUES.saturating_sub(lasting.len() + 1);
+        let kept = &former[former.len() - newest.take(room).count()..];
+        Self {
+            lasting: self.lasting,
+            ..Self::new([lasting, kept, &[value.to_owned()]].concat())
+        }
     }
 
     pub(super) fn knows(&self, value: &str) -> bool {
@@ -296,5 +316,15 @@ mod tests {
         let next = full.with("next");
         assert_eq!(next.values.len(), VALUES);
         assert!(next.knows("next") && next.knows("value 1") && !next.knows("value 0"));
+    }
+
+    #[test]
+    fn long_tokens_do_not_push_out_the_configured_values() {
+        let full = Masker {
+            values: vec!["configured".into(), "x".repeat(FORMER_BYTES), "last".into()],
+            lasting: 1,
+            ..Masker::default()
+        };
+        assert_eq!(full.with("next").values, ["configured", "last", "next"]);
     }
 }

@@ -1,22 +1,67 @@
-//! Secrets and models: the key of a request, and what is hidden in its answer.
+//! Secrets and models: the credentials of a request, and what is hidden in its answer.
 
 use std::mem::take;
 
+use crane_core::Timestamp;
 use crane_core::model::{Receipt, Reply};
 use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::trace::TraceContext;
 
 use super::{Secrets, Source};
+use crate::models::port::{ModelContext, ModelSettings};
+
+/// What the requests of a model are sent with.
+pub(crate) struct Credentials {
+    key: Option<String>,
+    headers: Vec<(String, String)>,
+}
+
+impl Credentials {
+    /// The context of a request that starts `now`.
+    pub(crate) fn context(&self, trace: Option<TraceContext>, now: Timestamp) -> ModelContext<'_> {
+        ModelContext {
+            key: self.key.as_deref(),
+            headers: &self.headers,
+            trace,
+            now,
+        }
+    }
+}
 
 impl Secrets {
-    /// The value of a secret that the configuration names as the key of a model.
-    pub(crate) async fn key(&self, name: &str) -> Result<String, ToolError> {
+    /// The key and the headers of a model, with the current values of their secrets.
+    pub(crate) async fn credentials(
+        &self,
+        settings: &ModelSettings,
+    ) -> Result<Credentials, ToolError> {
+        let key = match &settings.key {
+            Some(name) => Some(self.key(name).await?),
+            None => None,
+        };
+        let mut headers = Vec::new();
+        for (header, text) in &settings.headers.0 {
+            let mut parts = text.split("secret://");
+            let mut filled = parts.next().unwrap_or_default().to_owned();
+            for part in parts {
+                let end = part.find(|c: char| !c.is_ascii_alphanumeric() && !"_-".contains(c));
+                let (name, rest) = part.split_at(end.unwrap_or(part.len()));
+                filled.push_str(&self.key(name).await?);
+                filled.push_str(rest);
+            }
+            headers.push((header.clone(), filled));
+        }
+        Ok(Credentials { key, headers })
+    }
+
+    /// The value of a secret that the configuration gives to a model.
+    async fn key(&self, name: &str) -> Result<String, ToolError> {
         let unknown =
             || ToolError::permanent(format!("unknown secret \"{name}\"; add [secrets.{name}]"));
         let source = &self.configured.get(name).ok_or_else(unknown)?.source;
         let value = source.read().await.map_err(|problem| {
             let kind = match source {
                 Source::Value(_) => ErrorKind::Permanent,
-                Source::File(_) => ErrorKind::Transient,
+                Source::File(_) | Source::Command(_) => ErrorKind::Transient,
             };
             ToolError::new(kind, format!("secret \"{name}\" has no value: {problem}"))
         })?;

@@ -136,6 +136,7 @@ impl Rig {
         let mut settings = ModelSettings {
             spec,
             key: Some("KEY".into()),
+            headers: crate::models::ModelHeaders::default(),
             requests_per_minute: None,
             tokens_per_minute: None,
         };

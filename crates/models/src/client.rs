@@ -10,15 +10,17 @@ use crane_core::limits;
 use crane_core::model::{Completion, ModelFailure, ModelRequest};
 use crane_core::tool::ErrorKind;
 use futures_util::future::BoxFuture;
-use reqwest::header::HeaderValue;
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, RequestBuilder, Response};
-use serde_json::Value;
 use tokio::time::timeout;
+use url::Url;
 
+use crate::additions::Additions;
 use crate::decoder::Decoder;
 use crate::differences::{Form, Lessons};
 use crate::failure::{self, billed, broken, free};
 use crate::provider::{Provider, Wire};
+use crate::wire::files;
 
 /// How long a request to a model may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +45,7 @@ impl Default for Timeouts {
 pub struct HttpModel {
     provider: Provider,
     timeouts: Timeouts,
+    additions: Additions,
     lessons: Mutex<Lessons>,
     /// Made at the first call, since it reads the system's certificates.
     client: OnceLock<Result<Client, String>>,
@@ -54,6 +57,7 @@ impl HttpModel {
         Self {
             provider,
             timeouts: Timeouts::default(),
+            additions: Additions::default(),
             lessons: Mutex::default(),
             client: OnceLock::new(),
         }
@@ -63,6 +67,12 @@ impl HttpModel {
     #[must_use]
     pub fn with_timeouts(self, timeouts: Timeouts) -> Self {
         Self { timeouts, ..self }
+    }
+
+    /// The same client with these additions to its requests.
+    #[must_use]
+    pub fn with_additions(self, additions: Additions) -> Self {
+        Self { additions, ..self }
     }
 
     fn learned(&self) -> MutexGuard<'_, Lessons> {
@@ -95,34 +105,55 @@ impl HttpModel {
 
     fn request(
         &self,
-        body: &Value,
+        request: &ModelRequest,
+        form: &Form,
+        context: ModelContext<'_>,
+    ) -> Result<RequestBuilder, ModelFailure> {
+        if self.provider.takes_any_model() {
+            let message = "model = \"*\" serves only the model proxy; for a step, add an entry with the provider's name of a model";
+            return Err(free(ErrorKind::Permanent, message));
+        }
+        files::check(self.provider.wire, request)?;
+        let mut body = form.body(&self.provider, request);
+        self.additions.merge_into(&mut body);
+        let post = self.post(self.provider.endpoint(), &[], context)?;
+        Ok(post.json(&body))
+    }
+
+    /// A request with the headers of the model, which count more than those that a caller has `passed`.
+    fn post(
+        &self,
+        url: Url,
+        passed: &[(String, String)],
         context: ModelContext<'_>,
     ) -> Result<RequestBuilder, ModelFailure> {
         let wire = self.provider.wire;
-        let mut builder = self.client()?.post(self.provider.endpoint()).json(body);
+        let mut headers = HeaderMap::new();
+        for (name, value) in passed {
+            let (name, value) = header(name, value)?;
+            headers.append(name, value);
+        }
         if wire == Wire::Anthropic {
-            builder = builder.header("anthropic-version", "2023-06-01");
+            let version = headers.entry("anthropic-version");
+            version.or_insert(HeaderValue::from_static("2023-06-01"));
         }
-        if let Some(key) = context.key {
-            let (name, scheme) = match wire {
-                Wire::OpenAi | Wire::OpenAiResponses => ("authorization", "Bearer "),
-                Wire::Anthropic => ("x-api-key", ""),
-                Wire::Gemini => ("x-goog-api-key", ""),
-            };
-            let invalid = |_| {
-                free(
-                    ErrorKind::Permanent,
-                    "invalid key: it contains control characters",
-                )
-            };
-            let mut value = HeaderValue::try_from(format!("{scheme}{key}")).map_err(invalid)?;
+        let key_header = self.additions.key_header.as_deref();
+        let key = context.key.map(|key| wire.key_header(key_header, key));
+        for (name, value) in context.headers.iter().chain(&key) {
+            let (name, mut value) = header(name, value)?;
             value.set_sensitive(true);
-            builder = builder.header(name, value);
+            // This one is a list, and the caller's request may depend on its own members.
+            if name == "anthropic-beta" {
+                headers.append(name, value);
+            } else {
+                headers.insert(name, value);
+            }
         }
-        if let Some(trace) = context.trace {
-            builder = builder.header("traceparent", trace.to_string());
-        }
-        Ok(builder)
+        let builder = self.client()?.post(url).headers(headers);
+        Ok(match context.trace {
+            Some(trace) => builder.header("traceparent", trace.to_string()),
+            None => builder,
+        })
     }
 
     /// Waits for the next bytes of the provider; less long if the outcome `is_known` without them.
@@ -172,7 +203,7 @@ impl HttpModel {
         let failure = failure::of_response(status, response.headers(), &body, context.now);
         if matches!(
             (status, failure.error.kind),
-            (400 | 422, ErrorKind::Permanent)
+            (400 | 404 | 422 | 500, ErrorKind::Permanent)
         ) && let Some(lesson) = form.lesson(&self.provider, request, &body)
             && self.learned().learn(lesson)
         {
@@ -214,9 +245,7 @@ impl Model for HttpModel {
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>> {
         Box::pin(async move {
             let form = self.learned().form(request);
-            let sent = self
-                .request(&form.body(&self.provider, request), context)?
-                .send();
+            let sent = self.request(request, &form, context)?.send();
             let mut response = self.receive(sent, false).await?;
             if !response.status().is_success() {
                 return Err(self.refusal(response, request, &form, context).await);
@@ -235,6 +264,15 @@ impl Model for HttpModel {
             decoder.finish()
         })
     }
+}
+
+/// A header; the error does not repeat its value.
+fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), ModelFailure> {
+    let both = (HeaderName::try_from(name).ok()).zip(HeaderValue::try_from(value).ok());
+    both.ok_or_else(|| {
+        let message = format!("invalid key or header {name}: it contains control characters");
+        free(ErrorKind::Permanent, message)
+    })
 }
 
 /// The innermost cause, which names what went wrong.

@@ -8,190 +8,43 @@
 //! gets the usual request until it has refused it, and the name of its host plays no part.
 
 mod changes;
+mod known;
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use crane_core::limits;
-use crane_core::model::ModelRequest;
+use crane_core::model::{FileContent, ModelRequest};
 use serde_json::Value;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::provider::{Provider, Wire};
+use crate::provider::Provider;
+use crate::wire::{files, settings};
+use known::{Change, KNOWN, Scope};
 
-/// A way in which some providers differ from the wire that they offer.
-struct Difference {
-    /// What is sent from then on, for the log.
-    name: &'static str,
-    wires: &'static [Wire],
-    /// A refusal has a phrase of each list, in lower case.
-    signs: &'static [&'static [&'static str]],
-    scope: Scope,
-    change: Change,
-}
-
-/// The requests to a model for which a difference holds.
-enum Scope {
-    All,
-    /// Those with the schema of the refused one.
-    SameSchema,
-}
-
-/// What makes a request acceptable.
-enum Change {
-    Request(fn(&mut ModelRequest)),
-    Body(fn(&mut Value)),
-}
-
-/// How providers report that they do not take a field.
-const NOT_TAKEN: &[&str] = &[
-    "not support",
-    "unsupported",
-    "unavailable",
-    "not enabled",
-    "not permitted",
-    "not allowed",
-    "unknown",
-    "unrecognized",
-    "unexpected",
-    "extra_forbidden",
-    "extra parameters",
-];
-/// The names of the field for the schema of an answer.
-const SCHEMA_FIELD: &[&str] = &[
-    "response_format",
-    "response format",
-    "json_schema",
-    "json mode",
-    "text.format",
-    "output_config",
-    "output format",
-    "responsejsonschema",
-];
-/// How providers report that they cannot compile one schema.
-const SCHEMA_FAULT: &[&str] = &[
-    "schema for response",
-    "format.schema",
-    "too complex",
-    "too many states",
-    "union types",
-    "optional parameters",
-    "grammar",
-];
-
-/// Of several rows that fit a refusal, the first is learned.
-const KNOWN: &[Difference] = &[
-    // Anthropic limits unions and optional properties; others have limits of their own.
-    Difference {
-        name: "this schema in the system prompt",
-        wires: &Wire::ALL,
-        signs: &[SCHEMA_FAULT],
-        scope: Scope::SameSchema,
-        change: Change::Request(changes::schema_into_prompt),
-    },
-    // DeepSeek, Moonshot, older models at Groq.
-    Difference {
-        name: "every schema in the system prompt",
-        wires: &Wire::ALL,
-        signs: &[SCHEMA_FIELD, NOT_TAKEN],
-        scope: Scope::All,
-        change: Change::Request(changes::schema_into_prompt),
-    },
-    // OpenAI's models that do not reason.
-    Difference {
-        name: "no include",
-        wires: &[Wire::OpenAiResponses],
-        signs: &[
-            &[
-                "encrypted content",
-                "encrypted_content",
-                "'include'",
-                "`include`",
-                "\"include\"",
-            ],
-            NOT_TAKEN,
-        ],
-        scope: Scope::All,
-        change: Change::Body(changes::drop_include),
-    },
-    // DeepSeek and Moonshot, for the turns of other models.
-    Difference {
-        name: "reasoning_content in every turn with calls",
-        wires: &[Wire::OpenAi],
-        signs: &[
-            &["reasoning_content"],
-            &["passed back", "missing", "required"],
-        ],
-        scope: Scope::All,
-        change: Change::Body(changes::add_reasoning),
-    },
-    // Gemini, for the turns of other models and for those whose signature was not at a call.
-    Difference {
-        name: "a signature in every turn with calls",
-        wires: &[Wire::OpenAi],
-        signs: &[&["thought_signature", "thought signature"], &["missing"]],
-        scope: Scope::All,
-        change: Change::Body(changes::add_signatures),
-    },
-    // Mistral, also on vLLM.
-    Difference {
-        name: "an answer between results and the next message",
-        wires: &[Wire::OpenAi],
-        signs: &[&["after role 'tool'", "roles must alternate"]],
-        scope: Scope::All,
-        change: Change::Request(changes::answer_results),
-    },
-    // Mistral, which reports the usage without being asked.
-    Difference {
-        name: "no stream_options",
-        wires: &[Wire::OpenAi],
-        signs: &[&["stream_options"], NOT_TAKEN],
-        scope: Scope::All,
-        change: Change::Body(changes::drop_stream_options),
-    },
-    // OpenAI's reasoning models behind a gateway.
-    Difference {
-        name: "max_completion_tokens in place of max_tokens",
-        wires: &[Wire::OpenAi],
-        signs: &[&["max_tokens"], &["max_completion_tokens"], NOT_TAKEN],
-        scope: Scope::All,
-        change: Change::Body(|body| changes::rename(body, "max_tokens", "max_completion_tokens")),
-    },
-    // Models of other makers on Azure.
-    Difference {
-        name: "max_tokens in place of max_completion_tokens",
-        wires: &[Wire::OpenAi],
-        signs: &[&["max_completion_tokens"], NOT_TAKEN],
-        scope: Scope::All,
-        change: Change::Body(|body| changes::rename(body, "max_completion_tokens", "max_tokens")),
-    },
-    // Vertex AI.
-    Difference {
-        name: "no ids in calls and results",
-        wires: &[Wire::Gemini],
-        signs: &[&["unknown name \"id\""]],
-        scope: Scope::All,
-        change: Change::Body(changes::drop_call_ids),
-    },
-];
-
-/// A difference that a model has shown: its row, and the hash of the schema if it holds for only one.
+/// A difference that a model has shown: its row, and the hash of the schema or the images if it holds only for these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lesson {
     row: usize,
-    schema: Option<u64>,
+    only_for: Option<u64>,
 }
 
 impl Lesson {
     fn new(row: usize, request: &ModelRequest) -> Self {
-        let schema = match KNOWN[row].scope {
+        let hash = |schema: &Value| xxh3_64(schema.to_string().as_bytes());
+        let only_for = match KNOWN[row].scope {
             Scope::All => None,
-            Scope::SameSchema => request.schema.as_ref(),
+            Scope::SameSchema => request.schema.as_ref().map(hash),
+            Scope::SameImages => {
+                files::of_results(request).fold(None, |hash, file| match &file.content {
+                    FileContent::Base64(data) => {
+                        Some(xxh3_64_with_seed(data.as_bytes(), hash.unwrap_or(0)))
+                    }
+                    FileContent::Stored(_) | FileContent::Url(_) => hash.or(Some(0)),
+                })
+            }
         };
-        let hash = |schema: &Value| xxhash_rust::xxh3::xxh3_64(schema.to_string().as_bytes());
-        Self {
-            row,
-            schema: schema.map(hash),
-        }
+        Self { row, only_for }
     }
 
     /// What is sent because of it.
@@ -210,13 +63,13 @@ pub(crate) struct Lessons {
 }
 
 impl Lessons {
-    /// Keeps a lesson, and returns whether it is new. Only lessons about one schema are ever forgotten.
+    /// Keeps a lesson, and returns whether it is new. Lessons about all requests are never forgotten.
     pub(crate) fn learn(&mut self, lesson: Lesson) -> bool {
         if self.kept.contains(&lesson) {
             return false;
         }
         if self.kept.len() >= limits::MODEL_LESSONS
-            && let Some(oldest) = self.kept.iter().position(|kept| kept.schema.is_some())
+            && let Some(oldest) = self.kept.iter().position(|kept| kept.only_for.is_some())
         {
             self.kept.remove(oldest);
         }
@@ -250,9 +103,12 @@ impl Form {
             }
         }
         let mut body = (provider.wire.format().body)(provider, &request);
+        settings::add(provider.wire, &request, &mut body);
         for change in changes() {
-            if let Change::Body(change) = change {
-                change(&mut body);
+            match change {
+                Change::Request(_) => {}
+                Change::Body(change) => change(&mut body),
+                Change::Setting(change) => change(&mut body, &request),
             }
         }
         body

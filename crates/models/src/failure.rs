@@ -50,10 +50,11 @@ const CONTEXT_FULL: &[&str] = &[
     "exceeded model token limit",
     "range of input length",
 ];
-/// llama.cpp reports a history that it cannot read with 500.
+/// llama.cpp and Ollama report a history that they cannot read with 500.
 const UNREADABLE: &[&str] = &[
     "failed to parse tool call arguments",
     "failed to parse messages",
+    "image input",
 ];
 const INVALID: &[&str] = &[
     "invalid_request",

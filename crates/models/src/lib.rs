@@ -9,6 +9,7 @@
 //! Architecture Invariant: only `client` does I/O, and it sends one request for a call. The same conversation
 //! gives the same bytes until the provider refuses them, so that its prompt cache is hit.
 
+mod additions;
 mod client;
 mod decoder;
 mod differences;
@@ -20,6 +21,7 @@ mod schema;
 pub mod testing;
 mod wire;
 
+pub use additions::Additions;
 pub use client::{HttpModel, Timeouts};
 pub use provider::{Provider, Wire};
 

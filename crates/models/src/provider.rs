@@ -35,6 +35,39 @@ impl Wire {
             Self::Gemini => "gemini",
         }
     }
+
+    /// The wire that stands for all whose entries serve each other's routes in the model proxy.
+    #[must_use]
+    pub fn family(self) -> Self {
+        match self {
+            Self::OpenAiResponses => Self::OpenAi,
+            other => other,
+        }
+    }
+
+    /// The URL of the provider that has defined it.
+    pub fn official_url(self) -> &'static str {
+        match self {
+            Self::OpenAi | Self::OpenAiResponses => "https://api.openai.com/v1",
+            Self::Anthropic => "https://api.anthropic.com/v1",
+            Self::Gemini => "https://generativelanguage.googleapis.com/v1beta",
+        }
+    }
+
+    /// The header with a key: the one of this name, or else the wire's own.
+    pub fn key_header(self, name: Option<&str>, key: &str) -> (String, String) {
+        let name = name.unwrap_or(match self {
+            Self::OpenAi | Self::OpenAiResponses => "authorization",
+            Self::Anthropic => "x-api-key",
+            Self::Gemini => "x-goog-api-key",
+        });
+        let scheme = if name == "authorization" {
+            "Bearer "
+        } else {
+            ""
+        };
+        (name.to_owned(), format!("{scheme}{key}"))
+    }
 }
 
 impl FromStr for Wire {
@@ -63,6 +96,20 @@ pub struct Provider {
 }
 
 impl Provider {
+    /// The `model` of an entry that takes whichever model a request to the proxy names.
+    pub const ANY_MODEL: &str = "*";
+
+    /// Whether its model is [`Provider::ANY_MODEL`].
+    pub fn takes_any_model(&self) -> bool {
+        self.model == Self::ANY_MODEL
+    }
+
+    /// Whether both serve the same routes at the same URL.
+    pub fn is_same_service(&self, other: &Self) -> bool {
+        let [own_url, other_url] = [self, other].map(|one| one.url.as_str().trim_end_matches('/'));
+        self.wire.family() == other.wire.family() && own_url == other_url
+    }
+
     /// Reads the URL of a provider.
     ///
     /// # Errors

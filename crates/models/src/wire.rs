@@ -3,9 +3,11 @@
 
 mod anthropic;
 pub(crate) mod draft;
+pub(crate) mod files;
 pub(crate) mod gemini;
 mod openai;
 mod responses;
+pub(crate) mod settings;
 mod think;
 
 use crane_core::model::{ModelFailure, ModelRequest};

@@ -36,3 +36,9 @@ pub const LABEL_BUDGET_POLL: Duration = Duration::from_millis(100);
 pub const LABEL_BUDGET_TRIES: u32 = 200;
 /// Locks that keep the calls of one node from competing for the same budget.
 pub const LABEL_BUDGET_LOCKS: usize = 64;
+/// Longest time of the command that prints a secret.
+pub const SECRET_COMMAND_TIME: Duration = Duration::from_secs(30);
+/// How long that command is not run again after it has failed.
+pub const SECRET_COMMAND_PAUSE: Duration = Duration::from_secs(5);
+/// Most bytes that it may print.
+pub const SECRET_COMMAND_BYTES: usize = 64 << 10;

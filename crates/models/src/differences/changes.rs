@@ -1,9 +1,10 @@
 //! The changes to a request that the known differences ask for.
 
-use crane_core::model::{Message, ModelRequest, Reply};
+use crane_core::model::{Message, ModelRequest, Reasoning, Reply};
 use serde_json::{Value, json};
 
 use crate::schema;
+use crate::wire::files;
 use crate::wire::gemini::FOREIGN_CALL;
 
 pub(super) fn schema_into_prompt(request: &mut ModelRequest) {
@@ -13,8 +14,11 @@ pub(super) fn schema_into_prompt(request: &mut ModelRequest) {
 
 /// Puts an answer wherever a message of the user follows a result.
 pub(super) fn answer_results(request: &mut ModelRequest) {
+    files::move_behind_results(request);
     for message in std::mem::take(&mut request.messages) {
-        if let (Some(Message::Tool(_)), Message::User(_)) = (request.messages.last(), &message) {
+        if let (Some(Message::Tool(_)), Message::User(_) | Message::Parts(_)) =
+            (request.messages.last(), &message)
+        {
             request.messages.push(Message::Assistant(Reply {
                 text: "I have the results.".to_owned(),
                 ..Reply::default()
@@ -60,6 +64,37 @@ pub(super) fn drop_call_ids(body: &mut Value) {
             }
         }
     }
+}
+
+/// Where reasoning is switched off, asks for as little as all models of the wire take.
+pub(super) fn reason_least(body: &mut Value, _: &ModelRequest) {
+    for pointer in ["/reasoning_effort", "/reasoning/effort"] {
+        if let Some(effort) = body
+            .pointer_mut(pointer)
+            .filter(|effort| **effort == "none")
+        {
+            *effort = "low".into();
+        }
+    }
+    let budget = body.pointer_mut("/generationConfig/thinkingConfig/thinkingBudget");
+    if let Some(budget) = budget.filter(|budget| **budget == 0) {
+        *budget = 128.into();
+    }
+    if body["thinking"]["type"] == "disabled" {
+        set_effort(body, Reasoning::Low);
+    }
+}
+
+pub(super) fn think_adaptively(body: &mut Value, request: &ModelRequest) {
+    if let Some(level) = request.reasoning.filter(|level| *level != Reasoning::Off) {
+        set_effort(body, level);
+    }
+}
+
+fn set_effort(body: &mut Value, level: Reasoning) {
+    body["thinking"] = json!({"type": "adaptive"});
+    body["output_config"]["effort"] = level.as_str().into();
+    remove(body, "temperature");
 }
 
 fn turns_with_calls(body: &mut Value) -> impl Iterator<Item = &mut Value> {

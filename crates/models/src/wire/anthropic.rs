@@ -5,8 +5,9 @@ use crane_core::tool::ErrorKind;
 use serde_json::{Value, json};
 
 use super::draft::{Draft, add_turn, count, grow, list, string};
+use super::files;
 use crate::parts::{Extra, Part, arguments, filled, split};
-use crate::provider::Provider;
+use crate::provider::{Provider, Wire};
 use crate::{failure, schema};
 
 pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
@@ -15,12 +16,7 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     for message in &request.messages {
         let (role, blocks) = match message {
             Message::User(text) => ("user", vec![json!({"type": "text", "text": filled(text)})]),
-            Message::Parts(parts) => (
-                "user",
-                vec![
-                    json!({"type": "text", "text": crane_core::model::ContentPart::text_of(parts)}),
-                ],
-            ),
+            Message::Parts(parts) => ("user", files::parts(Wire::Anthropic, parts)),
             Message::Assistant(reply) => (
                 "assistant",
                 split(reply, &source)
@@ -29,10 +25,15 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
                     .collect(),
             ),
             Message::Tool(result) => {
+                let (text, images) = files::result(Wire::Anthropic, result);
+                let content = match images.is_empty() {
+                    true => filled(&text).into(),
+                    false => files::behind_text(Wire::Anthropic, &text, images),
+                };
                 let block = json!({
                     "type": "tool_result",
                     "tool_use_id": result.id,
-                    "content": filled(&result.text),
+                    "content": content,
                     "is_error": result.is_error,
                 });
                 ("user", vec![block])

@@ -5,8 +5,9 @@ use crane_core::tool::ErrorKind;
 use serde_json::{Value, json};
 
 use super::draft::{Draft, add_turn, count, grow, list, string};
+use super::files;
 use crate::parts::{Part, arguments, filled, pick, split, with};
-use crate::provider::Provider;
+use crate::provider::{Provider, Wire};
 use crate::{failure, schema};
 
 const SIGNATURE: &str = "thoughtSignature";
@@ -34,15 +35,16 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     for message in &request.messages {
         let (role, parts) = match message {
             Message::User(text) => ("user", vec![json!({"text": filled(text)})]),
-            Message::Parts(parts) => (
-                "user",
-                vec![json!({"text": crane_core::model::ContentPart::text_of(parts)})],
-            ),
+            Message::Parts(parts) => ("user", files::parts(Wire::Gemini, parts)),
             Message::Assistant(reply) => ("model", answer(split(reply, &source))),
             Message::Tool(result) => {
                 let key = if result.is_error { "error" } else { "output" };
-                let response =
-                    json!({"id": result.id, "name": result.name, "response": {key: result.text}});
+                let (text, images) = files::result(Wire::Gemini, result);
+                let mut response =
+                    json!({"id": result.id, "name": result.name, "response": {key: text}});
+                if !images.is_empty() {
+                    response["parts"] = images.into();
+                }
                 ("user", vec![json!({"functionResponse": response})])
             }
         };

@@ -1,13 +1,15 @@
 //! OpenAI Chat Completions, and the servers that imitate it more or less.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use crane_core::model::{Message, ModelFailure, ModelRequest, StopReason, TokenUsage};
 use serde_json::{Value, json};
 
 use super::draft::{Draft, count, grow, list, string, text_of};
+use super::files;
 use crate::parts::{Extra, Part, filled, pick, split, with};
-use crate::provider::Provider;
+use crate::provider::{Provider, Wire};
 use crate::{failure, schema};
 
 /// Where servers put reasoning. Some refuse a turn with calls that comes back without it.
@@ -28,6 +30,12 @@ impl CallIds {
 }
 
 pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
+    // A result can only be text on this wire.
+    let mut moved = Cow::Borrowed(request);
+    if files::of_results(request).next().is_some() {
+        files::move_behind_results(moved.to_mut());
+    }
+    let request = &*moved;
     let (source, is_openai) = (provider.source(), provider.is_openai());
     // Other servers enforce a schema with a grammar, which leaves no way to call a tool.
     let format = request.schema.as_ref().filter(|schema| match is_openai {
@@ -40,7 +48,7 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     let messages = request.messages.iter().map(|message| match message {
         Message::User(text) => json!({"role": "user", "content": filled(text)}),
         Message::Parts(parts) => {
-            json!({"role": "user", "content": crane_core::model::ContentPart::text_of(parts)})
+            json!({"role": "user", "content": files::parts(Wire::OpenAi, parts)})
         }
         Message::Assistant(reply) => assistant(split(reply, &source), &mut ids),
         Message::Tool(result) => {

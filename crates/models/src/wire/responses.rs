@@ -4,8 +4,9 @@ use crane_core::model::{Message, ModelFailure, ModelRequest, StopReason, TokenUs
 use serde_json::{Value, json};
 
 use super::draft::{Draft, count, grow, list, string, text_of};
+use super::files;
 use crate::parts::{Extra, Part, filled, pick, split, with};
-use crate::provider::Provider;
+use crate::provider::{Provider, Wire};
 use crate::{failure, schema};
 
 pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
@@ -13,7 +14,7 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
     let input = request.messages.iter().flat_map(|message| match message {
         Message::User(text) => vec![json!({"role": "user", "content": filled(text)})],
         Message::Parts(parts) => {
-            vec![json!({"role": "user", "content": crane_core::model::ContentPart::text_of(parts)})]
+            vec![json!({"role": "user", "content": files::parts(Wire::OpenAiResponses, parts)})]
         }
         Message::Assistant(reply) => {
             let mut parts = split(reply, &source);
@@ -24,9 +25,14 @@ pub(super) fn body(provider: &Provider, request: &ModelRequest) -> Value {
             {}
             parts.into_iter().map(item).collect()
         }
-        Message::Tool(result) => vec![
-            json!({"type": "function_call_output", "call_id": result.id, "output": result.text}),
-        ],
+        Message::Tool(result) => {
+            let (text, images) = files::result(Wire::OpenAiResponses, result);
+            let output = match images.is_empty() {
+                true => text.into(),
+                false => files::behind_text(Wire::OpenAiResponses, &text, images),
+            };
+            vec![json!({"type": "function_call_output", "call_id": result.id, "output": output})]
+        }
     });
     let mut body = json!({
         "model": provider.model,

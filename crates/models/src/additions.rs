@@ -1,0 +1,107 @@
+//! What the configuration of a model adds to the form of its requests: members of the body, and the key's header.
+
+use reqwest::header::HeaderName;
+use serde_json::{Map, Value};
+
+use crate::provider::Wire;
+
+/// The headers that describe the body or the connection, which the client sets.
+const OWN_HEADERS: [&str; 7] = [
+    "host",
+    "connection",
+    "content-length",
+    "content-type",
+    "content-encoding",
+    "accept-encoding",
+    "transfer-encoding",
+];
+/// Objects that only group settings, so that their members are merged one by one.
+const GROUPS: [&str; 4] = ["generationConfig", "output_config", "reasoning", "text"];
+/// What a wire sends whatever the step says, so that a model's own value replaces it.
+const DEFAULTS: [&str; 3] = ["store", "include", "cache_control"];
+/// What providers refuse in a request without tools.
+const FOR_TOOLS: [&str; 3] = ["tool_choice", "parallel_tool_calls", "toolConfig"];
+
+/// The additions of one model.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Additions {
+    /// Merged into the requests that Crane writes. What a step sets wins.
+    pub body: Map<String, Value>,
+    /// The header for the key, in lower case; `None` for that of the wire.
+    pub key_header: Option<String>,
+}
+
+impl Additions {
+    /// The name of a header in lower case.
+    ///
+    /// # Errors
+    /// Why a model cannot have this header.
+    pub fn header_name(text: &str) -> Result<String, String> {
+        let name = HeaderName::try_from(text)
+            .map_err(|_| "invalid name of a header; use one such as \"api-key\"")?;
+        match OWN_HEADERS.contains(&name.as_str()) {
+            true => Err(format!("cannot be {name}, which Crane sets itself")),
+            false => Ok(name.as_str().to_owned()),
+        }
+    }
+
+    /// Whether a model of this wire may have this `body`.
+    ///
+    /// # Errors
+    /// The member that it must leave to Crane, and what to do.
+    pub fn check_body(wire: Wire, body: &Map<String, Value>) -> Result<(), String> {
+        let group = body.get("generationConfig").and_then(Value::as_object);
+        let grouped = group.filter(|_| wire == Wire::Gemini).into_iter().flatten();
+        for (name, _) in body.iter().chain(grouped) {
+            let advice = match name.as_str() {
+                "model" => "use the setting model",
+                "messages"
+                | "input"
+                | "contents"
+                | "previous_response_id"
+                | "conversation"
+                | "system"
+                | "instructions"
+                | "systemInstruction"
+                | "system_instruction" => "the messages come from the step",
+                "tools" | "functions" => "the tools come from the step",
+                "stream" | "stream_options" | "background" => "Crane always reads a stream",
+                "max_tokens"
+                | "max_completion_tokens"
+                | "max_output_tokens"
+                | "maxOutputTokens" => "use the setting max_output",
+                "n" | "candidateCount" | "candidate_count" => "a step reads only one answer",
+                "generation_config" => "write generationConfig",
+                _ => continue,
+            };
+            return Err(format!("cannot set {name}; {advice}"));
+        }
+        Ok(())
+    }
+
+    /// Adds the body to a request that a wire has written.
+    pub(crate) fn merge_into(&self, request: &mut Value) {
+        let Value::Object(members) = request else {
+            return;
+        };
+        let has_tools = members.contains_key("tools");
+        for (name, value) in &self.body {
+            let is_in = |names: &[&str]| names.contains(&name.as_str());
+            if is_in(&FOR_TOOLS) && !has_tools {
+                continue;
+            }
+            if is_in(&DEFAULTS) {
+                members.shift_remove(name);
+            }
+            match (members.get_mut(name), value) {
+                (Some(Value::Object(own)), Value::Object(added)) if is_in(&GROUPS) => {
+                    for (name, value) in added {
+                        own.entry(name).or_insert_with(|| value.clone());
+                    }
+                }
+                (Some(_), _) | (None, Value::Null) => {}
+                (None, _) => drop(members.insert(name.clone(), value.clone())),
+            }
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The temperature and the reasoning of a request, as each wire has them.
+
+use crane_core::model::{ModelRequest, Reasoning};
+use serde_json::{Value, json};
+
+use crate::provider::Wire;
+
+/// The smallest budget for thinking that Anthropic takes, in tokens.
+pub(crate) const LEAST_THINKING: u64 = 1_024;
+
+/// Adds the settings that the request has to its body.
+pub(crate) fn add(wire: Wire, request: &ModelRequest, body: &mut Value) {
+    if let Some(level) = request.reasoning {
+        // The budget is a part of the output, and some of that must be left for the answer.
+        let budget = level.tokens().min(request.max_output / 4 * 3);
+        match wire {
+            Wire::OpenAi => body["reasoning_effort"] = effort(level).into(),
+            Wire::OpenAiResponses => body["reasoning"] = json!({"effort": effort(level)}),
+            Wire::Anthropic if budget < LEAST_THINKING => {
+                body["thinking"] = json!({"type": "disabled"});
+            }
+            Wire::Anthropic => {
+                body["thinking"] = json!({"type": "enabled", "budget_tokens": budget});
+            }
+            Wire::Gemini => {
+                body["generationConfig"]["thinkingConfig"] = json!({"thinkingBudget": budget});
+            }
+        }
+    }
+    let Some(temperature) = request.temperature else {
+        return;
+    };
+    match wire {
+        Wire::OpenAi | Wire::OpenAiResponses => body["temperature"] = temperature.into(),
+        // Anthropic refuses a temperature together with thinking, and its scale ends at 1.
+        Wire::Anthropic if body["thinking"]["type"] == "enabled" => {}
+        Wire::Anthropic => body["temperature"] = temperature.min(1.0).into(),
+        Wire::Gemini => body["generationConfig"]["temperature"] = temperature.into(),
+    }
+}
+
+fn effort(level: Reasoning) -> &'static str {
+    match level {
+        Reasoning::Off => "none",
+        other => other.as_str(),
+    }
+}

@@ -1,0 +1,143 @@
+//! `[models] from_env`: an entry with `model = "*"` for each provider whose key is in the environment.
+
+use std::collections::BTreeMap;
+
+use crane_actors::models::{ModelHeaders, ModelSettings};
+use crane_actors::secrets::{Secret, Source};
+use crane_core::model::ModelSpec;
+use crane_models::{Provider, Wire};
+
+use super::super::reader::Reader;
+use super::super::secrets::Variables;
+use super::ModelsConfig;
+
+/// Sets the default of `from_env`. The SDKs give it to the nodes that they start.
+const DEFAULT_VARIABLE: &str = "CRANE_MODELS_FROM_ENV";
+/// A shorter key is a placeholder such as `test` or `ollama`. As a secret, that word would vanish from all outputs.
+const SHORTEST_KEY: usize = 12;
+
+/// The variables that the official SDK of a provider reads.
+struct Known {
+    wire: Wire,
+    key: &'static str,
+    urls: &'static [&'static str],
+    /// What the SDK adds to such a URL.
+    version: &'static str,
+}
+
+const KNOWN: [Known; 3] = [
+    Known {
+        wire: Wire::OpenAi,
+        key: "OPENAI_API_KEY",
+        urls: &["OPENAI_BASE_URL", "OPENAI_API_BASE"],
+        version: "",
+    },
+    Known {
+        wire: Wire::Anthropic,
+        key: "ANTHROPIC_API_KEY",
+        urls: &["ANTHROPIC_BASE_URL"],
+        version: "/v1",
+    },
+    Known {
+        wire: Wire::Gemini,
+        key: "GEMINI_API_KEY",
+        urls: &["GOOGLE_GEMINI_BASE_URL"],
+        version: "/v1beta",
+    },
+];
+
+/// Reads the setting, and adds the entries and their keys. Returns warnings.
+pub(in crate::config) fn add(
+    reader: &mut Reader,
+    variables: &Variables,
+    config: &mut ModelsConfig,
+    secrets: &mut BTreeMap<String, Secret>,
+) -> Vec<String> {
+    let default = value(variables, DEFAULT_VARIABLE) == Some("true");
+    // A table of that name is a model.
+    if reader
+        .tables("models")
+        .iter()
+        .any(|name| name == "from_env")
+        || !reader.section("models").boolean("from_env", default)
+    {
+        return Vec::new();
+    }
+    let mut warnings = Vec::new();
+    for known in &KNOWN {
+        let Some(key) = value(variables, known.key) else {
+            continue;
+        };
+        let provider = match known.provider(variables) {
+            Ok(provider) => provider,
+            Err(problem) => {
+                warnings.push(format!("models.from_env: {problem}"));
+                continue;
+            }
+        };
+        let mut others = config.models.values().map(|(_, other)| other);
+        if others.any(|other| other.takes_any_model() && other.is_same_service(&provider)) {
+            continue;
+        }
+        let name = free(known.wire.as_str(), |name| config.models.contains_key(name));
+        let settings = known.settings(key, secrets);
+        config.models.insert(name.into(), (settings, provider));
+    }
+    warnings
+}
+
+impl Known {
+    fn provider(&self, variables: &Variables) -> Result<Provider, String> {
+        let mut names = self.urls.iter().copied();
+        let given = names.find_map(|name| Some((name, value(variables, name)?)));
+        let (variable, url) = given.unwrap_or(("", self.wire.official_url()));
+        let url = url.trim_end_matches('/');
+        // Some SDKs expect the version in the variable.
+        let root = url.strip_suffix(self.version).unwrap_or(url);
+        let url = Provider::parse_url(&format!("{root}{}", self.version));
+        Ok(Provider {
+            wire: self.wire,
+            url: url.map_err(|problem| format!("environment variable {variable}: {problem}"))?,
+            model: Provider::ANY_MODEL.to_owned(),
+        })
+    }
+
+    fn settings(&self, key: &str, secrets: &mut BTreeMap<String, Secret>) -> ModelSettings {
+        let mut settings = ModelSettings {
+            spec: ModelSpec {
+                context: None,
+                max_output: None,
+                price: None,
+            },
+            key: None,
+            headers: ModelHeaders::default(),
+            requests_per_minute: None,
+            tokens_per_minute: None,
+        };
+        if key.chars().count() < SHORTEST_KEY {
+            settings.headers.0.push(self.wire.key_header(None, key));
+            return settings;
+        }
+        let name = free(self.key, |name| secrets.contains_key(name));
+        let secret = Secret {
+            source: Source::Value(Ok(key.to_owned())),
+            tools: Vec::new(),
+        };
+        secrets.insert(name.clone(), secret);
+        settings.key = Some(name);
+        settings
+    }
+}
+
+fn value<'v>(variables: &'v Variables, name: &str) -> Option<&'v str> {
+    Some(variables.get(name)?.trim()).filter(|value| !value.is_empty())
+}
+
+/// The wanted name, made longer until the file does not use it.
+fn free(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let mut name = wanted.to_owned();
+    while is_taken(&name) {
+        name.push_str("-env");
+    }
+    name
+}
