@@ -23,7 +23,7 @@ export interface Connection {
 export interface Request {
   method: string
   path: string
-  body?: string
+  body?: string | Uint8Array
   headers?: Record<string, string>
   /** The longest silence. */
   timeoutMs: number
@@ -80,12 +80,12 @@ export class Endpoint {
 
   /** Returns the whole response. */
   async request(request: Request): Promise<Response> {
-    return this.#read(await this.#open(request))
+    return this.#read(await this.open(request))
   }
 
   /** Returns the body piece by piece, or nothing for the status 204. */
   async stream(request: Request): Promise<AsyncIterable<string> | undefined> {
-    const response = await this.#open(request)
+    const response = await this.open(request)
     if (response.statusCode === 200) return this.#pieces(response)
     await this.#read(response)
     return undefined
@@ -96,7 +96,8 @@ export class Endpoint {
     this.#agent.destroy()
   }
 
-  #open({ method, path, body, headers, timeoutMs, signal }: Request): Promise<http.IncomingMessage> {
+  /** Returns the response as soon as it has begun, with any status. */
+  open({ method, path, body, headers, timeoutMs, signal }: Request): Promise<http.IncomingMessage> {
     headers = { 'content-type': 'application/json', ...headers }
     if (this.token) headers.authorization = `Bearer ${this.token}`
     return new Promise((resolve, reject) => {
@@ -109,7 +110,7 @@ export class Endpoint {
         socket.connecting ? socket.once('connect', () => (sent = true)) : (sent = true),
       )
       request.setTimeout(timeoutMs, () => request.destroy(Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' })))
-      request.on('response', (response) => resolve(response.setEncoding('utf8')))
+      request.on('response', resolve)
       request.on('error', (error) =>
         reject(error instanceof ApiError ? error : new Unreachable(this.#place, error, sent)),
       )
@@ -121,7 +122,7 @@ export class Endpoint {
     return new Promise((resolve, reject) => {
       const { statusCode = 500, headers } = response
       let body = ''
-      response.on('data', (piece: string) => (body += piece))
+      response.setEncoding('utf8').on('data', (piece: string) => (body += piece))
       response.on('error', (error) => reject(new Unreachable(this.#place, error)))
       response.on('end', () => {
         if (statusCode < 300) return resolve({ body, headers })
@@ -134,7 +135,7 @@ export class Endpoint {
 
   async *#pieces(response: http.IncomingMessage): AsyncGenerator<string> {
     try {
-      yield* response
+      yield* response.setEncoding('utf8')
     } catch (error) {
       throw new Unreachable(this.#place, error as Error)
     }

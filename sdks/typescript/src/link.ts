@@ -13,6 +13,7 @@ import { Handle } from './link/handle.js'
 import { Questions, word } from './link/questions.js'
 import { explainKey, headerKey, isDeclared, note, retryAdvice, submission } from './link/runs.js'
 import { Serving } from './link/serving.js'
+import { hidden } from './tokens.js'
 import type { Tool } from './tool.js'
 import { Transport } from './transport.js'
 import { isPayload, type Run } from './values.js'
@@ -75,8 +76,8 @@ export class Link implements Starter {
   ) {}
 
   readonly log = (message: string): void => {
-    if (this.options.log) this.options.log(message)
-    else console.error(`crane: ${message}`)
+    if (this.options.log) this.options.log(hidden(message))
+    else console.error(`crane: ${hidden(message)}`)
   }
 
   async client(): Promise<Client> {

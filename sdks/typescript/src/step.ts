@@ -86,7 +86,7 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
   let usesThis: boolean | undefined
 
   function request(self: unknown, args: unknown[]): Request {
-    const input = inputOf(fn, args, ignore)
+    const input = inputOf(fn, args, ignore, isStable)
     const json = encodeArguments(input, place)
     if (self !== undefined) usesThis ??= /\bthis\b/.test(String(fn))
     return {
@@ -129,6 +129,10 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
       return define(name, fn, { ...settings, ...more })
     },
   })
+}
+
+function isStable(callId: string): boolean {
+  return currentScope()?.pass.traffic?.isStable(callId) ?? true
 }
 
 function encodeArguments(input: object, place: string): string {

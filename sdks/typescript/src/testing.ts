@@ -64,6 +64,7 @@ export class Server {
   async start(): Promise<void> {
     // The developer's own settings could point a test at a real database.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CRANE_')))
+    env.CRANE_MODELS_FROM_ENV = 'true'
     const child = spawn(program(), ['serve', '--listen', new URL(this.url).host], { cwd: this.directory, env })
     const kill = () => child.kill('SIGKILL')
     const watchdog = setTimeout(kill, START_MS)

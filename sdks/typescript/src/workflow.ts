@@ -11,7 +11,7 @@ import { rebuild, writeOutput } from './workflow/outputs.js'
 import type { Pass } from './workflow/pass.js'
 import { type Budget, budgetOf, CALL_OPTIONS, type CallOptions, checkOptions } from './workflow/requests.js'
 import { make, register, remote, type Target } from './workflow/requests.js'
-import { currentScope } from './workflow/scope.js'
+import { currentScope, outside, preparation } from './workflow/scope.js'
 
 /** When the runs of a workflow start, with the fields that stored plans have. */
 export interface WorkflowSchedule {
@@ -33,6 +33,11 @@ export interface WorkflowOptions<S extends z.ZodType, R> {
   input?: S
   /** Whether a replay is held at any new call while a recorded one has not been made. Default: false. */
   strict?: boolean
+  /**
+   * When a replay's request to a model gets the recorded answer: also if only the current time in it differs (the
+   * default), or only if it is the same.
+   */
+  match?: 'clock' | 'exact'
   schedule?: WorkflowSchedule
   /** How many runs may be active for one key, such as '${input.customer}'. */
   concurrency?: { key: string; limit?: number; overflow?: 'queue' | 'cancel_running' | 'refuse' }
@@ -90,7 +95,7 @@ export interface Starter {
 
 type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
 
-const SETTINGS = 'run input output description strict schedule concurrency budget timeout lease'.split(' ')
+const SETTINGS = 'run input output description strict match schedule concurrency budget timeout lease'.split(' ')
 const RUN_OPTIONS = ['key', 'labels', 'budget', 'timeout']
 
 /** Checks the settings of a workflow. */
@@ -105,6 +110,10 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   }
   checkOptions(settings, SETTINGS, `workflow "${name}"`)
   const { input = z.object({}), output, run, description = name, strict, schedule, concurrency } = settings
+  const { match = 'clock' } = settings
+  if (match !== 'clock' && match !== 'exact') {
+    throw new TypeError(`invalid match "${match}" of workflow "${name}"; use 'clock' or 'exact'`)
+  }
   const schema = input instanceof z.core.$ZodType && z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
   if (!schema || (schema.type && schema.type !== 'object')) {
     throw new CraneError(`invalid input schema of workflow "${name}"; use z.object({ ... }) of zod 4`)
@@ -112,6 +121,11 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   const parse = (json: unknown) =>
     rebuild(input, json ?? {}, 'invalid input: ').catch((error: Error) => Promise.reject(new Permanent(error.message)))
   const write = (value: unknown) => writeOutput(value, output)
+  const begin = async (pass: Pass) => {
+    pass.matchesExactly = match === 'exact'
+    if (preparation.run) await (preparation.done ??= outside(preparation.run))
+    return run(await parse(pass.input), Flow.of(pass))
+  }
   return {
     name,
     hasInput: !!settings.input,
@@ -134,7 +148,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
         timeout: duration(settings.timeout),
       },
     },
-    code: (pass) => ({ run: async () => run(await parse(pass.input), Flow.of(pass)), write }),
+    code: (pass) => ({ run: () => begin(pass), write }),
   }
 }
 

@@ -4,6 +4,7 @@ from . import models, sync, testing
 from ._client import Client, Progress
 from ._context import Context
 from ._errors import ApiError, CallFailed, Error, OutcomeUnknown, Permanent, Rejected, Transient, Unreachable
+from ._instrument import instrument, model_env, model_url
 from ._text import Delta, Message
 from ._tool import Step, Tool
 from ._worker import Worker
@@ -42,6 +43,9 @@ __all__ = [
     "Worker",
     "Workflow",
     "current",
+    "instrument",
+    "model_env",
+    "model_url",
     "models",
     "step",
     "sync",

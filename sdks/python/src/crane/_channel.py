@@ -24,7 +24,10 @@ class Channel(Protocol):
     def __init__(self, endpoint: Endpoint) -> None: ...
 
     async def send(self, request: bytes, timeout: float) -> None:
-        """Sends an encoded request."""
+        """Sends an encoded request, or its next piece."""
+
+    async def drain(self, timeout: float) -> None:
+        """Waits until there is room for another piece."""
 
     async def receive(self, response: Response, timeout: float) -> None:
         """Waits for more of a response."""
@@ -87,6 +90,10 @@ class AsyncChannel(Channel):
         if self._writer is None:
             self._reader, self._writer = await self._within(min(timeout, CONNECT_SECONDS), self._open())
         self._writer.write(request)
+
+    async def drain(self, timeout: float) -> None:
+        if self._writer and self._writer.transport.get_write_buffer_size():
+            await self._within(timeout, self._writer.drain())
 
     async def receive(self, response: Response, timeout: float) -> None:
         async def feed() -> None:

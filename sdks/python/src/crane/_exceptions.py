@@ -13,6 +13,7 @@ from pydantic_core import from_json
 
 from ._errors import CallFailed, Error, OutcomeUnknown, Permanent, Rejected
 from ._failures import RECORDED
+from ._tokens import hidden
 from ._values import encode
 from ._workflows.returns import not_plain
 
@@ -46,16 +47,23 @@ class _StandIn(CallFailed):
 
 def recorded(error: BaseException, kind: str, message: str) -> dict[str, Any]:
     """An error of the protocol, with what `rebuilt` needs."""
-    return {"kind": kind, "message": message[:_MESSAGE_CHARACTERS], **details(error)}
+    return {"kind": kind, "message": hidden(message)[:_MESSAGE_CHARACTERS], **details(error)}
 
 
 def details(error: BaseException) -> dict[str, Any]:
     """The members `type` and `data` of an error."""
     data = _state(error) or _remains(error)
-    text = "".join(traceback.format_exception(type(error), error, own_traceback(error)))[-_DATA_BYTES:]
+    if b"/proxy/" in (written := encode(data)):
+        data = from_json(hidden(written.decode()))
+    text = formatted(error)[-_DATA_BYTES:]
     while text and len(encode(data | {"traceback": text})) > _DATA_BYTES:
         text = text[len(text) // 4 + 1 :].partition("\n")[2]
     return {"type": _name(type(error)), "data": data | {"traceback": text}}
+
+
+def formatted(error: BaseException) -> str:
+    """The traceback as Python prints it, without the frames of the SDK."""
+    return hidden("".join(traceback.format_exception(type(error), error, own_traceback(error))))
 
 
 def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | None = None) -> Exception:

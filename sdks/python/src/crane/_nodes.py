@@ -6,10 +6,14 @@ import time
 from collections.abc import Callable
 from contextlib import closing, suppress
 
+from ._channel import AsyncChannel, BlockingChannel, Channel
 from ._errors import Error, is_retryable
 from ._http import Connection, Endpoint, backoff
+from ._transport import Transport
 
 log = logging.getLogger("crane")
+
+_RETRY_SECONDS = 15
 
 
 class Nodes:
@@ -22,6 +26,13 @@ class Nodes:
         self._known = {node.url: node for node in configured}
         self._failures = 0
         self._lock = threading.Lock()
+        self.blocking: Transport = _Following(BlockingChannel, self)
+        self.asynchronous: Transport = _Following(AsyncChannel, self)
+
+    def close(self) -> None:
+        """Closes the idle connections of the transports."""
+        self.blocking.close()
+        self.asynchronous.close()
 
     def succeeded(self, named: list[str] | None = None) -> None:
         """Records a response, and the nodes that it names."""
@@ -71,3 +82,15 @@ class Nodes:
                     raise
                 failures += 1
                 time.sleep(max(self.failed(node, error), backoff(failures)))
+
+
+class _Following(Transport):
+    """Connections for the code of tasks. They go wherever the session has found a node that works."""
+
+    def __init__(self, kind: type[Channel], nodes: Nodes) -> None:
+        super().__init__(kind, [nodes.current], _RETRY_SECONDS)
+        self._nodes = nodes
+
+    @property
+    def node(self) -> Endpoint:
+        return self._nodes.current

@@ -132,6 +132,7 @@ class Runner:
             await asyncio.wait(self._running.values(), timeout=_CLEANUP_SECONDS)
         timeout = max(deadline - self._loop.time(), _CLEANUP_SECONDS)
         await self._threads.run(lambda: self._session.close(timeout))
+        self._nodes.close()
 
     def _apply(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], received: float) -> None:
         if self._is_closing:

@@ -4,6 +4,8 @@ import asyncio
 import json
 import logging
 import os
+import signal
+import threading
 import weakref
 from collections import OrderedDict
 from collections.abc import AsyncGenerator, Callable
@@ -47,6 +49,15 @@ def request_stop(stops: Stops) -> None:
         with suppress(InvalidStateError):
             request.set_result(None)
             return
+
+
+def stop_at_signals(worker: "Worker") -> None:
+    """Has SIGTERM and Ctrl-C stop the worker, if the running loop is that of the main thread."""
+    is_main = threading.current_thread() is threading.main_thread()
+    for number in (signal.SIGTERM, signal.SIGINT) if is_main else ():
+        # On Windows, Ctrl-C cancels `serve` instead.
+        with suppress(NotImplementedError):
+            asyncio.get_running_loop().add_signal_handler(number, worker.stop)
 
 
 class Service:

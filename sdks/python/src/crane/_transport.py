@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Literal
 
@@ -33,6 +33,29 @@ class Transport:
         self._retry_for = retry_for
         self._idle: list[tuple[Channel, Endpoint, float]] = []
 
+    @property
+    def node(self) -> Endpoint:
+        """Where the next request goes."""
+        return self._current
+
+    async def sleep(self, seconds: float) -> None:
+        """Pauses in the way that suits the kind of its connections."""
+        await self._kind.sleep(seconds)
+
+    async def open(self, node: Endpoint, request: Iterable[bytes], silence: float) -> "Incoming":
+        """Sends the pieces of an encoded request once, and waits for the head of the response, with any status."""
+        channel, response = self._take(node), Response()
+        try:
+            for piece in request:
+                await channel.drain(silence)
+                await channel.send(piece, silence)
+            while not response.status:
+                await channel.receive(response, silence)
+        except BaseException:
+            channel.close()
+            raise
+        return Incoming(channel, response, silence, lambda: self._put_back(node, channel, response))
+
     async def request(
         self,
         method: str,
@@ -48,7 +71,7 @@ class Transport:
         headers = {"Content-Type": content_type} | ({} if key is None else {"Idempotency-Key": key})
         failures, give_up, untried = 0, math.inf, len(self._endpoints) - 1
         while True:
-            node = self._current
+            node = self.node
             try:
                 return await self._request_once(node, method, path, body, headers, deadline)
             except (ApiError, Unreachable) as error:
@@ -117,11 +140,14 @@ class Transport:
         except BaseException:
             channel.close()
             raise
-        if response.keeps_alive and node.keeps_alive and len(self._idle) < _IDLE_CONNECTIONS:
+        self._put_back(node, channel, response)
+        return data, response.headers
+
+    def _put_back(self, node: Endpoint, channel: Channel, response: Response) -> None:
+        if response.is_complete and response.keeps_alive and node.keeps_alive and len(self._idle) < _IDLE_CONNECTIONS:
             self._idle.append((channel, node, time.monotonic()))
         else:
             channel.close()
-        return data, response.headers
 
     def _failed(self, node: Endpoint, error: Error) -> None:
         # A proxy reports a node that it cannot reach with a page of its own, and with any status from 500 on.
@@ -143,6 +169,27 @@ class Transport:
                     return channel
                 channel.close()
         return self._kind(node)
+
+
+class Incoming:
+    """A response whose body is read piece by piece. Reading raises `Unreachable`."""
+
+    def __init__(self, channel: Channel, response: Response, silence: float, close: Callable[[], None]) -> None:
+        self.response = response
+        self.close = close
+        """Gives the connection up. Call it once."""
+        self._channel = channel
+        self._silence = silence
+
+    async def read(self) -> bytes:
+        """The next bytes, or none at the end."""
+        return await _read(self._channel, self.response, math.inf, self._silence)
+
+    async def read_all(self) -> bytes:
+        """All that is left."""
+        while not self.response.is_complete:
+            await self._channel.receive(self.response, self._silence)
+        return self.response.take()
 
 
 def _check(deadline: float) -> None:

@@ -3,18 +3,16 @@
 import asyncio
 import logging
 import os
-import signal
 import socket
 import sys
-import threading
 from collections.abc import AsyncGenerator, Callable, Mapping
 from concurrent.futures import Future
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, overload
 
 from ._place import place_of
-from ._service import Service, request_stop
+from ._service import Service, request_stop, stop_at_signals
 from ._tool import Tool
 from ._values import Duration, duration
 from ._workflows import flow, sync_flow
@@ -217,11 +215,7 @@ class Worker:
         request_stop(self._stops)
 
     async def _serve_with_signals(self) -> None:
-        is_main = threading.current_thread() is threading.main_thread()
-        for number in (signal.SIGTERM, signal.SIGINT) if is_main else ():
-            # On Windows, Ctrl-C cancels `serve` instead.
-            with suppress(NotImplementedError):
-                asyncio.get_running_loop().add_signal_handler(number, self.stop)
+        stop_at_signals(self)
         # Clients that an earlier `run` of a workflow has used are bound to its loop.
         if self.workflows and (loop := used_loop()):
             await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self.serve(), loop))

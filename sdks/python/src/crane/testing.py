@@ -93,6 +93,7 @@ class Server:
         """Starts the server. After `kill` it has the same address and data as before."""
         # The developer's own settings could point a test at a real database.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
+        environment["CRANE_MODELS_FROM_ENV"] = "true"
         command = [binary(), "serve", "--listen", self.url.partition("//")[2]]
         log = self.directory / "log"
         with log.open("a") as errors:

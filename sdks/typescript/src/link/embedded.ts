@@ -66,7 +66,9 @@ async function keep(directory: string, log: (message: string) => void): Promise<
   const connect = async (...more: string[]): Promise<Greeting> => {
     // In a group of its own, it outlives Ctrl-C for as long as the steps need it.
     const command = ['attach', ...flags, ...more, '--', ...args]
-    child = spawn(program(), command, { cwd, detached: true, stdio: ['pipe', 'pipe', 'inherit'] })
+    // The node also takes its models from the providers' usual variables, unless crane.toml forbids that.
+    const env = { CRANE_MODELS_FROM_ENV: 'true', ...process.env }
+    child = spawn(program(), command, { cwd, env, detached: true, stdio: ['pipe', 'pipe', 'inherit'] })
     const greeting = await greet(child)
     const reconnect = () =>
       connect('--session', greeting.session).then(

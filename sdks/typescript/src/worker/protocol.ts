@@ -1,6 +1,7 @@
 // The JSON of `POST /work`, and the messages between the tools' thread and the session's thread.
 
 import type { Connection } from '../http.js'
+import { hidden } from '../tokens.js'
 
 const MESSAGE_CHARACTERS = 4_000
 
@@ -121,5 +122,5 @@ export function invalid(reason: string, isUnknown: boolean): Failure {
 /** A failure with a message that the server takes. */
 export function shortened(failure: Failure): Failure {
   // The buffer replaces half a surrogate pair, which the server would refuse.
-  return { ...failure, message: Buffer.from(failure.message.slice(0, MESSAGE_CHARACTERS)).toString() }
+  return { ...failure, message: Buffer.from(hidden(failure.message).slice(0, MESSAGE_CHARACTERS)).toString() }
 }

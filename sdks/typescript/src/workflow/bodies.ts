@@ -58,6 +58,11 @@ export class Bodies {
     return Promise.all([...this.#attempts.values()].map(({ scope, returned }) => scope.open.size || returned))
   }
 
+  /** Whether a step that is not idempotent runs, besides those that cannot end. */
+  hasAtMostOnce(stuck: Set<Scope>): boolean {
+    return [...this.#attempts.values()].some(({ scope }) => scope.isAtMostOnce && !scope.isOver && !stuck.has(scope))
+  }
+
   has(id: string): boolean {
     return this.#attempts.has(id)
   }

@@ -35,6 +35,8 @@ export interface Request {
   isGuarded: boolean
   /** Whether going on without awaiting it is a mistake. */
   mustBeAwaited?: boolean
+  /** What to do if it cannot be told from an equal call, unless a label would help. */
+  remedy?: string
   signal: AbortSignal | undefined
   /** Turns the recorded output into what the function gets. */
   read(output: unknown): unknown

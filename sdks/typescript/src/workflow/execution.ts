@@ -13,7 +13,7 @@ import { invalid, type Task } from '../worker/protocol.js'
 import type { Call, Code } from './call.js'
 import type { Channel, Sender } from './channel.js'
 import { Entry, type Piece, type Result } from './outbox.js'
-import { Pass, type Surroundings } from './pass.js'
+import { type Holder, Pass, type Surroundings } from './pass.js'
 import type { Answer } from './protocol.js'
 
 // Branches that do I/O of their own get this long to reach their recorded calls.
@@ -23,10 +23,8 @@ const REFUSED_MS = 5_000
 const IDLE_MS = { waits: 5_000, calls: 600_000 }
 
 /** What an execution needs from its worker. */
-export interface Host extends Surroundings {
+export interface Host extends Surroundings, Holder {
   readonly channel: Channel
-  /** Whether the worker stops. */
-  readonly isDraining: boolean
   /** Whether another workflow could use the slot. */
   readonly isFull: boolean
   code(pass: Pass): Code
@@ -97,6 +95,7 @@ export class Execution implements Sender {
   answered(answer: Answer): void {
     const entry = this.#entry!
     this.#entry = undefined
+    if (answer.unrecorded_tools) this.host.logUnrecorded(this.task, answer.unrecorded_tools)
     if (this.isOver) return
     if (answer.status === 'over') return this.#end(answer.reason ?? 'ended')
     if (answer.status === 'replay') return this.#restart(true)
@@ -104,6 +103,11 @@ export class Execution implements Sender {
     this.#isReading = !!answer.more
     if (this.#hasBegun) this.#apply(entry, answer)
     else for (const item of answer.record ?? []) this.#pass.record.load(item)
+    // After an output that was never stored, no request may leave.
+    if (!this.#wantsReplay || this.host.replays) {
+      this.#pass.sending = []
+      this.#pass.traffic?.release()
+    }
     this.wake()
   }
 
@@ -209,15 +213,23 @@ export class Execution implements Sender {
 
   /** How long the unreached calls may still be claimed. */
   #guardMs(): number {
-    const { record } = this.#pass
-    return record.unreached.size ? record.claimedAt + GUARD_MS - performance.now() : 0
+    const { record, traffic } = this.#pass
+    if (!record.unreached.size) return 0
+    // A branch that goes through its model calls claims nothing meanwhile.
+    if (traffic?.isWorking) return GUARD_MS
+    return Math.max(record.claimedAt, traffic?.activeAt ?? 0) + GUARD_MS - performance.now()
   }
 
   /** Nothing is to be sent now. */
   #rest(since: number): void {
-    const { activity, unsent, record } = this.#pass
+    const { activity, unsent, record, traffic, bodies } = this.#pass
+    const exit = traffic?.exit
+    if (exit) {
+      if (bodies.hasAtMostOnce(exit.stuck)) return
+      return exit.how === 'suspend' ? this.#suspend() : this.stop('suspended', true)
+    }
     if (this.host.isDraining && activity !== 'steps') {
-      const onlyWaits = activity !== 'none' && !unsent.size && !record.unreached.size
+      const onlyWaits = activity !== 'none' && !unsent.size && !record.unreached.size && !traffic?.hasWithheld
       return onlyWaits ? this.#suspend() : this.stop('suspended', true)
     }
     if (this.#refusedAt !== undefined) {
@@ -242,6 +254,7 @@ export class Execution implements Sender {
 
   #send(entry: Entry): void {
     this.#entry = entry
+    this.#pass.sending = entry.pieces
     this.#hasNews = false
     this.host.channel.send(entry.encode(this.#taskJson, ++this.#n, this.#after), this)
   }
@@ -260,6 +273,7 @@ export class Execution implements Sender {
         call.isRefused = isUrgent
         pass.returned(call)
       }
+      pass.outbox.unshift(...entry.pieces.filter(({ list }) => list === 'proxy' || list === 'unrecorded'))
       this.#refusedAt = entry.claims
     } else {
       for (const call of calls.values()) pass.added(call)
@@ -294,7 +308,10 @@ export class Execution implements Sender {
       if (piece.isAhead) [pass.outbox, this.#wantsReplay] = [[], true]
       pass.outbox.unshift({ list: 'results', json, id, attempt, isUnique })
     } else if (piece.list === 'end') return false
-    else pass.bodies.fail(pass.root, new Permanent(`cannot record what the workflow has done: ${reason}`))
+    else if (piece.list === 'proxy' || piece.list === 'unrecorded') {
+      const problem = `cannot use the model proxy of the node, which may need an upgrade: ${reason}`
+      pass.bodies.fail(pass.root, new Permanent(problem))
+    } else pass.bodies.fail(pass.root, new Permanent(`cannot record what the workflow has done: ${reason}`))
     return true
   }
 }

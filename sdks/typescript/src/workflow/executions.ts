@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util'
 import type { ErrorClass } from '../errors.js'
+import type { Nodes } from '../worker/nodes.js'
 import type { Command, Task } from '../worker/protocol.js'
 import type { Code } from './call.js'
 import type { Channel } from './channel.js'
@@ -15,6 +16,8 @@ export interface Workflows extends Surroundings {
   slots: number
   code(pass: Pass): Code
 }
+
+const MOST_UNRECORDED = 1_000
 
 let isWatchingRejections = false
 
@@ -30,6 +33,7 @@ export class Executions implements Host {
   readonly code: Workflows['code']
   readonly #all = new Map<string, Execution>()
   readonly #slots: number
+  readonly #unrecorded = new Set<string>()
   /** How many abandoned functions have a step that has not returned. */
   #leftovers = 0
   #isClosed = false
@@ -59,6 +63,23 @@ export class Executions implements Host {
 
   get isFull(): boolean {
     return this.#all.size >= this.#slots
+  }
+
+  get nodes(): Nodes {
+    return this.channel.nodes
+  }
+
+  logUnrecorded({ tool, run_id }: Task, names: string[]): void {
+    for (const name of names) {
+      const key = `${tool} ${name}`
+      if (this.#unrecorded.has(key) || this.#unrecorded.size >= MOST_UNRECORDED) continue
+      this.#unrecorded.add(key)
+      const shown = JSON.stringify(name)
+      const problem = name.includes('/')
+        ? `calls a model at ${shown} past Crane, so a replay pays again and no budget applies; add that provider to [models]`
+        : `has a tool ${shown} that no step records, so it runs again in every replay; wrap its function in step()`
+      this.log(`warning: workflow ${tool} of run ${run_id} ${problem}`)
+    }
   }
 
   start(tasks: Task[]): void {

@@ -2,6 +2,7 @@
 
 import { CallFailed, type ErrorClass, OutcomeUnknown, Permanent, recorded, Rejected, Transient } from '../errors.js'
 import { encode } from '../json/encode.js'
+import { hidden } from '../tokens.js'
 import { InvalidOutput } from '../tool/output.js'
 import type { Failure } from '../worker/protocol.js'
 import type { RecordedError } from './protocol.js'
@@ -94,7 +95,7 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
 
 function plain(value: unknown): unknown {
   try {
-    return JSON.parse(encode(value, 'error') ?? '')
+    return JSON.parse(hidden(encode(value, 'error') ?? ''))
   } catch {
     return undefined
   }
@@ -106,7 +107,7 @@ function size(value: unknown): number {
 
 /** The beginning of a text, whose JSON has at most so many bytes. */
 function cut(text: string, bytes: number): string {
-  text = text.slice(0, Math.max(bytes, 0))
+  text = hidden(text).slice(0, Math.max(bytes, 0))
   while (text && size(text) > bytes) text = text.slice(0, Math.floor(text.length * 0.9))
   return text.toWellFormed()
 }

@@ -30,7 +30,15 @@ export function identityOf(input: unknown, defaults: Map<string, string>): strin
 }
 
 /** The recorded input of a step: a single plain object as it is, like the input of a tool, or else `{ args }`. */
-export function inputOf(fn: { length: number }, all: unknown[], ignore: Ignored[] = []): Record<string, unknown> {
+export function inputOf(
+  fn: { length: number },
+  all: unknown[],
+  ignore: Ignored[] = [],
+  isStable: (callId: string) => boolean = () => true,
+): Record<string, unknown> {
+  // Other frameworks pass the model's call as `toolCall`, in their last argument, and may have a context before that.
+  const callId = all.length > 1 ? idOfToolCall(all.at(-1)) : undefined
+  if (callId !== undefined) all = [all[0], { toolCallId: callId }]
   const args: unknown[] = []
   let toolCallId: string | undefined
   for (const [index, value] of (isFromMap(fn, all) ? all.slice(0, fn.length || 1) : all).entries()) {
@@ -41,7 +49,7 @@ export function inputOf(fn: { length: number }, all: unknown[], ignore: Ignored[
   while (args.length && args.at(-1) === undefined) args.pop()
   const [first] = args
   const input = args.length === 1 && isLiteral(first) ? first : args.length ? { args } : {}
-  return toolCallId === undefined ? input : { ...input, tool_call_id: toolCallId }
+  return toolCallId === undefined || !isStable(toolCallId) ? input : { ...input, tool_call_id: toolCallId }
 }
 
 /** Refuses the instance of a class as an argument: the fields of a client or a pool say nothing about the call. */
@@ -59,6 +67,13 @@ function isFromMap(fn: { length: number }, args: unknown[]): boolean {
 
 function isFrameworkContext(value: unknown): value is { toolCallId: string } {
   return typeof value === 'object' && value !== null && 'toolCallId' in value && typeof value.toolCallId === 'string'
+}
+
+function idOfToolCall(value: unknown): string | undefined {
+  type Details = { toolCall?: { type?: unknown; id?: unknown; callId?: unknown } } | null | undefined
+  const call = (value as Details)?.toolCall
+  const id = call?.type === 'function_call' ? call.callId : call?.type === 'tool_call' ? call.id : undefined
+  return typeof id === 'string' ? id : undefined
 }
 
 function isLiteral(value: unknown): value is Record<string, unknown> {

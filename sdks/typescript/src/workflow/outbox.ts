@@ -3,7 +3,7 @@
 import type { Call } from './call.js'
 
 const ENTRY_BYTES = 900_000
-const LISTS = ['results', 'values', 'cancel', 'calls'] as const
+const LISTS = ['results', 'values', 'cancel', 'calls', 'unrecorded'] as const
 
 /** A result of a step. */
 export interface Result {
@@ -21,7 +21,7 @@ export interface Result {
 /** A part of an entry. */
 export type Piece =
   | Result
-  | { list: 'values' | 'cancel'; json: string }
+  | { list: 'values' | 'cancel' | 'proxy' | 'unrecorded'; json: string }
   | { list: 'calls'; json: string; call: Call }
   | { list: 'end'; json: string }
 
@@ -55,6 +55,7 @@ export class Entry {
     for (const { list, json } of this.pieces) lists[list] = list in lists ? `${lists[list]},${json}` : json
     let json = `{"task":${task},"n":${n},"after":${after}`
     for (const list of LISTS) if (lists[list]) json += `,"${list}":[${lists[list]}]`
+    if (lists.proxy) json += `,"proxy":{${lists.proxy},"now_ms":${Date.now() + 1}}`
     const unreached = this.unreached && [...this.unreached]
     if (unreached?.length) json += `,"unreached":${JSON.stringify(unreached)}`
     if (this.isTentative) json += ',"tentative":true'

@@ -4,6 +4,7 @@
 import { type ErrorClass, CraneError, Permanent } from '../errors.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
+import type { Nodes } from '../worker/nodes.js'
 import type { Task } from '../worker/protocol.js'
 import { Bodies, type Outcome } from './bodies.js'
 import { Call, type Code, type Request } from './call.js'
@@ -14,9 +15,11 @@ import type { Piece, Result } from './outbox.js'
 import type { Item, Start } from './protocol.js'
 import { Recording } from './record.js'
 import { type Equals, Scope } from './scope.js'
+import type { Traffic } from './traffic.js'
 
 // A larger output is more likely to be refused, and gains little from sharing a request.
 const AHEAD_CHARACTERS = 100_000
+const MOST_UNRECORDED = 1_000
 
 /** What a pass needs from its worker. */
 export interface Surroundings {
@@ -31,6 +34,15 @@ export interface Surroundings {
   onHeld(task: Task): void
 }
 
+/** What a pass needs from the session that holds its task. */
+export interface Holder {
+  readonly nodes: Nodes
+  /** Whether the worker stops. */
+  readonly isDraining: boolean
+  /** Warns of tools that no step records, and of providers that are called past the node. */
+  logUnrecorded(task: Task, names: string[]): void
+}
+
 /** What keeps a function from ending: its own steps, calls elsewhere, only waits, or nothing that Crane knows of. */
 export type Activity = 'steps' | 'calls' | 'waits' | 'none'
 
@@ -43,6 +55,12 @@ export class Pass {
   readonly unsent = new Set<Call>()
   /** Results, values and cancellations, which go before any call. */
   outbox: Piece[] = []
+  /** What the entry on its way has. */
+  sending: readonly Piece[] = []
+  readonly startedAt = Date.now()
+  matchesExactly = false
+  /** Its requests to the model proxy, if it has any. */
+  traffic: Traffic | undefined
   /** How the function has ended. */
   outcome: Outcome | undefined
   isClosed = false
@@ -56,10 +74,11 @@ export class Pass {
   #elsewhere = 0
   /** Whether a call has been added or has ended during this pass. */
   #hasNews = false
+  #unrecorded: Set<string> | undefined
 
   constructor(
     readonly task: Task,
-    readonly surroundings: Surroundings,
+    readonly surroundings: Surroundings & Holder,
     /** Asks to be driven when the function is idle. */
     readonly wake: () => void,
   ) {}
@@ -75,7 +94,7 @@ export class Pass {
   }
 
   get activity(): Activity {
-    if (this.bodies.isWorking) return 'steps'
+    if (this.bodies.isWorking || (this.traffic?.isWorking && !this.outcome)) return 'steps'
     return this.#elsewhere ? 'calls' : this.#awaited.size ? 'waits' : 'none'
   }
 
@@ -116,6 +135,16 @@ export class Pass {
     this.outbox.push({ list: 'values', json: JSON.stringify(item) })
     this.wake()
     return item.value
+  }
+
+  /** Tells the node of a model call that does not go through it. */
+  reportUnrecorded(place: string): void {
+    const reported = (this.#unrecorded ??= new Set())
+    if (reported.has(place) || reported.size >= MOST_UNRECORDED) return
+    reported.add(place)
+    this.outbox.push({ list: 'unrecorded', json: JSON.stringify(place) })
+    this.surroundings.logUnrecorded(this.task, [place])
+    this.wake()
   }
 
   /** Ends a wait, or a call that has not started. The function stops waiting for any other call. */
@@ -246,6 +275,7 @@ export class Pass {
   close(reason: string): void {
     this.isClosed = true
     this.bodies.abandon(reason)
+    this.traffic?.release()
   }
 
   #match(call: Call, item: Item | undefined): void {
@@ -265,6 +295,7 @@ export class Pass {
   /** Whether no other end can come before that of this step, and no other body would outlive a replay. */
   #isAlone(call: Call): boolean {
     if (this.surroundings.replays || this.#awaited.size > 1 || this.bodies.size) return false
+    if (this.traffic?.isExposed) return false
     return !call.end && this.root.open.has(call)
   }
 
@@ -296,13 +327,13 @@ function isElsewhere({ request }: Call): boolean {
 }
 
 /** Refuses a step that a replay could confuse with an earlier one. */
-function checkDistinct(equals: Equals, { target, body }: Request): void {
+function checkDistinct(equals: Equals, { target, body, remedy }: Request): void {
   const differs = equals.count && equals.self !== body?.self ? 'on another object' : ''
   const overlaps = equals.open && equals.fn !== body?.fn ? 'at the same time with another closure' : ''
   if (differs || overlaps) {
     throw new TypeError(
       `step "${target}" is called with equal arguments ${differs || overlaps}, so a replay could swap the results; ` +
-        'pass what differs as an argument, or give each call a name with .options({ name })',
+        (remedy ?? 'pass what differs as an argument, or give each call a name with .options({ name })'),
     )
   }
   equals.fn = body?.fn
@@ -318,7 +349,8 @@ export function forgotten({ request }: Call): Error {
   )
 }
 
-function lateError(scope: Scope, what: string): Error {
+/** The error of code that goes on after its step or its attempt has ended. */
+export function lateError(scope: Scope, what: string): Error {
   const place = scope.start ? `step ${scope.start.step}` : `this attempt of workflow ${scope.pass.task.tool}`
   return new CraneError(`${what} is called after ${place} has ended; await all work before you return`)
 }

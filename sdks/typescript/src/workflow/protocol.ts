@@ -47,4 +47,5 @@ export interface Answer {
   record?: Item[]
   start?: Start[]
   ready?: string[]
+  unrecorded_tools?: string[]
 }

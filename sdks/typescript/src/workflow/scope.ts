@@ -112,5 +112,8 @@ export function outside<T>(fn: () => T): T {
   return isInTask() ? storage.run(undefined, fn) : fn()
 }
 
+/** What has to be loaded before the first function of a workflow starts. */
+export const preparation: { run?: () => Promise<void>; done?: Promise<void> } = {}
+
 /** How many reasons this process has to serve workflows now. */
 export const serving = { count: 0 }

@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING, Any
 
+from .._errors import Error
 from .._ledger import UNKNOWN
 from .._values import encode
 from .attempt import Attempt
@@ -16,6 +17,8 @@ def apply(function: "Function", entry: Entry, answer: dict[str, Any]) -> None:
     attempt, status = function.attempt, answer["status"]
     outbox = attempt.outbox
     attempt.entry = None
+    if "unrecorded_tools" in answer:
+        attempt.host.log_unrecorded(attempt, answer["unrecorded_tools"])
     if status == "over":
         attempt.host.dismiss(function, answer.get("reason", "stale"))
         return
@@ -66,9 +69,11 @@ def _read(function: "Function", answer: dict[str, Any]) -> None:
     if attempt.ended:
         attempt.host.watch(attempt)
     outbox = attempt.outbox
-    if attempt.is_urgent or outbox.calls or outbox.end or outbox.results or outbox.wants_news:
+    if attempt.is_urgent or outbox.calls or outbox.end or outbox.results or outbox.wants_news or outbox.notes:
         attempt.is_urgent = False
         attempt.push()
+    if attempt.traffic:
+        attempt.traffic.answered(attempt)
 
 
 def _starts_over(function: "Function", answer: dict[str, Any]) -> bool:
@@ -93,7 +98,7 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
     """Finds and replaces the part of an entry that the node cannot take. Returns false if it has no such part."""
     outbox = attempt.outbox
     attempt.entry = None
-    if len(entry.results) + len(entry.values) + len(entry.calls) + entry.ends > 1:
+    if len(entry.results) + len(entry.values) + len(entry.calls) + entry.ends + bool(entry.notes) > 1:
         outbox.is_careful = True
         outbox.restore(entry)
     elif entry.results and not (result := entry.results[0]).is_replaced:
@@ -102,6 +107,8 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
         result.outcome = {"kind": "permanent", "message": f"{prefix}cannot send the result of {form.what}: {reason}"}
         result.is_replaced, result.call.written = True, None
         outbox.restore(entry)
+    elif entry.notes:
+        attempt.fail(Error(f"cannot use the model proxy of the node, which may need an upgrade: {reason}"))
     elif entry.calls:
         attempt.refuse(entry.calls[0], "invalid_input", f"cannot send the call of {entry.calls[0].form.what}: {reason}")
     elif entry.ends and outbox.end and outbox.end.startswith(b'{"output"'):

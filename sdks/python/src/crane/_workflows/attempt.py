@@ -19,6 +19,7 @@ from .._values import encode
 from .outbox import Entry, Outbox, Result
 from .record import Item, Record
 from .scope import Abandoned, Call, Scope
+from .traffic import Traffic
 
 if TYPE_CHECKING:
     from .calls import Wait
@@ -34,6 +35,10 @@ class Attempt:
     def __init__(self, host: "Host", task: dict[str, Any], n: int = 0) -> None:
         self.host = host
         self.task = task
+        self.started_at = time.time()
+        self.traffic: Traffic | None = None
+        self.unrecorded: set[str] = set()
+        """The providers that it has called past the node."""
         self.record = Record()
         self.outbox = Outbox(task["task"], self.record, n)
         self.root = Scope(self, None, task)
@@ -86,12 +91,17 @@ class Attempt:
             id = scope.next_id(digest)
             if id in self.record.values:
                 return self.record.values[id]
-            if not self.is_over and not scope.is_closed:
-                value: dict[str, object] = {"id": id, "value": drawn}
-                if scope.id:
-                    value["parent"], self.record.values[id] = scope.id, drawn
-                self.outbox.values.append(to_json(value))
-            return drawn
+            if self.is_over or scope.is_closed:
+                return drawn
+            value: dict[str, object] = {"id": id, "value": drawn}
+            if scope.id:
+                value["parent"], self.record.values[id] = scope.id, drawn
+            self.outbox.values.append(to_json(value))
+            durable = self.traffic.durable(self, True) if self.traffic and self.traffic.is_exposed else None
+        # A request that the SDK does not see could take the value to a model at any moment.
+        if durable:
+            durable.result()
+        return drawn
 
     def advance(self) -> bool:
         """Moves an idle function on, on the loop's thread. Returns whether it has work again. Takes the lock."""
@@ -234,11 +244,14 @@ class Attempt:
             if not scope.is_closed:
                 scope.is_closed = True
                 self.host.interrupt(scope)
+        if self.traffic:
+            self.traffic.abandon()
         # These would keep the attempt alive until the collector looks for cycles.
         self.calls.clear()
         self.fresh.clear()
         self.ended.clear()
         self.root.twins.clear()
+        self.root.unstarted = []
         self.root.task = None
         self.root = Scope(weakref.proxy(self), None, self.task)
         self.root.is_closed = True
@@ -324,6 +337,8 @@ class Attempt:
     def _may_run_ahead(self, call: Call) -> bool:
         # Inside a step, the status `replay` would have to abandon that step too.
         if call.written is None or call.form.is_once or call.scope.id or self.host.replays:
+            return False
+        if self.traffic and self.traffic.is_exposed:
             return False
         is_alone = len(self.open) == 1 and len(self.bodies) == 1 and call in self.open
         # In a replay, it would get this output only when it is idle.

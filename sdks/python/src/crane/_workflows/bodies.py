@@ -15,6 +15,7 @@ from .._isolation import is_in_tool
 from .._ledger import UNKNOWN
 from .._outputs import Unwritable
 from .._values import encode
+from . import forgotten
 from .attempt import Attempt
 from .identity import refuse_coroutine
 from .scope import Abandoned, Call, Scope, current, running_loop
@@ -66,6 +67,7 @@ def _invoke(attempt: Attempt) -> Any:
 async def _await_function(attempt: Attempt) -> None:
     try:
         value = await _invoke(attempt)
+        _check_awaited(attempt.root)
     except (KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:
@@ -79,10 +81,16 @@ async def _await_function(attempt: Attempt) -> None:
 def _run_function(attempt: Attempt) -> None:
     try:
         value = _invoke(attempt)
+        _check_awaited(attempt.root)
     except BaseException as error:
         _conclude(attempt, None, error)
     else:
         _conclude(attempt, value, None)
+
+
+def _check_awaited(scope: Scope) -> None:
+    if scope.unstarted:
+        forgotten.check(scope, is_end=True)
 
 
 def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> None:
@@ -137,7 +145,9 @@ async def _await_body(call: Call, scope: Scope) -> None:
     attempt = scope.attempt
     try:
         assert call.body
-        outcome = _written(call, await call.body())
+        value = await call.body()
+        _check_awaited(scope)
+        outcome = _written(call, value)
     except (KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:
@@ -163,7 +173,9 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     token = current.set(scope)
     try:
         assert call.body
-        outcome = _written(call, call.body())
+        value = call.body()
+        _check_awaited(scope)
+        outcome = _written(call, value)
     except KeyboardInterrupt:
         raise
     except BaseException as error:
@@ -188,6 +200,8 @@ def _written(call: Call, value: object) -> _Outcome:
 def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
     if scope.is_closed:
         return {}
+    if isinstance(error, Abandoned) and scope.attempt.root.is_closed and not call.form.is_once:
+        return {"kind": "permanent", "message": "the workflow has ended"}
     call.raised = error
     kind, message, pause = _failures.judge(error, call.form.is_once)
     if isinstance(error, asyncio.CancelledError) and call.form.is_once and not isinstance(error, Abandoned):

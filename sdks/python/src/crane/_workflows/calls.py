@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, cast
 
 from .. import _exceptions
-from . import bodies
+from . import bodies, forgotten
 from .identity import Parameters, digest
 from .options import Form
 from .returns import Returns
@@ -42,7 +42,7 @@ def perform(call: Call) -> Any:
     if not is_async_code(call.scope):
         return block(call)
     coroutine = wait(call)
-    return Wait(call, coroutine) if call.form.is_wait else coroutine
+    return Wait(call, coroutine) if call.form.is_wait else forgotten.watched(call.scope, coroutine, call.form.what)
 
 
 def captured(method: Callable[[], object]) -> Call:
@@ -165,7 +165,17 @@ def _block_on(call: Call) -> None:
             return
 
 
+def check_awaited(scope: Scope) -> None:
+    """Fails the workflow if it is about to ask a model, and has gone on without a call or a wait."""
+    if scope.unstarted:
+        forgotten.check(scope)
+    if scope.attempt.unawaited:
+        _check_waits(scope, running_loop() is scope.attempt.host.loop)
+
+
 def _make(call: Call) -> None:
+    if call.scope.unstarted:
+        forgotten.check(call.scope)
     if call.owner is not None or call.function is not None:
         _check_twins(call)
     attempt = call.scope.attempt
@@ -188,9 +198,10 @@ def _check_twins(call: Call) -> None:
         if call.function is not None:
             overlapping.append(call)
         return
+    remedy = f"pass what differs as an argument, or label each call: {call.form.target}.options(name=...)(...)"
     raise TypeError(
         f"{call.form.what} is called with equal arguments {difference}, so a replay could not tell the calls apart; "
-        f"pass what differs as an argument, or label each call: {call.form.target}.options(name=...)(...)"
+        f"{call.remedy or remedy}"
     )
 
 

@@ -117,9 +117,14 @@ class _Logger(logging.LoggerAdapter):  # pyright: ignore[reportMissingTypeArgume
 
 def running_attempt() -> Attempt:
     """The attempt that the calling code belongs to."""
+    return running_scope("crane.current()").attempt
+
+
+def running_scope(caller: str) -> Scope:
+    """The scope of the calling code. `caller` names the function that needs one."""
     if scope := current.get():
-        return scope.attempt
+        return scope
     raise RuntimeError(
-        "crane.current() is called outside of a workflow; start one with its `run` or `start`. A thread gets the "
+        f"{caller} is called outside of a workflow; start one with its `run` or `start`. A thread gets the "
         "workflow's context from asyncio.to_thread or contextvars.copy_context().run"
     )

@@ -82,9 +82,11 @@ class Attachment:
         place = ["--data-dir", str(self.directory)] if self.directory else []
         command = [self.program, "attach", "--script", _script, *place, *options, "--", *_arguments]
         pipe = subprocess.PIPE
+        # The node also takes its models from the providers' usual variables, unless crane.toml forbids that.
+        environment = {"CRANE_MODELS_FROM_ENV": "true", **os.environ}
         # In a session of its own, it does not get the Ctrl-C of the terminal.
         self._process = process = subprocess.Popen(
-            command, cwd=self._folder, stdin=pipe, stdout=pipe, bufsize=0, start_new_session=True
+            command, cwd=self._folder, env=environment, stdin=pipe, stdout=pipe, bufsize=0, start_new_session=True
         )
         assert process.stdin and process.stdout
         greeting: dict[str, str] = {}

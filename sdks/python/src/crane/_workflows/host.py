@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("crane")
 
 _TICK_SECONDS = 0.025
+_MOST_UNRECORDED = 1000
 
 
 class Owner(Protocol):
@@ -60,7 +61,7 @@ class Function:
         self.replayed_ends = 0
         self.activity: object = None
         self.quiet_since = self.doubted_since = 0.0
-        self.doubted: int | None = None
+        self.doubted: object = None
         self.lingering = -1
 
     def read(self) -> None:
@@ -105,6 +106,7 @@ class Host:
         self._is_batching = self._is_scheduled = self._is_closed = False
         self._ended: list[str] = []
         self._released: list[str] = []
+        self._unrecorded: set[tuple[str, str]] = set()
         self._has_work = threading.Condition(self.lock)
         self._nowhere = contextvars.Context()
         hosts.add(self)
@@ -177,6 +179,29 @@ class Host:
     def failure(self, attempt: Attempt, error: BaseException) -> dict[str, Any]:
         """The error with which an exception ends a workflow."""
         return bodies.function_failure(attempt, error)
+
+    def report_unrecorded(self, attempt: Attempt, place: str) -> None:
+        """Tells the node of a model call that does not go through it. Takes the lock."""
+        with self.lock:
+            if place not in attempt.unrecorded and len(attempt.unrecorded) < _MOST_UNRECORDED:
+                attempt.unrecorded.add(place)
+                attempt.outbox.notes.setdefault("unrecorded", []).append(place)
+                attempt.push()
+            self.log_unrecorded(attempt, [place])
+
+    def log_unrecorded(self, attempt: Attempt, names: list[str]) -> None:
+        """Warns of each tool and each provider once for a workflow."""
+        workflow = attempt.task["tool"]
+        for name in names:
+            if (workflow, name) not in self._unrecorded and len(self._unrecorded) < _MOST_UNRECORDED:
+                self._unrecorded.add((workflow, name))
+                problem = (
+                    "calls a model at %r past Crane, so a replay pays again and no budget applies; add that provider "
+                    "to [models], and if its client uses neither httpx nor httpx2, give it crane.model_url(...)"
+                    if "/" in name
+                    else "has a tool %r that no step records, so it runs again in every replay; add @crane.step to it"
+                )
+                log.warning(f"workflow %s of run %s {problem}", workflow, attempt.task["run_id"], name)
 
     @contextmanager
     def batching(self) -> Generator[None, None, None]:
@@ -263,7 +288,7 @@ class Host:
 
     def _tick(self, now: float) -> None:
         self.link.tick(now)
-        quiet = [function for function in self.functions.values() if upkeep.tend(function, now)]
+        quiet = [function for function in list(self.functions.values()) if upkeep.tend(function, now)]
         if self.is_draining:
             for function in quiet:
                 self._give_back(function)

@@ -13,6 +13,7 @@ from pydantic_core import from_json, to_json
 
 from .._context import Context
 from .._values import encode, encode_plain
+from .scope import current
 
 _EXACT = frozenset({str, int, bool, type(None)})
 _MISSING = inspect.Parameter.empty
@@ -97,8 +98,8 @@ class Parameters:
 
     def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any]:
         refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
-        if not isinstance(value, BaseModel) and hasattr(value, "tool_call_id"):
-            value = value.tool_call_id
+        if not isinstance(value, BaseModel):
+            value = _without_context(value)
         try:
             data = _json_form(value)
             return data, _canonical(value, data)
@@ -107,6 +108,16 @@ class Parameters:
             inside = "" if kind in str(error) else f" ({error})"
             problem = f'argument "{name}" of {self._what} is a {kind}, which has no JSON form{inside}'
             raise TypeError(f"{problem}; {advice.replace('NAME', name)}") from None
+
+
+def _without_context(value: Any) -> object:
+    """The context that a framework passes to a tool counts as the id of the model's call."""
+    name = next((name for name in ("tool_call_id", "function_call_id") if hasattr(value, name)), None)
+    if name is None:
+        return value
+    scope = current.get()
+    traffic = scope.attempt.traffic if scope else None
+    return traffic.stable_id(getattr(value, name)) if traffic else getattr(value, name)
 
 
 def refuse_coroutine(value: object, place: str, error: type[Exception]) -> None:

@@ -1,5 +1,6 @@
 """What a function still has to tell the node, and the entries that follow from it. No threads, no network."""
 
+import time
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any
@@ -40,6 +41,7 @@ class Entry:
     ends: bool
     claims: int
     """`Record.claims` when it was written."""
+    notes: dict[str, Any] | None = None
 
 
 class Outbox:
@@ -52,6 +54,8 @@ class Outbox:
         self.values: list[bytes] = []
         self.cancels: dict[str, None] = {}
         self.calls: dict[Call, None] = {}
+        self.notes: dict[str, Any] = {}
+        """The members `proxy` and `unrecorded`."""
         self.end: bytes | None = None
         """Set when the function has ended and no body runs."""
         self.suspends = False
@@ -72,7 +76,7 @@ class Outbox:
     @property
     def is_empty(self) -> bool:
         """Whether an entry would have nothing to say or to ask."""
-        if self.results or self.values or self.cancels or self.suspends or self.wants_news:
+        if self.results or self.values or self.cancels or self.suspends or self.wants_news or self.notes:
             return False
         return not (self.calls or self.end) or self.is_doubted
 
@@ -82,7 +86,9 @@ class Outbox:
         self.wants_news = False
         entry = Entry(b"", [], [], [], False, self._record.claims)
         parts = [b'{"task":%b,"n":%d,"after":%d' % (self._task, self.n, self.after)]
-        if not is_reading and not self._fill_whole(entry, parts):
+        if self.notes and not is_reading:
+            self._fill_with_notes(entry, parts)
+        elif not is_reading and not self._fill_whole(entry, parts):
             self._fill(entry, parts)
         entry.body = b",".join(parts) + b"}"
         return entry
@@ -94,8 +100,21 @@ class Outbox:
         self.restore_calls(entry)
 
     def restore_calls(self, entry: Entry) -> None:
-        """Takes back the calls of an entry that are still awaited."""
+        """Takes back the calls of an entry that are still awaited, and its notes."""
         self.calls = {call: None for call in entry.calls if not call.is_settled} | self.calls
+        for name, note in (entry.notes or {}).items():
+            self.notes[name] = note + self.notes.get(name, []) if name == "unrecorded" else note
+
+    def _fill_with_notes(self, entry: Entry, parts: list[bytes]) -> None:
+        """A key lets requests through, so it goes behind all results and values that they may depend on."""
+        if self.results or self.values or not self.is_careful:
+            self._fill(entry, parts)
+            if self.results or self.values or self.is_careful:
+                return
+        entry.notes, self.notes = self.notes, {}
+        if "proxy" in entry.notes:
+            entry.notes["proxy"]["now_ms"] = int(time.time() * 1000) + 1
+        parts.append(encode(entry.notes)[1:-1])
 
     def _fill_whole(self, entry: Entry, parts: list[bytes]) -> bool:
         """The short way for the usual entry: one call, the result before it, and nothing for the guard."""

@@ -3,7 +3,6 @@
 import asyncio
 import os
 import re
-import signal
 import threading
 import uuid
 from collections.abc import Mapping
@@ -16,7 +15,7 @@ from .._channel import finish
 from .._errors import ApiError
 from .._http import path
 from .._place import Place, place_of
-from .._service import Service, service_of
+from .._service import Service, service_of, stop_at_signals
 from .._transport import Transport
 from .._values import duration, encode, present
 from ..models import Run
@@ -189,9 +188,7 @@ class Launch:
         return is_top and os.environ.get("CRANE_WORK") == "1"
 
     async def _serve_and_exit(self) -> NoReturn:
-        for number in (signal.SIGTERM, signal.SIGINT):
-            with suppress(NotImplementedError):
-                asyncio.get_running_loop().add_signal_handler(number, self.worker.stop)
+        stop_at_signals(self.worker)
         await self.worker.serve()
         _exit()
 

@@ -4,6 +4,8 @@ import asyncio
 import contextvars
 import os
 from collections.abc import Callable
+from dataclasses import dataclass
+from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -34,6 +36,16 @@ class Abandoned(asyncio.CancelledError):
     """Unwinds code whose attempt is over, as after a suspension. `except Exception` does not catch it."""
 
 
+@dataclass(slots=True)
+class Unstarted:
+    """The coroutine of a call, and the place that has made it."""
+
+    coroutine: "CoroutineType[Any, Any, Any]"
+    what: str
+    frame: FrameType
+    instruction: int
+
+
 class Scope:
     """The function, or the body of a step. Equal calls are counted within one scope."""
 
@@ -54,6 +66,7 @@ class Scope:
         "step",
         "task",
         "twins",
+        "unstarted",
     )
 
     def __init__(self, attempt: "Attempt", call: "Call | None", start: dict[str, Any]) -> None:
@@ -66,6 +79,7 @@ class Scope:
         self.counts: dict[str, int] = {}
         self.twins: dict[str, tuple[object, list[Call]]] = {}
         """By digest: the `self` of equal calls, and those with a closure that may still be open."""
+        self.unstarted: list[Unstarted] = []
         self.open: dict[Call, None] = {}
         self.running = 0
         """How many bodies run directly inside."""
@@ -95,6 +109,8 @@ class Call:
     """The object of a method."""
     function: object = None
     """The function of a step that may have captured variables."""
+    remedy: str | None = None
+    """What to do if it cannot be told from an equal call, unless a label would help."""
     is_async = False
     context: contextvars.Context | None = None
     """The caller's variables, for a body that runs in another task or thread."""

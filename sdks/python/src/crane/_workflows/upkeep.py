@@ -1,12 +1,14 @@
-"""The rules that depend on time: timeouts of steps, the guard's second, and suspension.
+"""The rules that depend on time: timeouts of steps, the guard's second, suspension, and leaving after a fence.
 
 The host's clock applies them a few dozen times a second, under its lock, so that no call needs a timer of its own.
 """
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from .attempt import Attempt
 from .scope import Call, Scope
+from .traffic import Traffic
 
 if TYPE_CHECKING:
     from .host import Function
@@ -22,9 +24,12 @@ def tend(function: "Function", now: float) -> bool:
     outbox = attempt.outbox
     if attempt.bodies:
         _time_out(attempt, now)
+    traffic = attempt.traffic
     if outbox.doubted is not None:
         _insist(function, now)
-    activity = (outbox.n, attempt.stirred, len(attempt.record.reached))
+    if traffic and traffic.parked and _leave(function, traffic):
+        return False
+    activity = (outbox.n, attempt.stirred, len(attempt.record.reached), traffic and traffic.activity)
     if activity != function.activity or attempt.entry:
         function.activity, function.quiet_since = activity, now
         # Only an output that ran ahead and values are not sent at once. A busy function must not keep them.
@@ -48,7 +53,7 @@ def is_idle(attempt: Attempt) -> bool:
         return False
     if outbox.calls or not outbox.is_empty or not _is_waiting(attempt.root):
         return False
-    return can_leave(attempt)
+    return not (attempt.traffic and attempt.traffic.working) and can_leave(attempt)
 
 
 def can_leave(attempt: Attempt) -> bool:
@@ -65,6 +70,34 @@ def suspend(attempt: Attempt) -> None:
     """Asks the node to end the attempt until one of its calls ends."""
     attempt.outbox.suspends = True
     attempt.push()
+
+
+def _leave(function: "Function", traffic: Traffic) -> bool:
+    """Ends an attempt in which a model request cannot go on. Returns whether there is such a request."""
+    attempt = function.attempt
+    traffic.release_parked()
+    exits = {parked.exit for parked in traffic.parked if parked.exit}
+    if not exits or attempt.root.is_closed:
+        return False
+    stuck = {around for parked in traffic.parked for around in _enclosing(parked.scope)}
+    is_loop_held = any(parked.holds_loop for parked in traffic.parked)
+    # Steps that are not idempotent end first, if they can, and their results reach the node.
+    for call, scope in attempt.bodies.items():
+        if call.form.is_once and scope not in stuck and not (call.is_async and is_loop_held):
+            return True
+    if attempt.entry or attempt.outbox.results or attempt.outbox.values:
+        attempt.push()
+    elif "suspend" in exits:
+        suspend(attempt)
+    else:
+        attempt.host.dismiss(function, "released")
+    return True
+
+
+def _enclosing(scope: Scope) -> Iterator[Scope]:
+    while scope.call:
+        yield scope
+        scope = scope.call.scope
 
 
 def _is_waiting(scope: Scope) -> bool:
@@ -111,8 +144,11 @@ def _time_out(attempt: Attempt, now: float) -> None:
 def _insist(function: "Function", now: float) -> None:
     """Lets the guard hold the run, once no other branch seems to be on its way to the unreached calls."""
     attempt = function.attempt
-    if not attempt.outbox.is_doubted or function.doubted != attempt.outbox.doubted:
-        function.doubted, function.doubted_since = attempt.outbox.doubted, now
+    traffic = attempt.traffic
+    # A branch that goes through its model calls claims nothing meanwhile.
+    state = (attempt.outbox.doubted, traffic and traffic.activity)
+    if not attempt.outbox.is_doubted or function.doubted != state or (traffic and traffic.working):
+        function.doubted, function.doubted_since = state, now
     elif now >= function.doubted_since + GUARD_SECONDS:
         working = [call for call, scope in attempt.bodies.items() if call.form.is_once and not _is_waiting(scope)]
         # An async body cannot end while the doubted call blocks its loop.

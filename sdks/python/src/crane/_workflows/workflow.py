@@ -3,7 +3,7 @@
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Mapping
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypedDict, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypedDict, TypeVar, overload
 
 from .._exceptions import hide_frames
 from .._tool import Tool
@@ -39,6 +39,9 @@ class WorkflowSettings(TypedDict, total=False):
     """Default: the function's docstring."""
     strict: bool
     """Whether every new call holds the run while a replay has left out a recorded one. Default: false."""
+    match: Literal["clock", "exact"]
+    """When a replay's request to a model gets the recorded answer: also if only the current time in it differs
+    (the default), or only if it is the same."""
     schedule: str | Mapping[str, Any]
     """When runs start: a cron pattern, or a schedule as in plans, such as `{"every": "15m"}`."""
     concurrency: Mapping[str, Any]
@@ -67,6 +70,9 @@ class Definition(Tool[..., Any]):
     def __init__(self, function: Callable[..., Any], settings: Mapping[str, Any]) -> None:
         own = with_durations(present(**settings), "timeout", "lease")
         name, outer = own.pop("name", None), {key: own.pop(key) for key in ("description", "lease") if key in own}
+        if (match := own.pop("match", "clock")) not in ("clock", "exact"):
+            raise ValueError(f'invalid match "{match}" of a workflow; use "clock" or "exact"')
+        self.matches_exactly: bool = match == "exact"
         if schedule := own.get("schedule"):
             schedule = {"cron": schedule} if isinstance(schedule, str) else schedule
             own["schedule"] = with_durations(schedule, "every", "jitter", "catch_up_window")

@@ -1,0 +1,84 @@
+"""Makes the agents of other frameworks durable: their requests to models go through the node's model proxy.
+
+    imports     patches a library when it is imported, or at once if it has been
+    clients     the hooks in HTTP clients; `routes` tells which of their requests are for a model
+    relay       carries one request to the node and its answer back, across failures of the node
+    mcp         each `call_tool` of the MCP client as a step
+
+`_workflows.traffic` has the state that the requests of one attempt share.
+"""
+
+import functools
+from typing import Literal
+
+from .._tokens import hide_in_logs
+from .._workflows.context import running_scope
+from .._workflows.scope import Abandoned
+from .._workflows.traffic import Traffic
+from . import clients, imports, mcp, routes
+
+_ROOTS = {"openai": "/openai/v1", "openai-responses": "/openai/v1", "anthropic": "/anthropic", "gemini": "/gemini"}
+_PLACEHOLDER = "crane-adds-the-key"
+
+
+@functools.cache
+def instrument() -> None:
+    """Records the model calls and the MCP calls that any library makes inside a workflow.
+
+    Requests that httpx or httpx2 would send to a configured provider go to Crane, which pays them from the run's
+    budget and answers them from the record in a replay. Outside of workflows nothing changes. Call it once, before
+    or after those libraries are imported.
+    """
+    imports.when_imported(
+        {
+            "httpx": clients.patch_httpx,
+            "httpx2": clients.patch_httpx,
+            "aiohttp": clients.watch_aiohttp,
+            "requests": clients.watch_requests,
+            "mcp.client.session": mcp.patch,
+        }
+    )
+
+
+def model_url(wire: Literal["openai", "openai-responses", "anthropic", "gemini"]) -> str:
+    """The base URL at which Crane records model calls, for a client that `instrument` does not reach.
+
+    It belongs to the calling workflow or step, and ends with this attempt, so ask for it wherever you make the
+    client. It contains a token: do not log it or return it. Raises `RuntimeError` outside of a workflow.
+    """
+    if wire not in _ROOTS:
+        raise ValueError(f'unknown wire "{wire}"; use "openai", "anthropic" or "gemini"')
+    return _address("crane.model_url()") + _ROOTS[wire]
+
+
+def model_env() -> dict[str, str]:
+    """The variables that lead the model clients of a child process to `model_url`, with placeholders for the keys."""
+    address = _address("crane.model_env()")
+    return {
+        "OPENAI_BASE_URL": address + _ROOTS["openai"],
+        "OPENAI_API_BASE": address + _ROOTS["openai"],
+        "OPENAI_API_KEY": _PLACEHOLDER,
+        "ANTHROPIC_BASE_URL": address + _ROOTS["anthropic"],
+        "ANTHROPIC_API_KEY": _PLACEHOLDER,
+        "GOOGLE_GEMINI_BASE_URL": address + _ROOTS["gemini"],
+        "GEMINI_API_KEY": _PLACEHOLDER,
+    }
+
+
+def _address(caller: str) -> str:
+    scope = running_scope(caller)
+    attempt = scope.attempt
+    hide_in_logs()
+    with attempt.host.lock:
+        if attempt.is_over:
+            raise Abandoned
+        was_open = attempt.traffic is not None
+        traffic = Traffic.of(attempt)
+        traffic.is_exposed = True
+        durable = traffic.durable(attempt, is_blocking=True)
+    # A request with a new key waits at the node for the entry that has the key, and all that comes before it.
+    if durable and was_open:
+        durable.result()
+    server = attempt.host.nodes.current.url
+    routes.given_out.add(server)
+    return f"{server}/api/v1{traffic.address(scope)}"

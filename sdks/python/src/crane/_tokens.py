@@ -1,0 +1,42 @@
+"""Keeps the token in an address of the model proxy out of errors and logs."""
+
+import functools
+import logging
+import re
+
+_TOKEN = re.compile(r"(?<=/proxy/)[0-9a-f]{32}\.[\w-]*")
+# The HTTP clients log each address, and the SDK logs exceptions that may have one.
+_LOGGERS = (
+    "httpx",
+    "httpx2",
+    "openai._base_client",
+    "anthropic._base_client",
+    "urllib3.connectionpool",
+    "crane",
+    "crane.workflow",
+)
+
+
+def hidden(text: str) -> str:
+    """The text without such tokens."""
+    return _TOKEN.sub("***", text)
+
+
+@functools.cache
+def hide_in_logs() -> None:
+    """Filters the loggers that show addresses. It is needed only once the program has been given one."""
+    for name in _LOGGERS:
+        logging.getLogger(name).addFilter(_filter)
+
+
+def _filter(record: logging.LogRecord) -> bool:
+    try:
+        message = record.getMessage()
+    except Exception:
+        # The handler reports a message that cannot be formatted.
+        return True
+    if _TOKEN.search(message):
+        record.msg, record.args = hidden(message), ()
+    if record.exc_info and _TOKEN.search(text := logging.Formatter().formatException(record.exc_info)):
+        record.exc_info, record.exc_text = None, hidden(text)
+    return True
