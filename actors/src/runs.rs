@@ -23,6 +23,8 @@ pub struct Unreached {
     pub message: String,
     /// Whether a repetition may succeed.
     pub is_retryable: bool,
+    /// Whether there is no such run, as after its retention.
+    pub is_gone: bool,
 }
 
 /// A message that saves another node from waiting for its timer; it may be lost.

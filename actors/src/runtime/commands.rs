@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use crane_core::model::FixedArguments;
 use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal};
 use crane_core::{Address, Json, Run, RunCommand, RunId, limits};
 use tokio::sync::oneshot;
 
-use super::signal::check_signal;
+use super::signal::{asking_call, check_signal};
 use super::{ChangeError, ReadError, Runtime};
 use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
@@ -100,8 +101,18 @@ impl Runtime {
     /// No such run, it has ended or is not here, nothing in it waits under that name, the wait was ended by
     /// another answer, or the data is not what it asks for.
     pub async fn signal(&self, id: RunId, mut signal: Signal) -> Result<Run, ChangeError> {
-        let known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
-        let findings = check_signal(&known, &signal, &self.services.tools.current());
+        let mut known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
+        let mut fixed = FixedArguments::default();
+        while let Some(call) = asking_call(&known, &signal) {
+            match known.fixed_arguments(call) {
+                Ok(found) => {
+                    fixed = found;
+                    break;
+                }
+                Err(missing) => known.lend(self.payloads().load(&missing).await?),
+            }
+        }
+        let findings = check_signal(&known, &signal, &fixed, &self.services.tools.current());
         if !findings.is_empty() {
             return Err(ChangeError::Invalid(findings));
         }

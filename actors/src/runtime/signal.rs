@@ -1,17 +1,24 @@
 //! Whether what is sent to a run is what its step asks for.
 
-use crane_core::Run;
 use crane_core::budget::Budget;
+use crane_core::model::FixedArguments;
 use crane_core::plan::{Finding, Wait, WaitFor};
+use crane_core::run::view::without_credentials;
 use crane_core::run::{Hold, Signal, SignalTo};
 use crane_core::tool::ToolCatalog;
-use serde_json::json;
+use crane_core::{Json, Run, StepIndex};
+use serde_json::{Value, json};
 
 use crate::tools::ToolSet;
 use crate::tools::schema::Schema;
 
 /// Everything that is wrong with the data; nothing if one of the waits that may take it accepts it.
-pub(super) fn check_signal(run: &Run, signal: &Signal, tools: &ToolSet) -> Vec<Finding> {
+pub(super) fn check_signal(
+    run: &Run,
+    signal: &Signal,
+    fixed: &FixedArguments,
+    tools: &ToolSet,
+) -> Vec<Finding> {
     // The run itself refuses what nothing waits for, what may not end the wait, and what comes too late.
     let is_checked = |wait: &&Wait| !run.status().is_ended() && signal.kind.may_end(wait);
     let waits = run.asked(&signal.to).into_iter().filter(is_checked);
@@ -19,7 +26,7 @@ pub(super) fn check_signal(run: &Run, signal: &Signal, tools: &ToolSet) -> Vec<F
         .map(|wait| {
             let mut found = findings(wait, signal);
             if matches!(wait.on, WaitFor::Approval(_)) {
-                found.extend(check_edit(run, signal, tools));
+                found.extend(check_edit(run, signal, fixed, tools));
             }
             found
         })
@@ -27,18 +34,37 @@ pub(super) fn check_signal(run: &Run, signal: &Signal, tools: &ToolSet) -> Vec<F
         .unwrap_or_default()
 }
 
+/// The step that a signal names by its address.
+fn addressed(run: &Run, signal: &Signal) -> Option<StepIndex> {
+    match &signal.to {
+        SignalTo::Step(address) | SignalTo::Question(address, _) => run.find(address.as_str()),
+        SignalTo::Name(_) | SignalTo::Link(_) => None,
+    }
+}
+
+/// The call whose approval a signal answers.
+pub(super) fn asking_call(run: &Run, signal: &Signal) -> Option<StepIndex> {
+    addressed(run, signal).filter(|step| run.hold(*step) == Some(Hold::Approval))
+}
+
 /// What is wrong with the `input` of an approval: the arguments of an agent's call, or what is added to a budget.
-fn check_edit(run: &Run, signal: &Signal, tools: &ToolSet) -> Vec<Finding> {
+fn check_edit(run: &Run, signal: &Signal, fixed: &FixedArguments, tools: &ToolSet) -> Vec<Finding> {
     let data = signal.data.to_value();
     let Some(input) = data.get("input").filter(|input| input.is_object()) else {
         return Vec::new();
     };
-    let step = match &signal.to {
-        SignalTo::Step(address) | SignalTo::Question(address, _) => run.find(address.as_str()),
-        SignalTo::Name(_) | SignalTo::Link(_) => None,
-    };
+    let step = addressed(run, signal);
     let step = step.filter(|step| run.tool(*step).is_some() || run.added_by(*step).is_some());
+    let changed = fixed.changed_by(input, |fixed: &Value| {
+        without_credentials(&Json::from_value(fixed)).to_value()
+    });
+    let input = &fixed.apply(input.clone());
     let problems = match step.map(|step| (run.hold(step), run.tool(step))) {
+        _ if !changed.is_empty() => {
+            let problem = "is fixed by the agent's plan and cannot be changed; leave it out, or reject the call";
+            let finding = |name: &&str| (format!("/{name}"), problem.to_owned());
+            changed.iter().map(finding).collect()
+        }
         None => {
             let problem = "only the call of an agent has an input that can be changed, and this step is not one; leave it out";
             vec![(String::new(), problem.to_owned())]

@@ -45,7 +45,7 @@ pub use secret::SecretRef;
 pub use template::{Condition, Template};
 
 pub(crate) use compile::{Compiler, Uses};
-pub(crate) use mentions::named_steps;
+pub(crate) use mentions::{may_read_labels, named_steps};
 pub(crate) use names::Known;
 pub(crate) use outline::Outline;
 pub(crate) use path::StepName;

@@ -4,10 +4,12 @@
 //!   run ── ModelCall { model, request } ──> a wire ──> provider ──> Completion { reply, usage } or ModelFailure
 //! ```
 
-mod attachment;
+pub(crate) mod attachment;
 pub(crate) mod conversation;
+mod fixed;
 pub(crate) mod grant;
 pub(crate) mod media;
+pub(crate) mod part;
 mod specs;
 pub(crate) mod task;
 
@@ -21,7 +23,8 @@ use crate::money::Usd;
 use crate::names::named;
 use crate::tool::ToolError;
 pub use attachment::{Attachment, ContentPart, FileContent};
-pub use conversation::Conversation;
+pub use conversation::{Conversation, History};
+pub use fixed::FixedArguments;
 pub use specs::tool_specs;
 pub use task::EarlierStep;
 

@@ -118,6 +118,7 @@ impl From<RouteError> for Unreached {
     fn from(error: RouteError) -> Self {
         Self {
             is_retryable: error.is_retryable(),
+            is_gone: error.kind == ErrorKind::NotFound,
             message: error.message,
         }
     }

@@ -62,6 +62,10 @@ pub struct Reservation {
     pub kept_tokens: Option<u64>,
     /// Their price.
     pub kept_usd: Option<Usd>,
+    /// Whether the beginning of the conversation that its agent continues is gone. It is written only if it is true, so
+    /// a field behind it must always write this one, too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub history_lost: bool,
 }
 
 /// How a request to a model has ended. A request without this event costs its reservation.

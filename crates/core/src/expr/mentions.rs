@@ -1,4 +1,4 @@
-//! The steps that an expression names, read from its characters: for expressions that do not compile.
+//! What an expression names, read from its characters: for expressions that do not compile, or are not compiled yet.
 
 use super::split::{Part, split};
 
@@ -13,6 +13,23 @@ pub(crate) fn named_steps(text: &str, is_condition: bool) -> Vec<&str> {
         Part::Literal(_) => Vec::new(),
     });
     named.collect()
+}
+
+/// Whether the JSON text of a plan may read `run.labels`, however that is spelled.
+pub(crate) fn may_read_labels(plan: &str) -> bool {
+    plan.match_indices("labels").any(|(at, _)| {
+        let mut before = &plan[..at];
+        let escaped = ["\\n", "\\r", "\\t"];
+        loop {
+            before = before.trim_end_matches([' ', '.', '[', '(', ')', '\'', '"', '\\']);
+            match escaped.iter().find_map(|blank| before.strip_suffix(blank)) {
+                Some(rest) => before = rest,
+                None => {
+                    return before.ends_with("run") && plan[before.len()..at].contains(['.', '[']);
+                }
+            }
+        }
+    })
 }
 
 fn in_expression(source: &str) -> Vec<&str> {
@@ -51,6 +68,20 @@ fn string_length(text: &str, quote: char) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_labels_in_every_spelling() {
+        let reads = |text: &str| may_read_labels(&serde_json::json!({ "a": text }).to_string());
+        for text in [
+            "${run.labels.a}",
+            "run['labels']",
+            "(run)[ \"labels\" ]",
+            "run\n.labels",
+        ] {
+            assert!(reads(text), "{text}");
+        }
+        assert!(!reads("${input.labels}") && !reads("run labels") && !reads("${run.id}"));
+    }
 
     #[test]
     fn finds_steps_outside_of_strings_and_attributes() {

@@ -43,6 +43,8 @@ pub(crate) enum Root {
     RunId,
     /// `run.scheduled_at`
     ScheduledAt,
+    /// `run.labels`
+    Labels,
     /// `steps.X`
     Step(StepName),
     /// `steps.X.status`
@@ -114,7 +116,11 @@ impl Root {
     /// Whether the path can continue inside of a document.
     pub(super) fn is_document(&self) -> bool {
         match self {
-            Self::Input | Self::Output(_) | Self::StepInput(_) | Self::StepError(_) => true,
+            Self::Input
+            | Self::Labels
+            | Self::Output(_)
+            | Self::StepInput(_)
+            | Self::StepError(_) => true,
             Self::Word(word) => !matches!(word, Word::Index | Word::Turn),
             Self::Run
             | Self::RunId
@@ -137,6 +143,7 @@ impl Root {
             | Self::Run
             | Self::RunId
             | Self::ScheduledAt
+            | Self::Labels
             | Self::Word(_)
             | Self::SignalUrl(_) => None,
         }
@@ -150,6 +157,7 @@ impl fmt::Display for Root {
             Self::Run => f.write_str("run"),
             Self::RunId => f.write_str("run.id"),
             Self::ScheduledAt => f.write_str("run.scheduled_at"),
+            Self::Labels => f.write_str("run.labels"),
             Self::Step(step) => step.fmt(f),
             Self::Status(step) => write!(f, "{step}.status"),
             Self::Output(step) => write!(f, "{step}.output"),

@@ -26,6 +26,11 @@ pub trait ScopeSource {
         None
     }
 
+    /// `run.labels`. They are not a member of `run` as a whole, which would change the inputs of steps that use that.
+    fn labels(&self) -> Json {
+        Json::from_trusted("{}")
+    }
+
     /// `input`
     fn input(&self) -> &Json;
 
@@ -155,6 +160,7 @@ impl<'a> Scope<'a> {
             Root::Run
             | Root::RunId
             | Root::ScheduledAt
+            | Root::Labels
             | Root::Step(_)
             | Root::Status(_)
             | Root::StepError(_)
@@ -167,6 +173,7 @@ impl<'a> Scope<'a> {
     fn text(&self, root: &Root) -> Option<RootText<'a>> {
         match root {
             Root::StepError(step) => self.source.step_error(step.at).map(RootText::Made),
+            Root::Labels => Some(RootText::Made(self.source.labels())),
             Root::Word(word) => match self.source.word_document(*word) {
                 Some(document) => Some(RootText::Document(document)),
                 None => self.source.word(*word).map(RootText::Word),
@@ -193,6 +200,7 @@ impl<'a> Scope<'a> {
                 return Ok(Piece::Text(url));
             }
             Root::Input
+            | Root::Labels
             | Root::Output(_)
             | Root::StepInput(_)
             | Root::StepError(_)

@@ -26,6 +26,20 @@ pub const SCHEMA_FUEL_PER_VALUE: usize = 32;
 pub const RESULT_BYTES: usize = 64 << 10;
 /// Of a larger output a model gets only the size, since the whole is read for each request.
 pub const READ_RESULT_BYTES: usize = 8 << 20;
+/// Most images of tools' results in one request; notes stand in place of older ones.
+pub const RESULT_IMAGES: usize = 20;
+/// Their bytes. With base64 and the text they stay below the 20 MB of a request to Gemini.
+pub const RESULT_IMAGES_BYTES: u64 = 12 << 20;
+/// Bytes of one of them. In base64 that is the 5 MiB that Anthropic takes.
+pub const RESULT_IMAGE_BYTES: u64 = 15 << 18;
+/// Most files of users' messages in one request. A step with more fails; those of earlier steps give way to notes.
+pub const MESSAGE_FILES: usize = 100;
+/// Their bytes: the most that any provider takes.
+pub const MESSAGE_FILES_BYTES: u64 = 50 << 20;
+/// Tokens that are reserved for an image. Providers scale large ones down, so its bytes say nothing.
+pub const IMAGE_TOKENS: usize = 2_000;
+/// The same for a PDF, a sound or a film: a few pages, or a few minutes of speech.
+pub const DOCUMENT_TOKENS: usize = 6_000;
 /// How often a step shortens a request that its model has refused as too long.
 pub const SHORTER_REQUESTS: u32 = 4;
 /// How often a step waits for a model that asks for a pause.
@@ -34,5 +48,7 @@ pub const MODEL_PAUSES: u32 = 10;
 pub const CONTINUED_STEPS: usize = 1_000;
 /// Bytes of such a conversation, after which older steps are left out.
 pub const CONTINUED_BYTES: usize = 16 << 20;
+/// Bytes of the files that it contains as base64, after which notes stand in place of older ones.
+pub const CONTINUED_FILE_BYTES: usize = 32 << 20;
 /// Longest pause that the provider of a model can ask for.
 pub const MODEL_RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(24 * 3600);

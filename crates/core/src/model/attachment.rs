@@ -8,9 +8,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
+use super::conversation::SMALL_TOKEN_BYTES;
 use super::{Message, ModelRequest};
 use crate::file::{FileId, FileKind, FileRef, essence};
+use crate::limits;
 
 /// A part of a user's message that has files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +71,34 @@ impl Attachment {
         let (bytes, kind) = (self.bytes, &self.media_type);
         format!("[{bytes} bytes of {kind:.64} are left out: you cannot be shown them.]")
     }
+
+    /// As users see it in a conversation: a stored file as its value, any other without its content.
+    pub(crate) fn shown(&self) -> Value {
+        let (name, media_type, bytes) = (self.name.clone(), self.media_type.clone(), self.bytes);
+        match &self.content {
+            FileContent::Stored(id) => FileRef {
+                id: *id,
+                name,
+                media_type,
+                bytes,
+            }
+            .to_value(),
+            FileContent::Base64(_) => json!({ "name": name, "type": media_type, "bytes": bytes }),
+            FileContent::Url(url) => json!({ "name": name, "type": media_type, "url": url }),
+        }
+    }
+
+    /// The bytes of text that are reserved as many tokens as this file.
+    pub(crate) fn weight(&self) -> usize {
+        let tokens = match self.kind() {
+            FileKind::Text => return self.bytes.min(limits::MESSAGE_FILES_BYTES) as usize,
+            FileKind::Image => limits::IMAGE_TOKENS,
+            FileKind::Pdf | FileKind::Audio | FileKind::Video | FileKind::Other => {
+                limits::DOCUMENT_TOKENS
+            }
+        };
+        tokens * SMALL_TOKEN_BYTES as usize
+    }
 }
 
 impl From<FileRef> for Attachment {
@@ -121,6 +152,60 @@ impl Message {
             ContentPart::Text(_) => None,
         });
         of_parts.chain(files)
+    }
+
+    /// Puts a note in place of each file that is not kept.
+    pub fn retain_files(&mut self, mut is_kept: impl FnMut(&mut Attachment) -> bool) {
+        match self {
+            Self::Parts(parts) => {
+                for part in parts.iter_mut() {
+                    if let ContentPart::File(file) = part
+                        && !is_kept(file)
+                    {
+                        *part = ContentPart::Text(file.note());
+                    }
+                }
+                if parts
+                    .iter()
+                    .all(|part| matches!(part, ContentPart::Text(_)))
+                {
+                    *self = Self::User(ContentPart::text_of(parts));
+                }
+            }
+            Self::Tool(result) => {
+                for mut file in std::mem::take(&mut result.files) {
+                    if is_kept(&mut file) {
+                        result.files.push(file);
+                    } else {
+                        result.text.push('\n');
+                        result.text.push_str(&file.note());
+                    }
+                }
+            }
+            Self::User(_) | Self::Assistant(_) => {}
+        }
+    }
+}
+
+/// Puts notes in place of all files of a message.
+pub(crate) fn leave_out_files(message: &mut Message) {
+    message.retain_files(|_| false);
+}
+
+/// Keeps the newest files of a conversation that fit into one request.
+pub(crate) fn limit_files(messages: &mut [Message]) {
+    let mut of_results = (limits::RESULT_IMAGES, limits::RESULT_IMAGES_BYTES);
+    let mut of_users = (limits::MESSAGE_FILES, limits::MESSAGE_FILES_BYTES);
+    for message in messages.iter_mut().rev() {
+        let room = match message {
+            Message::Tool(_) => &mut of_results,
+            Message::User(_) | Message::Parts(_) | Message::Assistant(_) => &mut of_users,
+        };
+        message.retain_files(|file| {
+            let left = room.0.checked_sub(1).zip(room.1.checked_sub(file.bytes));
+            *room = left.unwrap_or(*room);
+            left.is_some()
+        });
     }
 }
 

@@ -4,10 +4,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::grant::wire_name;
-use super::{ContentPart, EarlierStep, Message, ModelRequest};
+use super::{Attachment, ContentPart, EarlierStep, FileContent, Message, ModelRequest};
 
 /// What a wire adds to each message, call and tool, in bytes.
 const FRAME_BYTES: usize = 48;
+/// Bytes of text for each token, on the safe side: for reservations.
+pub(crate) const SMALL_TOKEN_BYTES: u64 = 2;
 
 /// The conversation of an `llm` or `agent` step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -20,6 +22,18 @@ pub struct Conversation {
     pub messages: Vec<Message>,
     /// Whether the step has ended.
     pub has_ended: bool,
+    /// Whether messages before these are missing, and `earlier` does not lead to them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub history_lost: bool,
+}
+
+/// The messages that an agent continues.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct History {
+    /// As far as they are left.
+    pub messages: Vec<Message>,
+    /// Whether earlier ones are missing.
+    pub is_lost: bool,
 }
 
 impl Conversation {
@@ -28,13 +42,38 @@ impl Conversation {
         bytes(&self.messages)
     }
 
+    /// Keeps the newest files whose contents are in its messages and fit into `room`, and takes that from it.
+    pub fn limit_contents(&mut self, room: &mut usize) {
+        for message in self.messages.iter_mut().rev() {
+            message.retain_files(|file| match &file.content {
+                FileContent::Base64(data) => room
+                    .checked_sub(data.len())
+                    .map(|left| *room = left)
+                    .is_some(),
+                FileContent::Stored(_) | FileContent::Url(_) => true,
+            });
+        }
+    }
+
     /// Puts the conversation that this one continues in front of it.
     pub fn prepend(&mut self, earlier: Self) {
         self.earlier = earlier.earlier;
+        self.history_lost |= earlier.history_lost;
         self.messages.splice(..0, earlier.messages);
     }
 
-    /// The list that users see: `[{role, text?, calls?, call_id?, error?}]`.
+    /// Leaves out a last answer whose calls do not all have their results yet.
+    pub fn drop_open_calls(&mut self) {
+        let is_result = |message: &&Message| matches!(message, Message::Tool(_));
+        let results = self.messages.iter().rev().take_while(is_result).count();
+        if let Some(place) = self.messages.len().checked_sub(results + 1)
+            && matches!(&self.messages[place], Message::Assistant(reply) if reply.calls.len() > results)
+        {
+            self.messages.truncate(place);
+        }
+    }
+
+    /// The list that users see: `[{role, text?, files?, calls?, call_id?, error?}]`.
     pub fn into_json(mut self) -> Value {
         number_calls(&mut self.messages);
         let system = self
@@ -48,9 +87,23 @@ impl Conversation {
 }
 
 fn shown(message: &Message) -> Value {
+    let mut shown = shown_without_files(message);
+    if message.files().next().is_some() {
+        shown["files"] = message.files().map(Attachment::shown).collect();
+    }
+    shown
+}
+
+fn shown_without_files(message: &Message) -> Value {
     match message {
         Message::User(text) => json!({ "role": "user", "text": text }),
-        Message::Parts(parts) => json!({ "role": "user", "text": ContentPart::text_of(parts) }),
+        Message::Parts(parts) => {
+            let texts = parts.iter().filter_map(|part| match part {
+                ContentPart::Text(text) => Some(text.as_str()),
+                ContentPart::File(_) => None,
+            });
+            json!({ "role": "user", "text": texts.collect::<Vec<_>>().join("\n") })
+        }
         Message::Assistant(reply) => {
             let mut shown = json!({ "role": "assistant" });
             if !reply.text.is_empty() || reply.calls.is_empty() {
@@ -147,7 +200,7 @@ pub(crate) fn stub(bytes: usize) -> Option<String> {
     (bytes > 200).then(|| format!("[This result of {bytes} bytes is left out to save room.]"))
 }
 
-/// About how many bytes of these messages a model reads.
+/// About how many bytes of these messages a model reads. A file counts by its kind.
 pub(crate) fn bytes(messages: &[Message]) -> usize {
     let content = |message: &Message| match message {
         Message::User(text) => text.len(),
@@ -165,9 +218,10 @@ pub(crate) fn bytes(messages: &[Message]) -> usize {
         }
         Message::Tool(result) => result.text.len(),
     };
+    let files = |message: &Message| message.files().map(Attachment::weight).sum::<usize>();
     messages
         .iter()
-        .map(|message| FRAME_BYTES + content(message))
+        .map(|message| FRAME_BYTES + content(message) + files(message))
         .sum()
 }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{AGENT, LLM, ToolOffer};
+use super::{AGENT, FixedArguments, LLM, ToolOffer};
 use crate::limits;
-use crate::plan::{AgentBodies, Delivery, Plan, parse_duration, unknown_tool};
+use crate::plan::{AgentBodies, Delivery, NamedPlan, Plan, nearest, parse_duration, unknown_tool};
 use crate::tool::ToolCatalog;
 
 /// Which calls of a tool a person must approve.
@@ -36,6 +36,10 @@ pub(crate) struct Grant {
     pub(crate) delivery: Option<Delivery>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) timeout: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) approve_timeout: Option<String>,
+    #[serde(skip_serializing_if = "FixedArguments::is_empty")]
+    pub(crate) input: FixedArguments,
 }
 
 impl Grant {
@@ -61,8 +65,57 @@ impl Grant {
         ToolOffer {
             name: wire_name(&self.name),
             description: self.description.clone(),
-            schema: self.schema.clone(),
+            schema: self.input.hide_in(&self.schema),
         }
+    }
+
+    /// Checks the values of the fixed arguments. Later the model would get the error, and could do nothing about it.
+    pub(crate) fn check_fixed(&self, catalog: &dyn ToolCatalog) -> Result<(), String> {
+        let tool = &self.name;
+        if let Some(name) = self.input.missing() {
+            return Err(format!(
+                "the fixed argument \"{name:.64}\" of {tool} is null; give it a value"
+            ));
+        }
+        // A plan has no schema that it enforces.
+        if self.input.is_empty() || self.plan.is_some() {
+            return Ok(());
+        }
+        let findings = catalog.check_input(tool, &self.input.to_value());
+        let wrong = findings
+            .into_iter()
+            .find(|(pointer, _)| self.input.is_at(pointer));
+        wrong.map_or(Ok(()), |(_, sentence)| {
+            Err(format!("invalid fixed argument of {tool}: {sentence}"))
+        })
+    }
+
+    /// Refuses a fixed argument that a tool with this schema cannot take. To leave it out instead would let the model
+    /// choose the customer wherever a tool has another name for that.
+    fn check_names(&self, tool: &str, schema: &Value) -> Result<(), String> {
+        let is_closed =
+            schema["additionalProperties"] == false && schema["patternProperties"].is_null();
+        match self.input.unlisted(tool, schema).filter(|_| is_closed) {
+            Some(problem) if self.name != tool => Err(format!(
+                "{problem} (it matches \"{:.64}\"; use a narrower pattern)",
+                self.name
+            )),
+            Some(problem) => Err(problem),
+            None => Ok(()),
+        }
+    }
+
+    /// The same for a plan.
+    fn check_inputs(&self, called: &NamedPlan) -> Result<(), String> {
+        let is_unknown =
+            |name: &&str| called.input.get(*name).is_none() && !called.inputs.may_use(name);
+        self.input.names().find(is_unknown).map_or(Ok(()), |name| {
+            let hint = nearest(name, called.inputs.sorted());
+            Err(format!(
+                "the plan {} has no input \"{name:.64}\"{hint}",
+                called.name
+            ))
+        })
     }
 
     /// An entry of `tools`.
@@ -75,6 +128,13 @@ impl Grant {
             other => Self::deserialize(other).map_err(|error| error.to_string())?,
         };
         entry.timeout.as_deref().map(parse_duration).transpose()?;
+        let waits = entry.approve_timeout.as_deref().map(parse_duration);
+        if waits.transpose()?.is_some_and(|time| time.is_zero()) {
+            return Err(
+                "\"approve_timeout\" must be longer than 0: leave it out to wait without end"
+                    .to_owned(),
+            );
+        }
         if !entry.schema.is_null() {
             catalog
                 .check_schema(&entry.schema)
@@ -128,7 +188,8 @@ pub(crate) struct Grantable<'a> {
 
 impl Grantable<'_> {
     /// The tools of all entries, sorted. Where several entries match a tool, an object comes before a string, and a
-    /// name before a pattern, and a longer pattern before a shorter one. Later ones fill in the rules that it lacks.
+    /// name before a pattern, and a longer pattern before a shorter one. Later ones fill in the rules and the fixed
+    /// arguments that it lacks.
     pub(crate) fn all(&self, written: &[Value]) -> Result<Vec<Grant>, String> {
         let mut entries: Vec<&Value> = written.iter().collect();
         entries.sort_by_key(|entry| {
@@ -153,6 +214,8 @@ impl Grantable<'_> {
                 first.approve = first.approve.or(grant.approve);
                 first.delivery = first.delivery.or(grant.delivery);
                 first.timeout = first.timeout.take().or(grant.timeout);
+                first.approve_timeout = first.approve_timeout.take().or(grant.approve_timeout);
+                first.input.fill(grant.input);
             }
         }
         let (count, most) = (grants.len(), limits::AGENT_TOOLS);
@@ -173,6 +236,7 @@ impl Grantable<'_> {
                     "unknown plan \"{name:.64}\": its name must be written in the step, not computed"
                 ));
             };
+            entry.check_inputs(called)?;
             return Ok(vec![entry.of(
                 name,
                 called.goal.as_deref().unwrap_or(name),
@@ -201,11 +265,14 @@ impl Grantable<'_> {
         let matching = known.iter().filter(|name| matches(&entry.name, name));
         let grants = matching
             .filter_map(|name| self.catalog.spec(name))
-            .map(|spec| Grant {
-                destructive: spec.destructive,
-                ..entry.of(spec.name.as_str(), &spec.description, &spec.input_schema)
+            .map(|spec| {
+                entry.check_names(spec.name.as_str(), &spec.input_schema)?;
+                Ok(Grant {
+                    destructive: spec.destructive,
+                    ..entry.of(spec.name.as_str(), &spec.description, &spec.input_schema)
+                })
             });
-        let grants: Vec<_> = grants.collect();
+        let grants: Vec<Grant> = grants.collect::<Result<_, String>>()?;
         match grants.is_empty() {
             true => Err(unknown_tool(&entry.name, &known)),
             false => Ok(grants),

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::grant::Grant;
-use super::{Message, Models, Reply, media};
+use super::part::{joined, listed_file, text_of, text_part, user_message};
+use super::{ContentPart, Message, Models, Reasoning, Reply};
 use crate::ids::RunId;
 use crate::json::Json;
 use crate::limits;
@@ -34,6 +35,8 @@ pub(crate) struct ModelTask {
     pub(crate) opening: Vec<Message>,
     pub(crate) schema: Option<Value>,
     pub(crate) max_output: Option<u64>,
+    pub(crate) temperature: Option<f64>,
+    pub(crate) reasoning: Option<Reasoning>,
     pub(crate) tools: Vec<Grant>,
     pub(crate) max_turns: u32,
     pub(crate) earlier: Option<EarlierStep>,
@@ -46,6 +49,9 @@ struct WrittenTask {
     instructions: Option<String>,
     prompt: Option<Value>,
     messages: Vec<Value>,
+    files: Option<Vec<Value>>,
+    temperature: Option<f64>,
+    reasoning: Option<Reasoning>,
     schema: Option<Value>,
     max_output: Option<u64>,
     tools: Vec<Grant>,
@@ -60,18 +66,25 @@ impl ModelTask {
             .map_err(|error| format!("invalid input: {error}"))?;
         let mut instructions = Vec::from_iter(written.instructions);
         let mut opening = Vec::new();
-        for mut message in written.messages {
-            let Some(text) = message.get_mut("content").map(Value::take).map(text_of) else {
-                opening.push(Message::User(text_of(message)));
-                continue;
-            };
-            match message["role"].as_str() {
-                Some("system") => instructions.push(text),
-                Some("assistant") => opening.push(Message::Assistant(Reply::of_text(text))),
-                _ => opening.push(Message::User(text)),
+        for (index, mut message) in written.messages.into_iter().enumerate() {
+            let role = message.get_mut("role").map(Value::take).unwrap_or_default();
+            let content = message.get_mut("content").map(Value::take);
+            let content = content.map_or(message, joined);
+            match role.as_str() {
+                Some("system") => instructions.push(text_of(content)),
+                Some("assistant") => {
+                    opening.push(Message::Assistant(Reply::of_text(text_of(content))))
+                }
+                _ => opening.push(
+                    user_message(content)
+                        .map_err(|problem| format!("messages[{index}]: {problem}"))?,
+                ),
             }
         }
-        opening.extend(written.prompt.map(text_of).map(Message::User));
+        let prompt = written.prompt.map(user_message).transpose();
+        opening.extend(prompt.map_err(|problem| format!("prompt: {problem}"))?);
+        add_files(&mut opening, &written.files.unwrap_or_default())?;
+        check_files(&opening)?;
         if opening.is_empty() {
             return Err(NO_PROMPT.to_owned());
         }
@@ -81,6 +94,8 @@ impl ModelTask {
             opening,
             schema: written.schema,
             max_output: written.max_output,
+            temperature: written.temperature,
+            reasoning: written.reasoning,
             tools: written.tools,
             max_turns: written.max_turns.unwrap_or(limits::AGENT_TURNS),
             earlier: written.r#continue,
@@ -105,15 +120,45 @@ impl ModelTask {
     }
 }
 
-/// A string as it is, anything else as JSON without its media.
-fn text_of(value: Value) -> String {
-    match value {
-        Value::String(text) => text,
-        mut other => {
-            media::leave_out(&mut other);
-            other.to_string()
-        }
+/// Puts `files` in front of the user's last message, where models make the best use of them.
+fn add_files(opening: &mut Vec<Message>, files: &[Value]) -> Result<(), String> {
+    if files.is_empty() {
+        return Ok(());
     }
+    let read = |(index, file): (usize, &Value)| {
+        let file = listed_file(file).map_err(|problem| format!("files[{index}]: {problem}"));
+        file.map(ContentPart::File)
+    };
+    let mut parts: Vec<ContentPart> = files
+        .iter()
+        .enumerate()
+        .map(read)
+        .collect::<Result<_, _>>()?;
+    match opening.pop() {
+        Some(Message::User(text)) => parts.extend(text_part(text)),
+        Some(Message::Parts(own)) => parts.extend(own),
+        other => opening.extend(other),
+    }
+    opening.push(Message::Parts(parts));
+    Ok(())
+}
+
+/// Refuses more files than fit into a request.
+fn check_files(opening: &[Message]) -> Result<(), String> {
+    let sizes = || {
+        opening
+            .iter()
+            .flat_map(Message::files)
+            .map(|file| file.bytes)
+    };
+    let (count, bytes) = (sizes().count(), sizes().fold(0, u64::saturating_add));
+    let (most, most_bytes) = (limits::MESSAGE_FILES, limits::MESSAGE_FILES_BYTES);
+    let problem = match (count > most, bytes > most_bytes) {
+        (true, _) => format!("there are {count}, and a model takes at most {most}"),
+        (_, true) => format!("they have {bytes} bytes, and a model takes at most {most_bytes}"),
+        (false, false) => return Ok(()),
+    };
+    Err(format!("files: {problem}; split them among several steps"))
 }
 
 impl Reply {

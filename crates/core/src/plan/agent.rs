@@ -6,21 +6,25 @@
 //!                        └─ plans ──────> a plan    solve.1.2
 //! ```
 
+mod warnings;
+
 use std::collections::{BTreeMap, HashSet};
 
 use serde_json::{Map, Value, json};
 
+use super::findings::Findings;
 use super::ids::Ids;
 use super::inputs::holds_template;
 use super::step::Reader;
 use super::work::{Reading, find_plan};
 use super::{Action, AgentBodies, Body, BodyKind, Driver, Finding, NamedPlan, OnError, Plan, Step};
 use crate::budget::{Budget, BudgetKind};
+use crate::expr::{Compiler, Uses};
 use crate::ids::{BodyIndex, ToolName};
 use crate::limits::{self, Limits};
 use crate::model::grant::Grantable;
 use crate::model::task::NO_PROMPT;
-use crate::model::{AGENT, LLM, Models, media};
+use crate::model::{AGENT, LLM, Models};
 use crate::tool::ToolCatalog;
 
 impl Reader<'_> {
@@ -48,7 +52,13 @@ impl Reader<'_> {
         }
         let tool = ToolName::new(AGENT);
         let tool_call = reading.lists.add(call(Action::Call(tool.clone())));
+        // What is wrong with it was found with the whole input.
+        let continued = step.written_input.get("continue").map(|written| {
+            let (mut uses, mut findings) = (Uses::default(), Findings::default());
+            Compiler::new(reading.here).template(written, &input, &mut uses, &mut findings)
+        });
         let kind = BodyKind::Agent(Box::new(AgentBodies {
+            continued,
             tool,
             tool_call,
             plans,
@@ -67,6 +77,16 @@ impl Reader<'_> {
 /// The entries of `tools` in the input of an agent.
 pub(crate) fn entries(input: &Value) -> &[Value] {
     input["tools"].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Whether an entry of `tools` can be checked before a run: it has expressions at most in the values of fixed arguments.
+fn is_known(entry: &Value) -> bool {
+    match entry {
+        Value::Object(fields) => fields
+            .iter()
+            .all(|(name, value)| (name == "input" && value.is_object()) || !holds_template(value)),
+        other => !holds_template(other),
+    }
 }
 
 /// Where a step has its tools, if it is an agent.
@@ -257,34 +277,6 @@ impl Plan {
         first
     }
 
-    /// What the `llm` and `agent` steps of a valid plan send that a model cannot use: media, and too many tools for
-    /// the models of which `has_tool_limit` holds.
-    pub fn model_warnings(
-        &self,
-        catalog: &dyn ToolCatalog,
-        has_tool_limit: &dyn Fn(&str) -> bool,
-    ) -> Vec<Finding> {
-        let mut warnings = Vec::new();
-        self.visit(&mut |path, _, step| {
-            let (input, agent) = (&step.written_input, self.agent(step));
-            let mut warn = |field: &str, message| warnings.push(Finding { path: format!("{path}.input.{field}"), message });
-            for field in ["messages", "prompt"] {
-                let is_sent = step.prompts_model() && !input[field].is_string();
-                if is_sent && media::leave_out(&mut input[field].clone()) {
-                    warn(field, "a model gets only text, so a note stands in place of the image or file in here".to_owned());
-                }
-            }
-            let grants = agent.and_then(|agent| Grantable { catalog, plan: self, agent }.all(entries(input)).ok());
-            let (count, most) = (grants.map_or(0, |grants| grants.len()), limits::CHAT_COMPLETIONS_TOOLS);
-            let models = catalog.models().named(&input["model"]).ok();
-            if count > most && models.is_none_or(|names| names.iter().any(|name| has_tool_limit(name))) {
-                warn("tools", format!("{count} tools match, and OpenAI takes at most {most} on the wire openai; use narrower patterns"));
-            }
-        });
-        warnings.truncate(limits::FINDINGS);
-        warnings
-    }
-
     /// What is wrong with the input of an `llm` or `agent` step, by field.
     fn check_task(
         &self,
@@ -297,7 +289,10 @@ impl Plan {
         let mut check = |field: &str, checked: Result<(), String>| {
             problems.extend(checked.err().map(|problem| (field.to_owned(), problem)));
         };
-        if input["prompt"].is_null() && input["messages"].is_null() {
+        if ["prompt", "messages", "files"]
+            .iter()
+            .all(|field| input[*field].is_null())
+        {
             check("prompt", Err(NO_PROMPT.to_owned()));
         }
         if !models.specs.is_empty() && !holds_template(&input["model"]) {
@@ -320,15 +315,17 @@ impl Plan {
                 plan: self,
                 agent,
             };
-            for (position, entry) in entries(input)
-                .iter()
-                .enumerate()
-                .filter(|(_, entry)| !holds_template(entry))
-            {
-                check(
-                    &format!("tools[{position}]"),
-                    grantable.one(entry).map(drop),
-                );
+            for (position, entry) in entries(input).iter().enumerate() {
+                if entry["input"].to_string().contains("secret://") {
+                    let problem = "a fixed argument cannot refer to a secret: put the call into a plan, and add {plan: NAME}";
+                    check(&format!("tools[{position}].input"), Err(problem.to_owned()));
+                }
+                if is_known(entry) {
+                    check(
+                        &format!("tools[{position}]"),
+                        grantable.one(entry).map(drop),
+                    );
+                }
             }
         }
         problems

@@ -74,6 +74,8 @@ pub struct AgentBodies {
     pub(crate) tool_call: BodyIndex,
     /// For a call of a plan, by name.
     pub(crate) plans: BTreeMap<Box<str>, BodyIndex>,
+    /// Its `continue` alone, which may have a value when the rest of its input has none.
+    pub(crate) continued: Option<Template>,
 }
 
 /// A plan that steps can carry out.

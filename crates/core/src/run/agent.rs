@@ -4,10 +4,12 @@
 //!   solve ──> solve.1 ── calls ──> solve.1.1, solve.1.2 ── all ended ──> solve.2 ── no calls ──> solve is done
 //! ```
 //!
-//! Here is what follows of the agent itself and how its tool calls start. A call of a model, of an agent or as `llm`,
-//! starts in [`request`] and ends in [`answer`].
+//! Here is what follows of the agent itself. Its tool calls start in [`call`]. A call of a model, of an agent or as
+//! `llm`, starts in [`request`] and ends in [`answer`].
 
 mod answer;
+mod call;
+mod chat;
 mod context;
 pub(super) mod driver;
 mod request;
@@ -18,20 +20,18 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::Address;
-use crate::event::{AddedCall, Event, WaitKind};
+use crate::event::AddedCall;
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
-use crate::limits::{self, Limits};
-use crate::model::conversation::arguments;
-use crate::model::grant::{Grant, Grantable, wire_name};
+use crate::limits;
+use crate::model::grant::{Grant, Grantable};
 use crate::model::task::ModelTask;
-use crate::model::{AGENT, Reply, ToolCall};
+use crate::model::{AGENT, Reply};
 use crate::plan::{Driver, Step, agent_entries, parse_duration};
 use crate::run::graph::Part;
 use crate::run::graph::dynamic::Next;
 use crate::run::machine::advance::not_done;
-use crate::run::{Decision, Run, StepState, StepStatus};
+use crate::run::{Run, StepStatus};
 use crate::tool::{ErrorKind, ToolCatalog, ToolError};
 
 impl Run {
@@ -90,14 +90,18 @@ impl Run {
         };
         let mut input = input.to_value();
         self.check_task(AGENT, &input)?;
-        let grants = Grantable {
-            catalog: self.catalog()?,
+        let catalog = self.catalog()?;
+        let wrong = |problem: String| ToolError::invalid_input(format!("tools: {problem}"));
+        let grantable = Grantable {
+            catalog,
             plan,
             agent,
+        };
+        let grants = grantable.all(agent_entries(&input)).map_err(wrong)?;
+        for grant in &grants {
+            grant.check_fixed(catalog).map_err(wrong)?;
         }
-        .all(agent_entries(&input));
-        input["tools"] =
-            json!(grants.map_err(|problem| ToolError::invalid_input(format!("tools: {problem}")))?);
+        input["tools"] = json!(grants);
         let input = Json::from_value(&input);
         read_task(&input)?;
         Ok(input)
@@ -206,111 +210,6 @@ impl Run {
             None => Ok(()),
         }
     }
-
-    /// The arguments of an agent's call, as the model or a person wrote them; `None` if it waits for approval instead.
-    fn input_of_call(
-        &self,
-        step: StepIndex,
-        limits: &Limits,
-        decision: &mut Decision,
-    ) -> Result<Option<Json>, ToolError> {
-        let approved = self.facts.approved.get(&step);
-        if let Some(Some(edited)) = approved {
-            return Ok(Some(
-                self.payload(edited).cloned().unwrap_or_else(Json::null),
-            ));
-        }
-        let agent = self.agent_of(step).unwrap_or(step);
-        let task = self.task(agent)?;
-        let call = self.asked_call(agent, step).unwrap_or_default();
-        let grant = task
-            .grant(&call.name)
-            .ok_or_else(|| invented(&call.name, &task))?;
-        let input = arguments(&call.arguments).map_err(ToolError::invalid_input)?;
-        let catalog = self.catalog()?;
-        let spec = catalog.spec(&grant.name).filter(|_| grant.plan.is_none());
-        let findings = match spec {
-            Some(spec) if spec.input_schema == grant.schema => {
-                catalog.check_input(&grant.name, &input)
-            }
-            _ => catalog.check_data(&grant.schema, &input),
-        };
-        sentences(findings)
-            .map_err(|all| ToolError::invalid_input(format!("invalid arguments: {all}")))?;
-        if approved.is_some()
-            || !grant.needs_approval(&input, spec.is_some_and(|spec| spec.destructive))
-        {
-            return Ok(Some(Json::from_value(&input)));
-        }
-        // It comes first, since lists cut long questions short.
-        let warning = self.unknown_call(agent, step).map(|earlier| {
-            format!("Warning: the earlier call {earlier} may already have had its effect. ")
-        });
-        let warning = warning.or_else(|| self.repetition(agent, step, &input));
-        let warning = warning.unwrap_or_default();
-        let text = Some(format!("{warning}Call {} with {input}?", grant.name).into());
-        let event = Event::StepWaiting {
-            kind: WaitKind::Approval,
-            text,
-            until: None,
-        };
-        self.check_room(&event, limits)?;
-        decision.note(self.about(step, event));
-        Ok(None)
-    }
-
-    /// The call of a tool as the agent's model wrote it.
-    fn asked_call(&self, agent: StepIndex, step: StepIndex) -> Option<ToolCall> {
-        let part = self.facts.graph.part(self.facts.graph.part_of(step))?;
-        let reply = self.reply(self.facts.graph.added_at(agent, part.number, 0)?)?;
-        let position = (part.call as usize).checked_sub(1)?;
-        reply.calls.into_iter().nth(position)
-    }
-
-    /// Whether an agent's call was made with this input: by a person's edit, or else by the model.
-    fn was_called_with(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<bool> {
-        let edited = self.facts.approved.get(&step).and_then(Option::as_ref);
-        let used = match edited.or(self.step(step)?.input.as_ref()) {
-            // One decision may load only so many bytes of payloads.
-            Some(used) if used.size() != Json::from_value(input).size() => return Some(false),
-            Some(used) => self.payload(used)?.to_value(),
-            None => arguments(&self.asked_call(agent, step)?.arguments).ok()?,
-        };
-        Some(used == *input)
-    }
-
-    /// The warning for `step` if the agent has already called its tool with this input.
-    fn repetition(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<String> {
-        let tool = |step: StepIndex| self.facts.graph.call(step).map(|call| &call.name);
-        let was_made = |state: &StepState| {
-            state.attempt.0 > 0
-                && matches!(state.status, StepStatus::Completed | StepStatus::Failed)
-        };
-        let mut calls = self.facts.graph.parts_inside(agent).map(|part| part.first);
-        let earlier = calls.rfind(|call| {
-            tool(*call) == tool(step)
-                && self.step(*call).is_some_and(was_made)
-                && self.was_called_with(agent, *call, input) == Some(true)
-        })?;
-        let (address, status) = (self.address(earlier)?, self.step(earlier)?.status.as_str());
-        Some(format!(
-            "Warning: the earlier call {address} had the same arguments and {status}. "
-        ))
-    }
-
-    /// The agent's latest call that has the same tool as `step` and has ended without a known outcome.
-    fn unknown_call(&self, agent: StepIndex, step: StepIndex) -> Option<Address> {
-        let tool = |step: StepIndex| self.facts.graph.call(step).map(|call| &call.name);
-        let is_unknown = |state: &StepState| {
-            let kind = state.error.as_ref().map(|error| error.kind);
-            state.status.is_ended()
-                && (state.is_unanswered || kind == Some(ErrorKind::OutcomeUnknown))
-        };
-        let mut calls = self.facts.graph.parts_inside(agent).map(|part| part.first);
-        let earlier = calls
-            .rfind(|call| tool(*call) == tool(step) && self.step(*call).is_some_and(is_unknown))?;
-        self.address(earlier)
-    }
 }
 
 fn read_task(input: &Json) -> Result<Arc<ModelTask>, ToolError> {
@@ -326,22 +225,6 @@ fn agent_call(name: &str, grant: Option<&Grant>) -> AddedCall {
         is_plan: grant.is_some_and(|grant| grant.plan.is_some()),
         timeout_ms: timeout.and_then(|timeout| u64::try_from(timeout.as_millis()).ok()),
     }
-}
-
-/// The result of a call of a tool that the agent does not have.
-fn invented(name: &str, task: &ModelTask) -> ToolError {
-    let known: Vec<String> = task
-        .tools
-        .iter()
-        .map(|grant| wire_name(&grant.name))
-        .collect();
-    ToolError::invalid_input(match known.is_empty() {
-        true => format!("unknown tool \"{name}\"; answer without tools"),
-        false => format!(
-            "unknown tool \"{name}\"; the tools are {}",
-            known.join(", ")
-        ),
-    })
 }
 
 /// The first findings of a schema as one sentence, if there are any.

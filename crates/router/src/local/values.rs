@@ -53,8 +53,8 @@ impl Local {
         address: &str,
         is_whole: bool,
     ) -> Result<Response, ReadError> {
-        while let Some(step) = run.find(address) {
-            match run.conversation(step, is_whole) {
+        loop {
+            match run.conversation_at(address, is_whole) {
                 Ok(Some(found)) => {
                     return Ok(self.response(&run, false, Ok(json!(found).to_string().into())));
                 }

@@ -202,8 +202,9 @@ fn member_of_run(member: &Segment) -> Result<Root, String> {
     match member {
         Segment::Key(key) if &**key == "id" => Ok(Root::RunId),
         Segment::Key(key) if &**key == "scheduled_at" => Ok(Root::ScheduledAt),
+        Segment::Key(key) if &**key == "labels" => Ok(Root::Labels),
         other => Err(format!(
-            "\"run{other}\" does not exist: known are run.id, run.scheduled_at"
+            "\"run{other}\" does not exist: known are run.id, run.scheduled_at, run.labels"
         )),
     }
 }

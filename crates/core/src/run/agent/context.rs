@@ -12,17 +12,16 @@ use super::transcript::Extent;
 use crate::event::Purpose;
 use crate::ids::StepIndex;
 use crate::limits;
-use crate::model::conversation::{self, excerpt, for_wire, stub};
+use crate::model::attachment::{leave_out_files, limit_files};
+use crate::model::conversation::{self, SMALL_TOKEN_BYTES, excerpt, for_wire, stub};
 use crate::model::grant::Grant;
 use crate::model::task::ModelTask;
-use crate::model::{Message, ModelRequest, ModelSpec};
+use crate::model::{Message, ModelRequest, ModelSpec, Reasoning};
 use crate::run::Run;
 use crate::tool::ErrorKind;
 
 /// Bytes for each token of ordinary text.
 const TYPICAL_TOKEN_BYTES: u64 = 4;
-/// The same on the safe side, for reservations.
-const SMALL_TOKEN_BYTES: u64 = 2;
 
 /// Makes the request of one attempt.
 pub(super) struct Prompter<'a> {
@@ -89,8 +88,8 @@ impl Prompter<'_> {
             Purpose::Answer,
             (self.run.turn_of(self.step) - 1).max(stubs).max(1),
         );
-        let history =
-            conversation::bytes(&short.request.messages) - conversation::bytes(&self.task.opening);
+        let history = conversation::bytes(&short.request.messages)
+            .saturating_sub(conversation::bytes(&self.task.opening));
         let is_worth_a_summary = history as u64 > short.bytes / 4;
         if !(is_refused(&short) || self.passes_context(&short) && is_worth_a_summary) {
             return short;
@@ -132,9 +131,7 @@ impl Prompter<'_> {
             tools: self.task.tools.iter().map(Grant::offer).collect(),
             forbids_calls: is_last_turn || purpose == Purpose::LastAnswer,
             schema: self.task.schema.clone(),
-            max_output: 0,
-            temperature: None,
-            reasoning: None,
+            ..ModelRequest::default()
         };
         Draft {
             bytes: request.bytes() as u64,
@@ -166,7 +163,7 @@ impl Prompter<'_> {
             .into_iter()
             .chain(self.spec.max_output)
             .min()
-            .unwrap_or(limits::ANSWER_TOKENS)
+            .unwrap_or(limits::ANSWER_TOKENS + self.task.reasoning.map_or(0, Reasoning::tokens))
     }
 
     fn passes_context(&self, draft: &Draft) -> bool {
@@ -219,6 +216,9 @@ impl Prompter<'_> {
             if let Message::Tool(result) = message {
                 let stub = stub(result.text.len()).filter(|_| stubs_before > 0);
                 result.text = stub.unwrap_or_else(|| excerpt(&result.text, result_bytes));
+                if stubs_before > 0 {
+                    leave_out_files(message);
+                }
             }
         }
         let step = self.run.agent_of(self.step).unwrap_or(self.step);
@@ -231,6 +231,7 @@ impl Prompter<'_> {
                 result_bytes,
             },
         ));
+        limit_files(&mut messages);
         messages
     }
 }

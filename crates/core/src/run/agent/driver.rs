@@ -8,10 +8,10 @@ use crate::ids::{StepId, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::model::conversation::arguments;
-use crate::model::grant::Grant;
 use crate::plan::{Delivery, Plan, Step};
 use crate::run::graph::dynamic::{Drive, NewStep, Next};
 use crate::run::{Decision, Run};
+use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::trace::Operation;
 
@@ -58,12 +58,13 @@ impl Drive for AgentDriver {
         &self,
         run: &Run,
         added: StepIndex,
+        now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
         match run.begins_turn(added) {
             true => Ok(Some(run.input_of_turn(added))),
-            false => run.input_of_call(added, limits, decision),
+            false => run.input_of_call(added, now, limits, decision),
         }
     }
 
@@ -72,17 +73,17 @@ impl Drive for AgentDriver {
             return Some(run.input_of_turn(added));
         }
         let call = run.asked_call(run.added_by(added)?, added)?;
-        Some(Json::from_value(
-            &arguments(&call.arguments).unwrap_or_default(),
-        ))
+        // With the fixed arguments, or a fork for another customer would keep the results of this one.
+        let written = arguments(&call.arguments).unwrap_or_default();
+        Some(Json::from_value(&run.fixed(added).apply(written)))
     }
 
     fn allows(&self, run: &Run, added: StepIndex) -> bool {
-        granted(run, added, |_| Some(())).is_some()
+        run.granted(added, |_| Some(())).is_some()
     }
 
     fn delivery(&self, run: &Run, added: StepIndex) -> Option<Delivery> {
-        granted(run, added, |grant| grant.delivery)
+        run.granted(added, |grant| grant.delivery)
     }
 
     /// The input, and the plans that the agent may call.
@@ -104,11 +105,4 @@ impl Drive for AgentDriver {
     fn has_conversation(&self) -> bool {
         true
     }
-}
-
-/// Reads the terms on which the agent may use the tool of a call; `None` if it may not.
-fn granted<T>(run: &Run, call: StepIndex, read: impl FnOnce(&Grant) -> Option<T>) -> Option<T> {
-    let name = &run.facts.graph.call(call)?.name;
-    let task = run.task(run.added_by(call)?).ok()?;
-    read(task.grant(name.as_str())?)
 }

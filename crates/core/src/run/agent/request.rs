@@ -11,7 +11,7 @@ use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits;
 use crate::model::task::ModelTask;
-use crate::model::{LLM, ModelCall, ModelRequest, TokenUsage};
+use crate::model::{History, LLM, ModelCall, ModelRequest, TokenUsage};
 use crate::money::Usd;
 use crate::run::machine::spending::Shortfall;
 use crate::run::{Decision, Effect, Run};
@@ -119,7 +119,7 @@ impl Run {
             .agent_of(step)
             .filter(|agent| self.last_summary(*agent).is_none());
         let earlier = match agent.zip(task.earlier.clone()) {
-            None => Arc::default(),
+            None => Arc::<History>::default(),
             Some((agent, earlier)) => match self.live.recalled.get(&agent) {
                 Some(recalled) => recalled.clone()?,
                 None => {
@@ -139,7 +139,7 @@ impl Run {
             run: self,
             step,
             task: &task,
-            earlier: &earlier,
+            earlier: &earlier.messages,
             model,
             spec,
         };
@@ -156,9 +156,14 @@ impl Run {
                 .map(|short| self.exhaustion(step, short.owner, short.kind, OnExhausted::Finish)),
         );
         let estimate = estimate(prompter.input_tokens(&draft), max_output);
-        let reservation = prompter.reservation(&draft, &estimate);
+        let reservation = Reservation {
+            history_lost: earlier.is_lost,
+            ..prompter.reservation(&draft, &estimate)
+        };
         let request = ModelRequest {
             max_output,
+            temperature: task.temperature,
+            reasoning: task.reasoning,
             ..draft.request
         };
         // A step that comes back to a model has found no better one, and waits for this one.
@@ -209,6 +214,7 @@ impl Prompter<'_> {
                 .price
                 .filter(|_| keeps)
                 .map(|_| Usd(last[BudgetKind::Usd])),
+            ..Reservation::default()
         }
     }
 

@@ -1,6 +1,6 @@
 //! The fold of calls of models: what was reserved and paid, and which models have failed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -20,6 +20,8 @@ use crate::tool::ErrorKind;
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct ModelCalls {
     pub(super) calls: BTreeMap<StepIndex, ModelState>,
+    /// The agents whose model has got only a part of the conversation that they continue.
+    pub(super) without_history: BTreeSet<StepIndex>,
 }
 
 /// A step that has called a model.
@@ -65,6 +67,7 @@ impl Unused for ModelCalls {
     fn unused() -> &'static Self {
         static UNUSED: ModelCalls = ModelCalls {
             calls: BTreeMap::new(),
+            without_history: BTreeSet::new(),
         };
         &UNUSED
     }
@@ -101,6 +104,9 @@ impl Run {
         at: Timestamp,
     ) {
         if let Some(agent) = self.agent_of(step) {
+            if request.history_lost {
+                self.facts.models.without_history.insert(agent);
+            }
             self.keep_room(
                 agent,
                 request

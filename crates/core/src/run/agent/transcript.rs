@@ -8,8 +8,7 @@ use crate::json::Json;
 use crate::limits;
 use crate::model::conversation::{excerpt, stub};
 use crate::model::task::ModelTask;
-use crate::model::{CallResult, Conversation, Message, Reply, media};
-use crate::plan::Step;
+use crate::model::{Attachment, CallResult, Message, Reply, media};
 use crate::run::values::hide;
 use crate::run::{Run, StepStatus};
 use crate::tool::{ErrorKind, OUTCOME_UNKNOWN};
@@ -26,46 +25,7 @@ pub(super) struct Extent {
 }
 
 impl Run {
-    /// The conversation of an `llm` or `agent` step, or of the agent of a model step; `None` for any other. It
-    /// begins at the last summary unless it `is_whole`. Only for a copy of the run that takes no turns.
-    ///
-    /// # Errors
-    /// The references whose payloads it needs first: see [`Run::lend`].
-    pub fn conversation(
-        &mut self,
-        step: StepIndex,
-        is_whole: bool,
-    ) -> Result<Option<Conversation>, Vec<Json>> {
-        let step = match self.definition(step).is_some_and(Step::is_model_call) {
-            true => self.agent_of(step).unwrap_or(step),
-            false if self.is_agent(step) => step,
-            false => return Ok(None),
-        };
-        let mut conversation = Conversation {
-            has_ended: self.has_ended(step),
-            ..Conversation::default()
-        };
-        if let Ok(task) = self.task(step) {
-            let extent = Extent {
-                is_whole,
-                stubs_before: 0,
-                result_bytes: limits::RESULT_BYTES,
-            };
-            conversation.messages = self.transcript(step, &task, extent);
-            conversation.instructions.clone_from(&task.instructions);
-            conversation.earlier = task
-                .earlier
-                .clone()
-                .filter(|_| is_whole || self.last_summary(step).is_none());
-        }
-        let missing = self.take_missing();
-        missing
-            .is_empty()
-            .then_some(Some(conversation))
-            .ok_or(missing)
-    }
-
-    fn has_ended(&self, step: StepIndex) -> bool {
+    pub(super) fn has_ended(&self, step: StepIndex) -> bool {
         self.step(step).is_some_and(|state| state.status.is_ended())
     }
 
@@ -125,8 +85,9 @@ impl Run {
             }
             let results = reply.calls.iter().zip(1..).filter_map(|(call, position)| {
                 let called = self.facts.graph.added_at(step, turn.number, position);
-                let result =
-                    called.and_then(|called| self.result_text(called, turn.number, extent));
+                let mut files = Vec::new();
+                let result = called
+                    .and_then(|called| self.result_text(called, turn.number, extent, &mut files));
                 let not_run = || {
                     self.has_ended(step)
                         .then(|| Err("not run: the agent has ended".to_owned()))
@@ -137,7 +98,7 @@ impl Run {
                     name: call.name.clone(),
                     is_error: result.is_err(),
                     text: result.unwrap_or_else(|error| error),
-                    files: Vec::new(),
+                    files,
                 }))
             });
             let results: Vec<Message> = results.collect();
@@ -171,37 +132,48 @@ impl Run {
         }
     }
 
-    /// The output or error of a call for the model; `None` until it has ended.
+    /// The output or error of a call for the model; `None` until it has ended. Its images go into `files`.
     fn result_text(
         &self,
         step: StepIndex,
         turn: u32,
         extent: Extent,
+        files: &mut Vec<Attachment>,
     ) -> Option<Result<String, String>> {
         let state = self.step(step).filter(|state| state.status.is_ended())?;
-        let read = |value: &Json| {
-            let is_stub = turn < extent.stubs_before || value.size() > limits::READ_RESULT_BYTES;
-            stub(value.size()).filter(|_| is_stub).unwrap_or_else(|| {
-                let text = self.payload(value).map_or("", Json::as_str);
-                let noted = media::noted(text);
-                let text = noted.as_deref().unwrap_or(text);
-                excerpt(
-                    serde_json::from_str::<String>(text)
-                        .as_deref()
-                        .unwrap_or(text),
-                    extent.result_bytes,
-                )
-            })
+        let is_old = turn < extent.stubs_before;
+        let stub_of = |value: &Json| {
+            stub(value.size()).filter(|_| is_old || value.size() > limits::READ_RESULT_BYTES)
+        };
+        let cut = |text: &str| {
+            let plain = serde_json::from_str::<String>(text);
+            excerpt(plain.as_deref().unwrap_or(text), extent.result_bytes)
+        };
+        let without_media = |value: &Json| {
+            let text = self.payload(value).map_or("", Json::as_str);
+            cut(media::noted(text).as_deref().unwrap_or(text))
         };
         let edited = self.facts.approved.get(&step).and_then(Option::as_ref);
         let edited = edited.map_or_else(String::new, |input| {
-            format!(
-                "\n(A person has changed the arguments to {}.)",
-                read(&hide::json(self.payload(input).unwrap_or(input)))
-            )
+            let own = self
+                .fixed(step)
+                .strip(self.payload(input).unwrap_or(input).to_value());
+            let own = Json::from_value(&hide::input(&own));
+            let shown = stub_of(&own).unwrap_or_else(|| without_media(&own));
+            format!("\n(A person has changed the arguments to {shown}.)")
         });
         if let Some(output) = self.output(step) {
-            return Some(Ok(read(output) + &edited));
+            let text = match stub_of(output) {
+                Some(stub) => stub,
+                None if is_old => without_media(output),
+                None => {
+                    let text = self.payload(output).map_or("", Json::as_str);
+                    let (noted, images) = media::with_images(text);
+                    *files = images;
+                    cut(noted.as_deref().unwrap_or(text))
+                }
+            };
+            return Some(Ok(text + &edited));
         }
         let error = match state
             .error

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::expr::{ScopeSource as _, Word};
+use crate::expr::{ScopeSource as _, Word, may_read_labels};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::SORTED_INPUT_BYTES;
@@ -24,7 +24,11 @@ impl Run {
     pub(super) fn memory_key(&self, step: StepIndex, input: &Json) -> Option<u128> {
         let work = match &self.definition(step)?.action {
             _ if self.begins_turn(step) => self.terms_of_first_turn(step)?,
-            Action::Child(..) => json!(["child", self.terms_of_child(step)?, self.digest(input)?]),
+            Action::Child(..) => json!([
+                "child",
+                self.with_labels(self.terms_of_child(step)?),
+                self.digest(input)?
+            ]),
             Action::Wait(wait) => self.terms_of_wait(step, wait)?,
             Action::Call(_) => json!(["call", self.tool(step)?, self.digest(input)?]),
             Action::Steps(_) | Action::Dynamic(_) => return None,
@@ -113,6 +117,18 @@ impl Run {
             plan.with_used_plans(definition, child),
             is_fixed.then_some(first)
         ]))
+    }
+
+    /// The terms of a child run with the labels that it inherits, if it reads them.
+    fn with_labels(&self, terms: Value) -> Value {
+        match self
+            .accepted
+            .as_ref()
+            .filter(|_| may_read_labels(&terms.to_string()))
+        {
+            Some(accepted) => json!([terms, accepted.labels]),
+            None => terms,
+        }
     }
 
     /// With the items around it, or a new item could take the approval of another one that asks in the same words.

@@ -67,6 +67,7 @@ pub(in crate::run) trait Drive {
         &self,
         run: &Run,
         added: StepIndex,
+        now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError>;

@@ -106,7 +106,8 @@ impl Run {
                 event
             }
             Action::Steps(body) => {
-                let Some(input) = self.input_of_group(step, definition, *body, limits, decision)?
+                let Some(input) =
+                    self.input_of_group(step, definition, *body, now, limits, decision)?
                 else {
                     return Ok(());
                 };
@@ -137,6 +138,7 @@ impl Run {
         step: StepIndex,
         definition: &Step,
         body: BodyIndex,
+        now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
@@ -157,7 +159,7 @@ impl Run {
         }
         self.check_growth(1, body, limits)?;
         let input = match self.driver_around(step) {
-            Some(driver) => driver.added_input(self, step, limits, decision)?,
+            Some(driver) => driver.added_input(self, step, now, limits, decision)?,
             None => Some(self.resolve(step, "input", &definition.input)?),
         };
         Ok(match self.plan.as_ref().map(|plan| &plan.body(body).kind) {

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   step_waiting ──> signal_received ─┬─ yes ──> step_released ──> step_started
-//!                                     └─ no ───> step_failed
+//!        │                            └─ no ───> step_failed
+//!        └─────────── its time is over ────────> step_failed
 //! ```
 
 use std::sync::{Arc, LazyLock};
@@ -75,6 +76,31 @@ impl Run {
             };
             self.facts.agenda.asking.insert(step, asks);
         }
+    }
+
+    /// The fold of the time at which a held call stops waiting, if it has one.
+    pub(super) fn limit_hold(&mut self, step: StepIndex, until: Option<Timestamp>) {
+        if let Some(until) = until {
+            self.facts.agenda.deadlines.insert((until, step));
+            self.change(step, |state| state.until = Some(until));
+        }
+    }
+
+    /// That time has come.
+    pub(super) fn expire_hold(
+        &self,
+        step: StepIndex,
+        hold: Hold,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        if self.is_hold_answered(step) {
+            // The answer came in time, to a run without a slot.
+            return self.follow_hold(step, hold, limits, decision);
+        }
+        // Not a timeout, which would mean that the call may have had its effect.
+        let problem = "nobody approved the call in time, so it was not made";
+        decision.note(self.failure(step, ToolError::new(ErrorKind::Rejected, problem)));
     }
 
     /// The fold of a call that may start now. Its approval holds for all attempts and rounds.

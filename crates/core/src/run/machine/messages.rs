@@ -19,7 +19,7 @@ use crate::expr::SecretRef;
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits;
-use crate::model::{Completion, EarlierStep, Message, ModelCall, ModelFailure};
+use crate::model::{Completion, EarlierStep, History, ModelCall, ModelFailure};
 use crate::payload::Payload;
 use crate::plan::{Delivery, Plan};
 use crate::run::{Inheritance, LinkRef, LinkTarget};
@@ -103,7 +103,7 @@ pub enum Input {
     /// The payloads that [`Effect::Load`] has asked for, each under the hash of its reference.
     Loaded(Vec<Payload>),
     /// The messages that [`Effect::Recall`] has asked for, for this agent.
-    Recalled(StepIndex, Result<Arc<[Message]>, ToolError>),
+    Recalled(StepIndex, Result<Arc<History>, ToolError>),
     /// The function of a workflow has sent an entry. It is never refused, and [`Turn::answers`] has its answer.
     Entry(Box<EntryInput>),
     /// The earliest timer is due.

@@ -23,6 +23,9 @@ impl Run {
         let Some((definition, state)) = self.definition(step).zip(self.step(step)) else {
             return;
         };
+        if let Some(hold) = self.hold(step) {
+            return self.expire_hold(step, hold, limits, decision);
+        }
         match (&definition.action, state.status) {
             (Action::Wait(wait), _) => {
                 self.end_wait(step, definition, wait, state, limits, decision)

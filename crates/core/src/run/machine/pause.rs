@@ -26,7 +26,8 @@ impl Run {
     pub(super) fn first_deadline(&self) -> Option<(Timestamp, StepIndex)> {
         let mut deadlines = self.facts.agenda.deadlines.iter().copied();
         deadlines.find(|(_, step)| {
-            !self.is_paused() || self.definition(*step).is_some_and(Step::is_call)
+            !self.is_paused()
+                || (self.definition(*step).is_some_and(Step::is_call) && self.hold(*step).is_none())
         })
     }
 
@@ -50,7 +51,7 @@ impl Run {
     fn postpone(&mut self, later: impl Fn(Timestamp) -> Timestamp) {
         for (until, step) in std::mem::take(&mut self.facts.agenda.deadlines) {
             let until = match self.definition(step).map(|step| &step.action) {
-                Some(Action::Call(_)) => until,
+                Some(Action::Call(_)) if self.hold(step).is_none() => until,
                 Some(Action::Wait(wait)) if matches!(wait.on, WaitFor::Time(_)) => until,
                 _ => later(until),
             };

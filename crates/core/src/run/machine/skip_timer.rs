@@ -41,14 +41,15 @@ impl Run {
         Ok(())
     }
 
-    /// Whether the step is a wait, or a loop between two of its turns.
+    /// Whether the step is a wait, a call that waits for its approval, or a loop between two of its turns.
     fn waits_for_time(&self, step: StepIndex) -> bool {
         let both = self.definition(step).zip(self.step(step));
-        both.is_some_and(|(definition, state)| {
-            matches!(
-                (&definition.action, state.status),
-                (Action::Wait(_), _) | (Action::Steps(_), StepStatus::Waiting)
-            )
-        })
+        self.hold(step).is_some()
+            || both.is_some_and(|(definition, state)| {
+                matches!(
+                    (&definition.action, state.status),
+                    (Action::Wait(_), _) | (Action::Steps(_), StepStatus::Waiting)
+                )
+            })
     }
 }

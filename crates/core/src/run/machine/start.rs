@@ -111,7 +111,7 @@ impl Run {
         if definition.is_some_and(Step::is_child) {
             return self.begin_child(step, now, limits, decision);
         }
-        let Some(input) = self.input_of_attempt(step, limits, decision)? else {
+        let Some(input) = self.input_of_attempt(step, now, limits, decision)? else {
             return Ok(());
         };
         if let Some(error) = over_payload("input", &input, limits) {
@@ -254,6 +254,7 @@ impl Run {
     fn input_of_attempt(
         &self,
         step: StepIndex,
+        now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {
@@ -264,7 +265,7 @@ impl Run {
             ));
         }
         if let Some(driver) = self.driver_around(step) {
-            return driver.added_input(self, step, limits, decision);
+            return driver.added_input(self, step, now, limits, decision);
         }
         if !self.is_wanted(step)? {
             decision.note(Event::StepSkipped.of(step, Attempt(0)));

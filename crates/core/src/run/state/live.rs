@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use super::workflows::Functions;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
-use crate::model::Message;
+use crate::model::History;
 use crate::plan::Plan;
 use crate::run::Run;
 use crate::run::child::slice::SliceInput;
@@ -33,7 +33,7 @@ pub(in crate::run) struct Live {
     /// The input of a slice, likewise.
     pub(in crate::run) slice_input: OnceLock<Option<Arc<SliceInput>>>,
     /// The conversations that agents continue.
-    pub(in crate::run) recalled: BTreeMap<StepIndex, Result<Arc<[Message]>, ToolError>>,
+    pub(in crate::run) recalled: BTreeMap<StepIndex, Result<Arc<History>, ToolError>>,
     /// The children that get their order at the end of the turn, and whether it may create them.
     pub(in crate::run) due_children: BTreeMap<StepIndex, bool>,
     /// When all children get it again.

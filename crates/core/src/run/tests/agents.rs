@@ -2,7 +2,10 @@
 
 mod budgets;
 mod calls;
+mod chats;
 mod drawing;
+mod files;
+mod fixed;
 mod forks;
 mod models;
 mod queued;
@@ -13,8 +16,8 @@ use std::sync::LazyLock;
 use super::*;
 use crate::budget::BudgetKind;
 use crate::model::{
-    Completion, Message, ModelCall, ModelFailure, ModelSpec, Models, Price, Reply, TokenUsage,
-    ToolCall, tool_specs,
+    Completion, History, Message, ModelCall, ModelFailure, ModelSpec, Models, Price, Reply,
+    TokenUsage, ToolCall, tool_specs,
 };
 use crate::money::Usd;
 use crate::run::{Signal, SignalKind, SignalTo};

@@ -122,6 +122,14 @@ impl ScopeSource for Marked<'_> {
         self.inside.run_id()
     }
 
+    fn scheduled_at(&self) -> Option<String> {
+        self.inside.scheduled_at()
+    }
+
+    fn labels(&self) -> Json {
+        self.inside.labels()
+    }
+
     fn input(&self) -> &Json {
         match &self.input {
             Some(input) => input,

@@ -110,6 +110,15 @@ impl ScopeSource for Inside<'_> {
         Some(self.run.tick_or_start())
     }
 
+    fn labels(&self) -> Json {
+        let labels = self
+            .run
+            .accepted
+            .as_ref()
+            .map(|accepted| json!(accepted.labels));
+        labels.map_or_else(|| NOTHING.clone(), |labels| Json::from_value(&labels))
+    }
+
     fn input(&self) -> &Json {
         let mut part = self.part;
         let input = loop {

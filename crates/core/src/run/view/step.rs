@@ -56,6 +56,8 @@ pub(super) struct Situation<'a> {
     child_run: Option<RunId>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     undone: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    history_lost: bool,
     #[serde(flatten)]
     function: Option<FunctionView<'a>>,
 }
@@ -67,6 +69,7 @@ impl<'a> Situation<'a> {
             parts: PartCounts::of(run, step),
             child_run: run.child(step),
             undone: run.is_undone(step),
+            history_lost: run.has_lost_history(step),
             function: FunctionView::of(run, step),
         }
     }

@@ -12,6 +12,7 @@ use crate::plan::{Delivery, Plan, Step};
 use crate::run::graph::CODE;
 use crate::run::graph::dynamic::{Drive, NewStep, Next};
 use crate::run::{Decision, Run, StepStatus};
+use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::trace::Operation;
 
@@ -56,6 +57,7 @@ impl Drive for WorkflowDriver {
         &self,
         run: &Run,
         added: StepIndex,
+        _: Timestamp,
         _: &Limits,
         _: &mut Decision,
     ) -> Result<Option<Json>, ToolError> {

@@ -21,6 +21,7 @@ pub(super) fn events() -> [Event; 6] {
             reserved_usd: Some(Usd(5)),
             kept_tokens: Some(7),
             kept_usd: Some(Usd(8)),
+            history_lost: false,
         })),
         Event::ModelSettled(Box::new(Settlement {
             is_billed: true,

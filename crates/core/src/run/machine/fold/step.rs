@@ -70,9 +70,10 @@ impl Run {
                     WaitingFor::Worker => {
                         self.move_step(step, at, |run| run.enqueue(step, StepWait::Worker(kind)))
                     }
-                    WaitingFor::Release => {
-                        self.move_step(step, at, |run| run.begin_hold(step, kind, text, at))
-                    }
+                    WaitingFor::Release => self.move_step(step, at, |run| {
+                        run.begin_hold(step, kind, text, at);
+                        run.limit_hold(step, *until);
+                    }),
                     WaitingFor::PlannedWait => self.move_step(step, at, |run| {
                         run.facts
                             .agenda

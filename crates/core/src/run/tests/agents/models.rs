@@ -100,7 +100,11 @@ fn puts_an_earlier_conversation_first() {
     ));
     assert!(matches!(*turn.effects, [Effect::Recall(..)]));
     let messages = ["hello", "help"].map(|text| Message::User(text.into()));
-    let turn = bench.turn([Input::Recalled(StepIndex(0), Ok(messages[..1].into()))]);
+    let history = History {
+        messages: messages[..1].into(),
+        is_lost: false,
+    };
+    let turn = bench.turn([Input::Recalled(StepIndex(0), Ok(history.into()))]);
     assert_eq!(asked(&turn).request.messages, messages);
 }
 

@@ -1,0 +1,101 @@
+//! Warnings about the `llm` and `agent` steps of a valid plan.
+
+use serde_json::Value;
+
+use super::entries;
+use crate::limits;
+use crate::model::grant::{Grant, Grantable};
+use crate::model::{media, part};
+use crate::plan::inputs::holds_template;
+use crate::plan::{Finding, Plan};
+use crate::tool::ToolCatalog;
+
+impl Plan {
+    /// What its `llm` and `agent` steps probably do not mean: media that no model is shown, arguments that look fixed
+    /// and are not, and too many tools for the models of which `has_tool_limit` holds.
+    pub fn model_warnings(
+        &self,
+        catalog: &dyn ToolCatalog,
+        has_tool_limit: &dyn Fn(&str) -> bool,
+    ) -> Vec<Finding> {
+        let mut warnings = Vec::new();
+        self.visit(&mut |path, _, step| {
+            if !step.prompts_model() {
+                return;
+            }
+            let input = &step.written_input;
+            let mut warn = |field: &str, message| {
+                let path = format!("{path}.input.{field}");
+                warnings.push(Finding { path, message });
+            };
+            for field in fields_with_lost_media(input) {
+                let message = "a model gets only text here, so a note stands in place of the image or file; put it into files";
+                warn(field, message.to_owned());
+            }
+            let Some(agent) = self.agent(step) else {
+                return;
+            };
+            let grantable = Grantable { catalog, plan: self, agent };
+            let grants = grantable.all(entries(input)).unwrap_or_default();
+            for message in grants.iter().flat_map(|grant| grantable.doubts(grant)) {
+                warn("tools", message);
+            }
+            let (count, most) = (grants.len(), limits::CHAT_COMPLETIONS_TOOLS);
+            let models = catalog.models().named(&input["model"]).ok();
+            if count > most && models.is_none_or(|names| names.iter().any(|name| has_tool_limit(name))) {
+                warn("tools", format!("{count} tools match, and OpenAI takes at most {most} on the wire openai; use narrower patterns"));
+            }
+        });
+        warnings.truncate(limits::FINDINGS);
+        warnings
+    }
+}
+
+impl Grantable<'_> {
+    /// The arguments of a tool that its author seems to take for fixed, while the model can set them.
+    fn doubts(&self, grant: &Grant) -> Vec<String> {
+        let Some(name) = &grant.plan else {
+            let spec = self.catalog.spec(&grant.name);
+            let unlisted =
+                spec.and_then(|spec| grant.input.unlisted(&grant.name, &spec.input_schema));
+            return Vec::from_iter(unlisted);
+        };
+        let called = self.agent.plan(self.plan, name);
+        let defaults = called.and_then(|called| called.input.as_object());
+        let literal = defaults
+            .into_iter()
+            .flatten()
+            .filter(|(argument, default)| {
+                holds_template(default) && grant.input.names().all(|fixed| fixed != *argument)
+            });
+        let doubt = |(argument, default): (&String, &Value)| {
+            format!(
+                "the default of {argument} in the plan {name} is not evaluated, and the model can replace it; \
+                 fix the argument in the entry: {{plan: {name}, input: {{{argument}: {:.200}}}}}",
+                default.to_string()
+            )
+        };
+        literal.map(doubt).collect()
+    }
+}
+
+/// The fields of an input with media that are not parts of a user's message.
+fn fields_with_lost_media(input: &Value) -> impl Iterator<Item = &'static str> {
+    let has_media = |value: &Value| !value.is_string() && media::leave_out(&mut value.clone());
+    let loses_part = |value: &Value| matches!(part::file_of(value), Ok(None)) && has_media(value);
+    let loses = |content: &Value| match content {
+        Value::Array(parts) => parts.iter().any(loses_part),
+        other => loses_part(other),
+    };
+    let mut messages = input["messages"].as_array().into_iter().flatten();
+    let in_messages = messages.any(|message| match message["role"] == "user" {
+        true => loses(&message["content"]),
+        false => has_media(&message["content"]),
+    });
+    [
+        ("messages", in_messages),
+        ("prompt", loses(&input["prompt"])),
+    ]
+    .into_iter()
+    .filter_map(|(field, is_lost)| is_lost.then_some(field))
+}

@@ -1,0 +1,198 @@
+//! How a tool call of an agent starts: its arguments, their check, and the question for its approval.
+
+use serde_json::Value;
+
+use super::sentences;
+use crate::Address;
+use crate::event::{Event, WaitKind};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::Limits;
+use crate::model::conversation::arguments;
+use crate::model::grant::{Grant, wire_name};
+use crate::model::task::ModelTask;
+use crate::model::{FixedArguments, ToolCall};
+use crate::plan::parse_duration;
+use crate::run::values::hide;
+use crate::run::{Decision, Run, StepState, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// The arguments of a call that its agent has fixed; none for any other step. Only for a copy of the run that takes
+    /// no turns.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first: see [`Run::lend`].
+    pub fn fixed_arguments(&mut self, step: StepIndex) -> Result<FixedArguments, Vec<Json>> {
+        let fixed = self.fixed(step);
+        self.unless_missing(fixed)
+    }
+
+    pub(super) fn fixed(&self, step: StepIndex) -> FixedArguments {
+        self.granted(step, |grant| Some(grant.input.clone()))
+            .unwrap_or_default()
+    }
+
+    /// Reads the terms on which an agent may use the tool of a call; `None` if it may not.
+    pub(super) fn granted<T>(
+        &self,
+        call: StepIndex,
+        read: impl FnOnce(&Grant) -> Option<T>,
+    ) -> Option<T> {
+        let name = &self.facts.graph.call(call)?.name;
+        let task = self.task(self.agent_of(call)?).ok()?;
+        read(task.grant(name.as_str())?)
+    }
+
+    /// The input of an agent's call: what the model or a person wrote, with the fixed arguments. `None` if it waits for
+    /// approval instead.
+    pub(super) fn input_of_call(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<Option<Json>, ToolError> {
+        let agent = self.agent_of(step).unwrap_or(step);
+        let task = self.task(agent)?;
+        let approved = self.facts.approved.get(&step);
+        if let Some(Some(edited)) = approved {
+            let edited = self.payload(edited).map(Json::to_value).unwrap_or_default();
+            return Ok(Some(Json::from_value(&self.fixed(step).apply(edited))));
+        }
+        let call = self.asked_call(agent, step).unwrap_or_default();
+        let grant = task
+            .grant(&call.name)
+            .ok_or_else(|| invented(&call.name, &task))?;
+        let input = grant
+            .input
+            .apply(arguments(&call.arguments).map_err(ToolError::invalid_input)?);
+        let catalog = self.catalog()?;
+        let spec = catalog.spec(&grant.name).filter(|_| grant.plan.is_none());
+        let findings = match spec {
+            Some(spec) if spec.input_schema == grant.schema => {
+                catalog.check_input(&grant.name, &input)
+            }
+            _ => catalog.check_data(&grant.offer().schema, &grant.input.strip(input.clone())),
+        };
+        sentences(findings)
+            .map_err(|all| ToolError::invalid_input(format!("invalid arguments: {all}")))?;
+        if approved.is_some()
+            || !grant.needs_approval(&input, spec.is_some_and(|spec| spec.destructive))
+        {
+            return Ok(Some(Json::from_value(&input)));
+        }
+        let event = self.question(agent, step, grant, input, now);
+        self.check_room(&event, limits)?;
+        decision.note(self.about(step, event));
+        Ok(None)
+    }
+
+    /// The event with which a call begins to wait for its approval.
+    fn question(
+        &self,
+        agent: StepIndex,
+        step: StepIndex,
+        grant: &Grant,
+        mut input: Value,
+        now: Timestamp,
+    ) -> Event {
+        // It comes first, since lists cut long questions short.
+        let warning = self.unknown_call(agent, step).map(|earlier| {
+            format!("Warning: the earlier call {earlier} may already have had its effect. ")
+        });
+        let warning = warning.or_else(|| self.repetition(agent, step, &input));
+        let warning = warning.unwrap_or_default();
+        // The plan's credentials are not for those who approve.
+        if let (Some(shown), Value::Object(fixed)) = (
+            input.as_object_mut(),
+            hide::input(&grant.input.to_value()).into_owned(),
+        ) {
+            shown.extend(fixed);
+        }
+        let timeout = grant
+            .approve_timeout
+            .as_deref()
+            .and_then(|time| parse_duration(time).ok());
+        Event::StepWaiting {
+            kind: WaitKind::Approval,
+            text: Some(format!("{warning}Call {} with {input}?", grant.name).into()),
+            until: timeout.map(|timeout| now.after(timeout)),
+        }
+    }
+
+    /// The call of a tool as the agent's model wrote it.
+    pub(super) fn asked_call(&self, agent: StepIndex, step: StepIndex) -> Option<ToolCall> {
+        let part = self.facts.graph.part(self.facts.graph.part_of(step))?;
+        let reply = self.reply(self.facts.graph.added_at(agent, part.number, 0)?)?;
+        let position = (part.call as usize).checked_sub(1)?;
+        reply.calls.into_iter().nth(position)
+    }
+
+    /// Whether an agent's call was made with this input: by a person's edit, or else by the model.
+    fn was_called_with(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<bool> {
+        let edited = self.facts.approved.get(&step).and_then(Option::as_ref);
+        let fixed = self.fixed(step);
+        let used = match edited.or(self.step(step)?.input.as_ref()) {
+            // An edit need not repeat the fixed arguments.
+            Some(used) if edited.is_some() && !fixed.is_empty() => {
+                fixed.apply(self.payload(used)?.to_value())
+            }
+            // One decision may load only so many bytes of payloads.
+            Some(used) if used.size() != Json::from_value(input).size() => return Some(false),
+            Some(used) => self.payload(used)?.to_value(),
+            None => fixed.apply(arguments(&self.asked_call(agent, step)?.arguments).ok()?),
+        };
+        Some(used == *input)
+    }
+
+    /// The warning for `step` if the agent has already called its tool with this input.
+    fn repetition(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<String> {
+        let tool = |step: StepIndex| self.facts.graph.call(step).map(|call| &call.name);
+        let was_made = |state: &StepState| {
+            state.attempt.0 > 0
+                && matches!(state.status, StepStatus::Completed | StepStatus::Failed)
+        };
+        let mut calls = self.facts.graph.parts_inside(agent).map(|part| part.first);
+        let earlier = calls.rfind(|call| {
+            tool(*call) == tool(step)
+                && self.step(*call).is_some_and(was_made)
+                && self.was_called_with(agent, *call, input) == Some(true)
+        })?;
+        let (address, status) = (self.address(earlier)?, self.step(earlier)?.status.as_str());
+        Some(format!(
+            "Warning: the earlier call {address} had the same arguments and {status}. "
+        ))
+    }
+
+    /// The agent's latest call that has the same tool as `step` and has ended without a known outcome.
+    fn unknown_call(&self, agent: StepIndex, step: StepIndex) -> Option<Address> {
+        let tool = |step: StepIndex| self.facts.graph.call(step).map(|call| &call.name);
+        let is_unknown = |state: &StepState| {
+            let kind = state.error.as_ref().map(|error| error.kind);
+            state.status.is_ended()
+                && (state.is_unanswered || kind == Some(ErrorKind::OutcomeUnknown))
+        };
+        let mut calls = self.facts.graph.parts_inside(agent).map(|part| part.first);
+        let earlier = calls
+            .rfind(|call| tool(*call) == tool(step) && self.step(*call).is_some_and(is_unknown))?;
+        self.address(earlier)
+    }
+}
+
+/// The result of a call of a tool that the agent does not have.
+fn invented(name: &str, task: &ModelTask) -> ToolError {
+    let known: Vec<String> = task
+        .tools
+        .iter()
+        .map(|grant| wire_name(&grant.name))
+        .collect();
+    ToolError::invalid_input(match known.is_empty() {
+        true => format!("unknown tool \"{name}\"; answer without tools"),
+        false => format!(
+            "unknown tool \"{name}\"; the tools are {}",
+            known.join(", ")
+        ),
+    })
+}

@@ -1,0 +1,201 @@
+//! What a step contributes to a chat over several runs, also if it has never begun.
+
+use serde::Deserialize;
+
+use super::transcript::Extent;
+use crate::expr::{Scope, Template};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits;
+use crate::model::attachment::{leave_out_files, limit_files};
+use crate::model::task::ModelTask;
+use crate::model::{Conversation, EarlierStep, FileContent, Message};
+use crate::plan::Step;
+use crate::run::{Run, RunStatus, StepStatus};
+
+/// What an agent that has not begun was to continue.
+enum Predecessor {
+    None,
+    Step(EarlierStep),
+    /// Only steps that have not run could tell.
+    Unknown,
+}
+
+impl Predecessor {
+    /// That of a value of `continue`, if there is one.
+    fn of(value: Option<&str>) -> Self {
+        match value.map(serde_json::from_str::<Option<EarlierStep>>) {
+            Some(Ok(Some(step))) => Self::Step(step),
+            Some(Ok(None)) => Self::None,
+            Some(Err(_)) | None => Self::Unknown,
+        }
+    }
+
+    /// That of a whole input.
+    fn in_input(input: &Json) -> Self {
+        #[derive(Deserialize)]
+        struct Input {
+            r#continue: Option<EarlierStep>,
+        }
+        let input = serde_json::from_str::<Input>(input.as_str());
+        input.map_or(Self::Unknown, |input| {
+            input.r#continue.map_or(Self::None, Self::Step)
+        })
+    }
+
+    /// The conversation of the agent: it has no messages, and passes on those that it was to continue.
+    fn passed_on(self, has_ended: bool) -> Conversation {
+        Conversation {
+            has_ended,
+            history_lost: matches!(self, Self::Unknown),
+            earlier: match self {
+                Self::Step(step) => Some(step),
+                Self::None | Self::Unknown => None,
+            },
+            ..Conversation::default()
+        }
+    }
+}
+
+impl Run {
+    /// Whether the step is an agent whose model has not got all of the conversation that it continues.
+    pub fn has_lost_history(&self, step: StepIndex) -> bool {
+        self.facts.models.without_history.contains(&step)
+    }
+
+    /// As [`Run::conversation`], for an address. That may also be of an agent which the run has not come to.
+    ///
+    /// # Errors
+    /// As [`Run::conversation`].
+    pub fn conversation_at(
+        &mut self,
+        address: &str,
+        is_whole: bool,
+    ) -> Result<Option<Conversation>, Vec<Json>> {
+        if let Some(step) = self.find(address) {
+            return self.conversation(step, is_whole);
+        }
+        let has_stopped = matches!(self.status(), RunStatus::Failed | RunStatus::Cancelled);
+        // Its planner or its function would have named the step. Users who ask to see it are told that there is none.
+        let could_have_it = || {
+            has_stopped && !is_whole && self.plan.as_ref().is_none_or(|plan| plan.uses().workflows)
+        };
+        let predecessor = self
+            .planned_predecessor(address)
+            .or_else(|| could_have_it().then_some(Predecessor::Unknown));
+        let has_ended = self.status().is_ended();
+        self.unless_missing(predecessor.map(|predecessor| predecessor.passed_on(has_ended)))
+    }
+
+    /// The conversation of an `llm` or `agent` step, or of the agent of a model step; `None` for any other. It
+    /// begins at the last summary unless it `is_whole`. Only for a copy of the run that takes no turns.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first: see [`Run::lend`].
+    pub fn conversation(
+        &mut self,
+        step: StepIndex,
+        is_whole: bool,
+    ) -> Result<Option<Conversation>, Vec<Json>> {
+        let step = match self.definition(step).is_some_and(Step::is_model_call) {
+            true => self.agent_of(step).unwrap_or(step),
+            false if self.is_agent(step) => step,
+            false => return Ok(None),
+        };
+        let has_ended = self.has_ended(step) || self.status().is_ended();
+        let conversation = match self.task(step) {
+            Ok(task) => Conversation {
+                has_ended,
+                ..self.own_conversation(step, &task, is_whole)
+            },
+            // It has begun with an input that only an earlier version could read.
+            Err(_) if self.step(step).is_some_and(|state| state.input.is_some()) => {
+                Predecessor::Unknown.passed_on(has_ended)
+            }
+            Err(_) => self.predecessor(step).passed_on(has_ended),
+        };
+        self.unless_missing(Some(conversation))
+    }
+
+    /// What was read of a copy of the run, or the references whose payloads that has lacked.
+    pub(super) fn unless_missing<T>(&mut self, read: T) -> Result<T, Vec<Json>> {
+        let missing = self.take_missing();
+        missing.is_empty().then_some(read).ok_or(missing)
+    }
+
+    fn own_conversation(&self, step: StepIndex, task: &ModelTask, is_whole: bool) -> Conversation {
+        let extent = Extent {
+            is_whole,
+            stubs_before: 0,
+            result_bytes: limits::RESULT_BYTES,
+        };
+        let mut messages = self.transcript(step, task, extent);
+        if is_whole {
+            // Users are shown the names of the files.
+            for file in messages.iter_mut().flat_map(Message::files_mut) {
+                if let FileContent::Base64(data) = &mut file.content {
+                    *data = "".into();
+                }
+            }
+        } else if messages.len() == task.opening.len() {
+            // No model has answered, perhaps because of one of these files. It would fail every later turn, too.
+            messages.iter_mut().for_each(leave_out_files);
+        } else {
+            limit_files(&mut messages);
+        }
+        let is_summed_up = !is_whole && self.last_summary(step).is_some();
+        Conversation {
+            instructions: task.instructions.clone(),
+            earlier: task.earlier.clone().filter(|_| !is_summed_up),
+            messages,
+            has_ended: false,
+            history_lost: is_summed_up && self.has_lost_history(step),
+        }
+    }
+
+    /// What a step that has not begun was to continue.
+    fn predecessor(&self, step: StepIndex) -> Predecessor {
+        if let Some(input) = self.recorded_input(step) {
+            return self
+                .payload(input)
+                .map_or(Predecessor::Unknown, Predecessor::in_input);
+        }
+        let Some(template) = self.definition(step).and_then(|step| self.continued(step)) else {
+            return Predecessor::None;
+        };
+        let was_reached = self
+            .step(step)
+            .is_some_and(|state| matches!(state.status, StepStatus::Failed | StepStatus::Skipped));
+        let resolved = self.resolve(step, "continue", template).ok();
+        match Predecessor::of(resolved.as_ref().map(Json::as_str)) {
+            // A default may stand in for the output of a step that has not run.
+            Predecessor::None if !was_reached && !template.uses_only_input() => {
+                Predecessor::Unknown
+            }
+            known => known,
+        }
+    }
+
+    /// The same for an agent inside of a group or a plan that has not begun; `None` if the plan has no such agent.
+    fn planned_predecessor(&self, address: &str) -> Option<Predecessor> {
+        let (plan, step) = (self.plan.as_deref()?, self.planned_step(address)?);
+        plan.agent(step)?;
+        let Some(template) = self.continued(step) else {
+            return Some(Predecessor::None);
+        };
+        let mut around = address
+            .match_indices('.')
+            .filter_map(|(end, _)| self.planned_step(&address[..end]));
+        let has_input_of_run = around.all(|step| plan.called_by(step).is_none());
+        if !has_input_of_run || !template.uses_only_input() {
+            return Some(Predecessor::Unknown);
+        }
+        let resolved = template.resolve_json(&Scope::new(&self.outermost())).ok();
+        Some(Predecessor::of(resolved.as_ref().map(Json::as_str)))
+    }
+
+    /// The `continue` of an agent, if it is written.
+    fn continued(&self, step: &Step) -> Option<&Template> {
+        self.plan.as_deref()?.agent(step)?.continued.as_ref()
+    }
+}
