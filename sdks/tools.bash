@@ -2,6 +2,7 @@
 # Sourced by scripts that generate or check the SDKs. Installs pinned tools under ~/.cache.
 #   python_environment PYTHON PACKAGE...    prints the directory of an environment with these packages
 #   conda_environment NAME=VERSION          the same for a program of conda-forge
+#   pyright_directory                       the same for pyright, which is in its node_modules/.bin
 #   use_tools                               puts generators, compilers and formatters on the PATH; sets node_modules
 
 sdks=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
@@ -36,6 +37,15 @@ conda_environment() {
         touch "$directory/complete"
     fi
     echo "$directory"
+}
+
+install_pyright() {
+    npm install --loglevel error --no-audit --no-fund --prefix "$1" "pyright@${1##*-}"
+}
+
+pyright_directory() {
+    local directory=$cache/pyright-1.1.414
+    install_once "$directory" install_pyright && echo "$directory"
 }
 
 install_node_tools() {

@@ -1,12 +1,15 @@
 """A script as the whole set-up. It is apps/script.py, or its twin."""
 
+import fcntl
 import json
 import os
+import pty
 import re
 import shlex
 import shutil
 import signal
 import subprocess
+import termios
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -14,6 +17,7 @@ from pathlib import Path
 import pytest
 
 import crane
+from cluster import Postgres
 from workflows.sites import Site, ask, command, until
 
 pytestmark = pytest.mark.server_rule
@@ -38,6 +42,26 @@ class Script(subprocess.Popen[str]):
         print(self.pid, output)
         assert self.wait() == code
         return output
+
+
+class Terminal:
+    """The person's side of a pseudo-terminal."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._unread = ""
+
+    def read_until(self, text: str) -> None:
+        """Waits for a text, which need not end a line. Raises `OSError` if the script ends first."""
+        while text not in self._unread:
+            self._unread += (piece := os.read(self._descriptor, 4096).decode(errors="replace"))
+            print(piece, end="")
+        self._unread = self._unread.partition(text)[2]
+
+    def answer(self, prompt: str, line: str) -> None:
+        """Types a line once a prompt has appeared."""
+        self.read_until(prompt)
+        os.write(self._descriptor, f"{line}\n".encode())
 
 
 class Folder:
@@ -70,6 +94,25 @@ class Folder:
     def run(self, *items: str, **variables: str) -> Script:
         """Starts the script."""
         return self.start(*self.script, *items, **variables)
+
+    def run_on_terminal(self, *items: str) -> tuple[subprocess.Popen[bytes], Terminal]:
+        """Starts the script in the foreground of a new terminal."""
+        ours, theirs = pty.openpty()
+        self._stack.callback(os.close, ours)
+        script = subprocess.Popen(
+            [*self.script, *items],
+            cwd=self.path,
+            env=self._environment,
+            stdin=theirs,
+            stdout=theirs,
+            stderr=theirs,
+            start_new_session=True,
+            preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0),
+        )
+        os.close(theirs)
+        self._stack.enter_context(script)
+        self._stack.callback(script.kill)
+        return script, Terminal(ours)
 
     def charges(self) -> list[str]:
         """The effects so far."""
@@ -165,6 +208,37 @@ def test_prints_command_that_answers_and_raises_with_original_traceback(folder: 
     # An error clears the notes as any ordinary exit does.
     folder.run("bug").rest(1)
     assert folder.charges() == ["ask", "bug", "bug"]
+
+
+def test_asks_on_terminal_until_answer_fits(folder: Folder):
+    script, terminal = folder.run_on_terminal("ask", "count", "ask")
+    terminal.read_until("Ship it?")
+    terminal.answer("if you like: ", "perhaps")
+    terminal.answer("if you like: ", "y")
+    terminal.read_until("packed ask")
+
+    terminal.read_until("How many?")
+    terminal.read_until("--data JSON")
+    terminal.answer("answer: ", "several")
+    terminal.answer("answer: ", "4")
+    terminal.read_until("packed 5 boxes")
+
+    terminal.answer("if you like: ", "n too heavy")
+    terminal.read_until("Rejected")
+    with suppress(OSError):
+        terminal.read_until("the end of the output")
+    assert (script.wait(), folder.charges()) == (1, ["ask", "count", "ask"])
+
+
+@pytest.mark.parametrize("language", ["python"])
+def test_keeps_connections_of_module_from_run_to_run(folder: Folder):
+    """A connection works only on the event loop that has opened it."""
+    with ExitStack() as stack:
+        web = stack.enter_context(crane.testing.server())
+        database = Postgres(stack)
+        output = folder.start(*command("python", "clients"), web.url, database.url).rest()
+    seen = re.findall(r"^connections: (.*)", output, re.MULTILINE)
+    assert len(seen) == 3 and len(set(seen)) == 1 and "rows: 9" in output
 
 
 def test_starts_nothing_at_top_level_when_crane_has_started_script(folder: Folder):

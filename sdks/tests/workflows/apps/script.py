@@ -1,7 +1,7 @@
 """A user's script, which needs no server: `script.py ITEM...` runs a workflow for each item and prints its result.
 
 The items "bug" and "ask" fail and wait for an approval, and those that begin with "slow" wait for a file of their name.
-"web" serves as a web application does.
+"count" asks for a number, and "web" serves as a web application does.
 """
 
 import asyncio
@@ -49,6 +49,8 @@ async def order(ctx: crane.Flow, item: str) -> str:
         weigh()
     if item == "ask":
         await ctx.approve("Ship it?")
+    if item == "count":
+        item = f"{await ctx.ask('How many?', int) + 1} boxes"
     return await pack(item)
 
 

@@ -32,6 +32,7 @@ const order = worker.workflow('order', {
     await charge(item)
     if (item === 'bug') weigh()
     if (item === 'ask') await ctx.approve('Ship it?')
+    if (item === 'count') item = `${(await ctx.ask('How many?', z.int())) + 1} boxes`
     return pack({ item })
   },
 })
