@@ -1,0 +1,33 @@
+"""An agent of the OpenAI Agents SDK that survives crashes, and asks before it refunds."""
+
+from agents import Agent, Runner, function_tool
+
+import crane
+
+crane.instrument()
+worker = crane.Worker()
+
+
+@function_tool
+@crane.step
+def get_order(order: str) -> str:
+    """Looks up an order."""
+    return f"{order} is a teapot for 4200 cents"
+
+
+@function_tool
+@crane.step(idempotent=False, approve=True)
+def refund(order: str, cents: int) -> str:
+    """Pays money back."""
+    return f"refunded {cents} cents for {order}"
+
+
+desk = Agent(name="desk", model="gpt-5-mini", tools=[get_order, refund])
+
+
+@worker.workflow(budget={"tokens": 200_000})
+async def support(question: str) -> str:
+    return (await Runner.run(desk, question)).final_output
+
+
+print(support.run("Order A-17 arrived broken. Please refund it."))
