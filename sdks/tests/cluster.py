@@ -65,9 +65,10 @@ class Postgres:
 
 
 class Cluster:
-    """A database and the living nodes, by name. It starts without nodes."""
+    """A database and the living nodes, by name. It starts without nodes. `config` has further tables for them."""
 
-    def __init__(self, stack: ExitStack) -> None:
+    def __init__(self, stack: ExitStack, config: str = "") -> None:
+        self._config = config
         self._stack = stack
         self._seeds: list[str] = []
         self.database = Postgres(stack)
@@ -77,11 +78,11 @@ class Cluster:
         """Starts a node, and waits until it owns shards."""
         self._seeds.append(f"127.0.0.1:{self._stack.enter_context(reserve_port()).getsockname()[1]}")
         config = f"""
-            node = {{ name = "{name}" }}
+            node = {{ name = "{name}", drain_timeout = "1s" }}
             store = {{ url = "{self.database.url}", allow_unsafe = true }}
             cluster = {{ listen = "{self._seeds[-1]}", seeds = {json.dumps(self._seeds)} }}
         """
-        node = self.nodes[name] = self._stack.enter_context(crane.testing.server(config=config))
+        node = self.nodes[name] = self._stack.enter_context(crane.testing.server(config=config + self._config))
         self._stack.callback(lambda: print(f"node {name}:", (node.directory / "log").read_text()[-4000:]))
         self.wait_for_owners()
         return node

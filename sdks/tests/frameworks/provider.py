@@ -1,0 +1,235 @@
+"""A fake model provider and a fake bank, which keep an account for each ticket that a request names."""
+
+import json
+import re
+import secrets
+import threading
+from collections import Counter
+from contextlib import suppress
+from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+
+from frameworks import script, wires
+from frameworks.wires import Json, Usage
+
+KEY = "key-that-only-the-node-has"
+PLACEHOLDER = "placeholder-of-the-worker"
+OUTPUT_TOKENS = 200
+USD_PER_TOKEN = 1e-5
+
+_WIRES = {
+    "completions": wires.chat,
+    "responses": wires.responses,
+    "messages": wires.messages,
+    "generateContent": wires.gemini,
+    "streamGenerateContent": wires.gemini,
+    "embeddings": wires.embeddings,
+}
+_COUNTS = {"count_tokens": "input_tokens", "input_tokens": "input_tokens", "countTokens": "totalTokens"}
+
+
+@dataclass
+class Request:
+    """A request that has reached the provider."""
+
+    path: str
+    headers: dict[str, str]
+    body: Json
+
+    @property
+    def has_key(self) -> bool:
+        """Whether it has come through a node."""
+        return any(KEY in value for value in self.headers.values())
+
+
+class Account:
+    """What one ticket has caused."""
+
+    def __init__(self, stop_at: str) -> None:
+        self.ticket = f"ticket-{secrets.token_hex(6)}"
+        self.requests: list[Request] = []
+        self.paid: list[str] = []
+        """The stage of each answer."""
+        self.tokens = 0
+        self.effects: list[str] = []
+        """The tools whose bodies have run."""
+        self.receipts: list[str] = []
+        """One for each refund."""
+        self.errors: list[tuple[int, dict[str, str], str]] = []
+        """The status, the headers and the message of responses that the next requests get instead of answers."""
+        self.points: dict[str, Any] = {}
+        """The points that were reached, with what the agent has said there. A repeated name gets a number."""
+        self.stop_at = stop_at
+        self.has_stopped = threading.Event()
+        self.may_continue = threading.Event()
+        self.lock = threading.Lock()
+        self._visits = Counter[str]()
+
+    def reach(self, point: str, data: object = None) -> None:
+        """Notes a point. At `stop_at`, blocks until the test lets the agent continue."""
+        with self.lock:
+            self._visits[point] += 1
+            if self._visits[point] > 1:
+                point = f"{point} {self._visits[point]}"
+            self.points[point] = data
+            stops, gate = point == self.stop_at, self.may_continue
+            if stops:
+                self.has_stopped.set()
+        if stops:
+            gate.wait()
+
+    def move_stop(self, point: str) -> None:
+        """Lets the agent continue to another point."""
+        with self.lock:
+            if point != self.stop_at:
+                self.may_continue.set()
+                self.stop_at, self.has_stopped, self.may_continue = point, threading.Event(), threading.Event()
+
+
+class Provider(ThreadingHTTPServer):
+    """Serves any path that ends like a route of a wire, and `/bank` and `/point` for the agents' tools."""
+
+    request_queue_size = 512
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.accounts: dict[str, Account] = {"": Account("")}
+        self.conversations: dict[str, tuple[str, list[str]]] = {}
+        """The text and the tools that a later request can name by the id of an answer."""
+        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
+
+    def server_close(self) -> None:
+        self.shutdown()
+        super().server_close()
+
+    def open(self, stop_at: str = "") -> Account:
+        """Opens the account of a new ticket."""
+        account = Account(stop_at)
+        self.accounts[account.ticket] = account
+        return account
+
+    def variables(self, key: str) -> dict[str, str]:
+        """The environment that leads the official clients here."""
+        return {
+            "OPENAI_BASE_URL": f"{self.url}/openai/v1",
+            "ANTHROPIC_BASE_URL": f"{self.url}/anthropic",
+            "GOOGLE_GEMINI_BASE_URL": f"{self.url}/gemini",
+            **{f"{name}_API_KEY": key for name in ("OPENAI", "ANTHROPIC", "GEMINI")},
+        }
+
+    def models(self, key_file: object) -> str:
+        """The tables for crane.toml."""
+        price = USD_PER_TOKEN * 1e6
+        entries = (
+            f"""
+            [models.{wire}]
+            wire = "{wire}"
+            url = "{self.url}/{wire}/{version}"
+            model = "*"
+            key = "secret://PROVIDER"
+            price = {{ input = {price}, output = {price} }}
+            """
+            for wire, version in (("openai", "v1"), ("anthropic", "v1"), ("gemini", "v1beta"))
+        )
+        return "".join(entries) + f'[secrets.PROVIDER]\nfile = "{key_file}"\n'
+
+
+class _Handler(BaseHTTPRequestHandler):
+    # A connection ends with its response, so a process that has warmed up hands none down to its forks.
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def handle(self) -> None:
+        with suppress(OSError):
+            super().handle()
+
+    def log_message(self, format: str, *args: Any) -> None:
+        pass
+
+    def do_POST(self) -> None:
+        provider = self.server
+        assert isinstance(provider, Provider)
+        length = int(self.headers.get("content-length", 0))
+        if len(data := self.rfile.read(length)) < length:
+            raise ConnectionAbortedError
+        body: Json = json.loads(data or "{}")
+        previous = body.get("previous_response_id") or body.get("thread", {}).get("previous_message_id")
+        earlier, tools = provider.conversations.get(previous, ("", list[str]()))
+        said = earlier + json.dumps({name: value for name, value in body.items() if name != "tools"})
+        named = re.search(r"ticket-[0-9a-f]{12}", said + self.path)
+        account = provider.accounts[named[0] if named else ""]
+
+        if self.path == "/point":
+            account.reach(body["name"], body.get("data"))
+            return self._send(200, None)
+        if self.path == "/bank":
+            receipt = f"RECEIPT-{secrets.token_hex(8)}"
+            account.effects.append(body["tool"])
+            account.receipts += [receipt] * (body["tool"] == "refund")
+            return self._send(200, receipt)
+
+        request = Request(self.path, {name.lower(): value for name, value in self.headers.items()}, body)
+        account.requests.append(request)
+        *_, model, route = re.split("[/:]", self.path.partition("?")[0])
+        if account.errors:
+            status, headers, message = account.errors.pop(0)
+            self._send(status, {"error": {"type": "fake", "message": message}}, headers)
+        elif route in _COUNTS:
+            self._send(200, {_COUNTS[route]: 7})
+        elif route in _WIRES:
+            self._answer(provider, account, route, {"model": model, **body}, said, _tools(body) or tools)
+        else:
+            self._send(404, {"error": {"type": "not_found_error", "message": "the fake has no such route"}})
+
+    do_GET = do_DELETE = do_POST
+
+    def _answer(
+        self, provider: Provider, account: Account, route: str, body: Json, said: str, tools: list[str]
+    ) -> None:
+        reply = script.reply(body["model"], account.ticket, said, tools)
+        usage = Usage(len(said) // 8, min(OUTPUT_TOKENS, _limit(body)), _limit(body) < OUTPUT_TOKENS)
+        if route == "embeddings":
+            reply, usage = script.Reply("embed"), Usage(usage.input, 0)
+        if usage.is_cut:
+            reply = script.Reply(f"{reply.stage}, cut off", "As I was about to")
+        answer = _WIRES[route](body, reply, usage)
+        if route == "responses" or "thread" in body:
+            provider.conversations[answer.id] = said, tools
+        with account.lock:
+            account.paid.append(reply.stage)
+            account.tokens += usage.total
+        account.reach(f"model, {reply.stage}: working")
+        if not body.get("stream") and route != "streamGenerateContent":
+            return self._send(200, answer.whole)
+
+        self._begin(200, {"content-type": "text/event-stream", "transfer-encoding": "chunked"})
+        for number, frame in enumerate(map(wires.frame, answer.events)):
+            if number == len(answer.events) // 2:
+                account.reach(f"model, {reply.stage}: streaming")
+            self.wfile.write(b"%x\r\n%s\r\n" % (len(frame), frame))
+        self.wfile.write(b"0\r\n\r\n")
+
+    def _send(self, status: int, value: object, headers: dict[str, str] | None = None) -> None:
+        data = json.dumps(value).encode()
+        self._begin(status, {"content-type": "application/json", "content-length": str(len(data)), **(headers or {})})
+        self.wfile.write(data)
+
+    def _begin(self, status: int, headers: dict[str, str]) -> None:
+        self.send_response(status)
+        for name, value in {**headers, "connection": "close"}.items():
+            self.send_header(name, value)
+        self.end_headers()
+
+
+def _tools(body: Json) -> list[str]:
+    groups: list[Json] = body.get("tools") or []
+    tools = (tool for group in groups for tool in group.get("functionDeclarations", [group]))
+    return [tool.get("function", tool).get("name", "") for tool in tools]
+
+
+def _limit(body: Json) -> int:
+    settings: Json = {**body, **body.get("generationConfig", {})}
+    names = ("max_tokens", "max_completion_tokens", "max_output_tokens", "maxOutputTokens")
+    return next((settings[name] for name in names if settings.get(name)), OUTPUT_TOKENS)
