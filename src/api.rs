@@ -25,6 +25,7 @@ mod doors;
 mod error;
 mod events;
 mod fallback;
+mod files;
 mod health;
 mod identity;
 mod in_process;
@@ -83,6 +84,7 @@ pub fn router(api: Api) -> Router {
         .merge(runs::routes())
         .merge(events::routes())
         .merge(waits::routes())
+        .merge(files::routes())
         .merge(plans::routes())
         .merge(schedules::routes())
         .merge(language_models::routes())

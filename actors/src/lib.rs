@@ -25,6 +25,7 @@
 
 pub mod activity;
 pub mod clock;
+pub mod files;
 pub mod follow;
 pub mod links;
 pub mod memory;

@@ -79,6 +79,7 @@ impl Runtime {
         }
         catalog::restore(&services, None).await?;
         Sweeper::new(&services, &shards).start();
+        crate::files::start_sweeping(&services);
         tools::restore_breakers(&services).await?;
         let mut unfinished = unfinished_by_shard(&services, shards.count()).await?;
         let count = unfinished.iter().map(Vec::len).sum();
@@ -158,6 +159,11 @@ impl Runtime {
     /// Reads the inputs and outputs of runs that are stored apart; a loaded run has references in their places.
     pub fn payloads(&self) -> &PayloadReader {
         &self.services.payloads
+    }
+
+    /// The files of the node's store.
+    pub fn files(&self) -> crate::files::Files {
+        self.services.files()
     }
 
     /// The node's memory for large values.

@@ -208,6 +208,7 @@ impl Services {
                 then(result);
             }),
         };
+        crane_store::files::name_files(self.store.as_ref(), &append);
         self.store.submit(Write::Append(append), ack);
     }
 

@@ -18,6 +18,7 @@ pub(crate) mod catalog;
 pub mod declaration;
 pub mod desk;
 mod entries;
+mod files;
 mod hiding;
 pub(crate) mod intake;
 pub mod messages;

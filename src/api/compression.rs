@@ -1,7 +1,8 @@
 //! Responses are compressed for clients that accept gzip. Event streams are not: each event has to leave at once.
 
 use axum::extract::Request;
-use axum::http::header::ACCEPT_ENCODING;
+use axum::http::header::{ACCEPT_ENCODING, CONTENT_DISPOSITION};
+use axum::http::{Extensions, HeaderMap, StatusCode, Version};
 use crane_core::limits;
 use tower_http::CompressionLevel;
 use tower_http::compression::predicate::{NotForContentType, SizeAbove};
@@ -9,10 +10,17 @@ use tower_http::compression::{CompressionLayer, Predicate};
 
 /// The layer around all routes. It uses the fastest level, since it runs on the threads that execute runs.
 pub(super) fn layer() -> CompressionLayer<impl Predicate + Send + Sync> {
-    let is_worth_it = SizeAbove::new(limits::UNCOMPRESSED_BYTES + 1).and(NotForContentType::SSE);
+    let is_worth_it = SizeAbove::new(limits::UNCOMPRESSED_BYTES + 1)
+        .and(NotForContentType::SSE)
+        .and(is_no_file);
     CompressionLayer::new()
         .quality(CompressionLevel::Fastest)
         .compress_when(is_worth_it)
+}
+
+/// Most files are compressed already, and a download should show its length.
+fn is_no_file(_: StatusCode, _: Version, headers: &HeaderMap, _: &Extensions) -> bool {
+    !headers.contains_key(CONTENT_DISPOSITION)
 }
 
 /// Ignores that a client refuses plain responses. The layer would report 406 after the request has had its effect.

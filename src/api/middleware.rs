@@ -29,6 +29,7 @@ use utoipa::openapi::OpenApi;
 
 use super::auth::{self, Access};
 use super::error::Failure;
+use super::files;
 use super::links;
 use super::measure::{self, RouteMetrics};
 use super::memory;
@@ -176,6 +177,10 @@ where
                 request.headers_mut().remove(header::AUTHORIZATION);
                 let allowed = self.rules.allowed(&request);
                 Either::Right(match &self.rules.runtime {
+                    _ if files::is_upload(&request) => {
+                        let handler = self.inner.call(request);
+                        Either::Right(InTime::new(handler, limits::LONGEST_DURATION))
+                    }
                     Some(runtime) if memory::may_be_large(request.body()) => {
                         let handler = |request| self.inner.call(request);
                         Either::Left(memory::serve(runtime, request, allowed, handler))

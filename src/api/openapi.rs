@@ -69,6 +69,7 @@ pub(super) fn under_base<S>(
     )),
     tags(
         (name = "runs", description = "Submit, read and change runs"),
+        (name = "files", description = "Files that inputs and outputs name"),
         (name = "plans", description = "Plans that are stored under a name, to start runs with them"),
         (name = "models", description = "The language models that steps can use"),
         (name = "tools", description = "The tools that steps can call, and their circuit breakers"),
@@ -155,6 +156,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
     if [
         "/runs",
         "/waits",
+        "/files",
         "/plans",
         "/schedules",
         "/tools",

@@ -42,6 +42,9 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("GET", "/answer/{token}", Need::Nothing),
     ("POST", "/answer/{token}", Need::Nothing),
     ("GET", "/me", Need::Token),
+    // Workers use them too, so their handlers check the role.
+    ("POST", "/files", Need::Token),
+    ("GET", "/files/{id}", Need::Token),
     ("POST", "/runs", SUBMIT),
     ("POST", "/runs/{id}/fork", SUBMIT),
     // One that approves needs more: its handler checks that.

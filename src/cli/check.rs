@@ -177,6 +177,7 @@ impl Checked {
             events,
             payloads,
             payload_bytes,
+            files,
             findings,
         } = &self.report;
         let more = match self.medium {
@@ -192,6 +193,10 @@ impl Checked {
                 counted(*payloads, "payload")
             ),
         };
+        let files = match files {
+            0 => String::new(),
+            _ => format!(", {}", counted(*files, "file")),
+        };
         let wrong = match (findings.len(), self.warnings.len()) {
             (0, 0) => "nothing is wrong".to_owned(),
             (0, count) => format!("the data is sound, {}", counted(count, "warning")),
@@ -199,7 +204,7 @@ impl Checked {
         };
         let (place, runs) = (&self.place, counted(*runs, "run"));
         let events = counted(*events, "event");
-        format!("{place}: {runs}, {events}{more}{apart}; {wrong}")
+        format!("{place}: {runs}, {events}{more}{apart}{files}; {wrong}")
     }
 
     fn view(&self) -> Value {
@@ -226,6 +231,9 @@ impl Checked {
             view["records"] = report.records.into();
             view["payloads"] = report.payloads.into();
             view["payload_bytes"] = report.payload_bytes.into();
+        }
+        if report.files > 0 {
+            view["files"] = report.files.into();
         }
         view
     }

@@ -23,6 +23,7 @@ mod declaration;
 mod entry;
 mod error;
 mod event;
+mod files;
 mod fork;
 mod graph;
 mod health;
@@ -61,6 +62,7 @@ pub use entry::{
 };
 pub use error::{ApiError, ErrorType};
 pub use event::{Event, EventMessage};
+pub use files::{FileInfo, FileValue};
 pub use fork::{ForkPreview, ForkRequest, OneOrMany};
 pub use graph::{GraphEdge, GraphGroup, GraphNode, RunGraph};
 pub use health::{Check, Condition, Health, Live, Ready, System};

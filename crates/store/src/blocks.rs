@@ -38,10 +38,17 @@ impl Block<'_> {
 
 /// The blocks of a payload, in order.
 pub(crate) fn of(payload: &Payload) -> impl Iterator<Item = Block<'_>> {
-    let bytes = payload.value.as_str().as_bytes();
+    of_bytes(&payload.hash, payload.value.as_str().as_bytes())
+}
+
+/// The blocks of any bytes that are stored under `hash`.
+pub(crate) fn of_bytes<'a>(
+    hash: &'a PayloadHash,
+    bytes: &'a [u8],
+) -> impl Iterator<Item = Block<'a>> {
     let blocks = bytes.chunks(BLOCK_BYTES).enumerate();
-    blocks.map(|(number, data)| Block {
-        hash: &payload.hash,
+    blocks.map(move |(number, data)| Block {
+        hash,
         total: bytes.len(),
         number,
         data,

@@ -12,6 +12,7 @@ use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 
+use crate::files::FileStore;
 use crate::{
     Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
     Unfinished, Write,
@@ -75,6 +76,10 @@ impl<D: Double> RunStore for D {
         range: Range<usize>,
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
         Double::payload(self, hash, range)
+    }
+
+    fn files(&self) -> &dyn FileStore {
+        self.inner().files()
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! One thread appends, one moves runs out of the journal, two read from disk, a few write payloads
-//! before their appends are queued; nobody else touches a file.
+//! before their appends are queued; nobody else touches a file, except that an upload writes its own chunks.
 //! A node has one of these; its directory is locked. As the copy of a replicated store it has no journal thread:
 //! `applier` makes writes visible that the replicated log has made durable, and `behind` journals them later.
 //!
@@ -22,6 +22,7 @@ mod checkpointer;
 pub(crate) mod copy;
 mod disk;
 mod export;
+mod files;
 pub(crate) mod frame;
 pub(crate) mod horizon;
 mod journal;

@@ -31,6 +31,7 @@ pub mod faults;
 #[cfg(not(any(test, feature = "testing")))]
 #[path = "faults/none.rs"]
 mod faults;
+pub mod files;
 mod format1;
 pub mod history;
 mod id_prefix;
@@ -332,6 +333,9 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         hash: PayloadHash,
         range: Range<usize>,
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>>;
+
+    /// The chunks of [`files`].
+    fn files(&self) -> &dyn files::FileStore;
 
     /// The run's summary alone.
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>>;

@@ -9,6 +9,7 @@
 //! from its own thread, after the lock on the data is gone.
 
 mod data;
+mod files;
 mod worker;
 
 use std::collections::{BTreeMap, HashMap};
@@ -31,6 +32,7 @@ use data::{Data, lock};
 use worker::{Job, Worker};
 
 use crate::catalog::Catalog;
+use crate::files::FileStore;
 use crate::rows::RowData;
 use crate::{
     Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
@@ -64,6 +66,7 @@ impl MemoryStore {
         Self::on(Arc::new(Mutex::new(Data {
             runs: HashMap::new(),
             payloads: HashMap::new(),
+            chunks: HashMap::new(),
             catalog: Catalog::default(),
             rows: RowData::default(),
             epochs: vec![Epoch(0); SHARD_COUNT.into()],
@@ -180,6 +183,10 @@ impl RunStore for MemoryStore {
         let bytes = value
             .map(|value| value.as_str().as_bytes()[blocks::clamp(&range, value.size())].to_vec());
         future::ready(Ok(bytes)).boxed()
+    }
+
+    fn files(&self) -> &dyn FileStore {
+        self
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {

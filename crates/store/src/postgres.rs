@@ -33,6 +33,7 @@ mod batch;
 mod connect;
 mod describe;
 mod failover;
+mod files;
 mod format1;
 mod historian;
 mod merge;

@@ -36,6 +36,21 @@ pub const PAYLOAD_WRITERS: usize = 4;
 /// Files of payloads that one of them has open at a time.
 pub const PAYLOAD_FILES: usize = 16;
 
+/// Longest name of a file, and longest media type, in bytes.
+pub const FILE_NAME_BYTES: usize = 255;
+/// How long a file is kept while no run and no stored plan names it.
+pub const UNUSED_FILE: Duration = Duration::from_secs(24 * 3600);
+/// How often an upload notes that it is still in progress.
+pub const UPLOAD_RENEWAL: Duration = Duration::from_secs(600);
+/// How long after the last such note an upload counts as abandoned.
+pub const ABANDONED_UPLOAD: Duration = Duration::from_secs(3600);
+/// How often a node applies retention to files.
+pub const FILE_SWEEP: Duration = Duration::from_secs(3600);
+/// How long a node of a cluster waits for its shards before it does that for the first time.
+pub const FIRST_FILE_SWEEP: Duration = Duration::from_secs(60);
+/// Files about which a sweep decides at a time.
+pub const SWEPT_FILES: usize = 500;
+
 /// Connections of a node to PostgreSQL that write; each has a part of the shards.
 pub const STORE_WRITERS: usize = 2;
 /// Connections of a node to PostgreSQL for reading, at most.

@@ -13,13 +13,14 @@ use std::time::Duration;
 use crane_core::{Epoch, Json, RunId, RunStatus, Seq, Timestamp};
 
 use super::behind::{Behind, MARK, Pending, TABLE};
+use super::files::Release;
 use super::layout::{At, create_private, remove_all, sync_dir, write_format};
 use super::live::{Chunk, FROM_HISTORY};
 use super::payloads::saver;
 use super::readers::{Request, thawed};
 use super::{EmbeddedStore, Shared, horizon, lock, read, record, write};
 use crate::waiter::Waiter;
-use crate::{Append, Error, Filter, Page, RowWrite, Table};
+use crate::{Append, Error, Filter, Page, RowWrite, Table, files};
 
 /// The directory of commands whose last fragment is missing.
 pub(crate) const STAGING: &str = "staging";
@@ -283,6 +284,24 @@ impl Applier<'_> {
         if changes {
             self.pending.put_rows(self.shared, write);
         }
+        for (file, _) in files::changed_records(write).filter(|(_, row)| row.is_none()) {
+            let release = Release {
+                file: Some(file),
+                answer: None,
+            };
+            self.shared.work.add(|backlog| backlog.files.push(release));
+        }
+        Ok(())
+    }
+
+    /// Adds a chunk to a file.
+    pub(crate) fn chunk(&mut self, chunk: &files::Chunk) -> Result<(), Error> {
+        let shared = self.shared;
+        let unsynced = shared.payloads.dir.write_chunk(chunk)?;
+        self.pending.open.unsynced.extend(unsynced);
+        let bytes = chunk.bytes.len();
+        shared.work.add(|backlog| backlog.payload_bytes += bytes);
+        shared.disk.look_again();
         Ok(())
     }
 

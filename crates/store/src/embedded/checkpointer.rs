@@ -174,11 +174,15 @@ impl Checkpointer {
             self.segments.entry(segment).or_default().push(run);
         }
         self.outdated.extend(self.backlog.outdated.drain(..));
-        let has_work = |behind: &Behind| behind.is_due() || !self.backlog.released.is_empty();
+        let removes = !self.backlog.released.is_empty() || !self.backlog.files.is_empty();
+        let has_work = |behind: &Behind| behind.is_due() || removes;
         if everything || self.shared.behind.as_ref().is_some_and(has_work) {
             self.shared.flush_ahead()?;
         }
         self.release_payloads()?;
+        for release in std::mem::take(&mut self.backlog.files) {
+            release.carry_out(&self.shared);
+        }
         let is_short = self.shared.disk.refusing();
         if let Some(error) = is_short {
             // The journal keeps growing.

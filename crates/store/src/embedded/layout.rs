@@ -7,7 +7,7 @@
 //!   snapshots/   sled
 //!   export/      <cursor>.export
 //!   history/     segments of ended runs
-//!   payloads/    large inputs and outputs
+//!   payloads/    large inputs and outputs, and the contents of files
 //!   outgoing/    copies that are being sent to a backup or to another node
 //!   migration/   the new store, while one of format 1 is being migrated
 //!

@@ -19,8 +19,9 @@ use super::segments::Segments;
 use super::shared::{ClockHolder, Rows, Shared};
 use super::store::EmbeddedStore;
 use super::{Mutex, Options, RwLock, copy, horizon, migration, readers, record, threads};
-use crate::Error;
 use crate::metrics::Metrics;
+use crate::rows::RowData;
+use crate::{Error, files};
 
 impl EmbeddedStore {
     /// Opens or creates the store in `options.dir`. Blocks while it reads the disk.
@@ -142,7 +143,7 @@ fn assemble(
     faults.pass("open.boot").at("cannot write", layout.root())?;
     let payloads = PayloadFiles::open(layout.payloads())?;
     let unknown = payloads.reconcile(&recovered.catalog, &mut recovered.history);
-    journal.commit(&mut boot_frame(epoch, &unknown))?;
+    journal.commit(&mut boot_frame(epoch, &unknown, &recovered.rows))?;
     let reserve = options.disk_reserve.max(2 * options.segment_bytes);
     let root = layout.root().to_owned();
     let shared = Shared {
@@ -194,11 +195,18 @@ fn assemble(
 
 /// The first frame of an epoch. It retires the runs that are about to lose their payloads: a crash may have kept
 /// retention from that, and older records must never bring such a run back.
-fn boot_frame(epoch: Epoch, unknown: &[RunId]) -> Builder {
+///
+/// Such a run may also be one whose first append is still to come, from the replicated log or from a client that tries
+/// again. So the files that it has named stay named.
+fn boot_frame(epoch: Epoch, unknown: &[RunId], rows: &RowData) -> Builder {
     let mut frame = Builder::default();
     frame.record(|out| record::put_boot(out, epoch));
     if !unknown.is_empty() {
         frame.record(|out| record::put_retired(out, unknown));
+    }
+    let receipts = unknown.iter().flat_map(|run| rows.receipts_of(*run));
+    for write in receipts.filter(files::is_naming) {
+        frame.record(|out| record::put_rows(out, &write));
     }
     frame
 }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Condvar, PoisonError};
 
+use crane_core::file::FileId;
 use crane_core::payload::PayloadHash;
 use crane_core::{RunId, Seq, limits};
 use tokio::sync::oneshot;
@@ -32,6 +33,8 @@ pub(crate) enum Request {
         Range<usize>,
         oneshot::Sender<Result<Option<Vec<u8>>, Error>>,
     ),
+    /// A chunk of a file, by its number.
+    Chunk(FileId, u32, oneshot::Sender<Result<Option<Vec<u8>>, Error>>),
     /// Whether an append whose events are stored already has the same bytes.
     Compare(Append, Waiter),
     /// An append to a run that is in history: queued again when the run is in the live table.
@@ -100,6 +103,9 @@ pub(crate) fn run(shared: &Shared) {
             Request::Payload(hash, range, answer) => {
                 let path = shared.payloads.dir.content(hash);
                 let _ = answer.send(file::read(&path, hash, &range));
+            }
+            Request::Chunk(file, number, answer) => {
+                let _ = answer.send(shared.payloads.dir.read_chunk(file, number));
             }
             Request::Compare(append, waiter) => waiter.tell(compare(shared, &append)),
             Request::Thaw(job) => thaw(shared, job),

@@ -19,6 +19,7 @@ use super::queue::{Job, Task, Waiter};
 use super::readers::{self, Request};
 use super::shared::Shared;
 use super::{backup, lock, read, write};
+use crate::files::FileStore;
 use crate::{
     Ack, Backup, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary,
     Table, Unfinished, Write,
@@ -86,6 +87,10 @@ impl RunStore for EmbeddedStore {
             .readers
             .push(Request::Payload(hash, range, answer));
         Box::pin(async move { bytes.await.unwrap_or_else(|_| Err(self.shared.stopped())) })
+    }
+
+    fn files(&self) -> &dyn FileStore {
+        self
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {

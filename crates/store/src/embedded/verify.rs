@@ -3,9 +3,10 @@
 //! Checked: the checksums of journal, snapshots, export and history; that every run's events are
 //! numbered without gaps and are all there; that epochs never fall; that a round has one terminal
 //! event; that a run is in one place as one run; that every payload which an event names is there, with
-//! its hash and a reference of that run. The store must not be open.
+//! its hash and a reference of that run; that every file has its chunks. The store must not be open.
 
 pub(super) mod copy;
+mod files;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,6 +24,7 @@ use super::{Options, backup, export, horizon, migration, scan, segments};
 use crate::named::NamedPayloads;
 use crate::{Error, codec, history};
 use copy::{copy_dir, copy_place};
+use files::KnownFiles;
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +54,8 @@ pub struct Report {
     pub payloads: u64,
     /// Their bytes.
     pub payload_bytes: u64,
+    /// Files that were uploaded.
+    pub files: u64,
     /// What is wrong; empty when the store is sound.
     pub findings: Vec<Finding>,
 }
@@ -87,6 +91,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
             &mut check.report,
         )?;
     }
+    check.files.check(&dir, &mut check.report)?;
     check.report.runs = check.known.len();
     Ok(check.report)
 }
@@ -138,6 +143,7 @@ struct Check {
     expired: RunMap<Seq>,
     in_journal: RunMap<InJournal>,
     named: NamedPayloads,
+    files: KnownFiles,
     epoch: Epoch,
     /// That of the snapshots, if they can be read.
     cursor: Option<Cursor>,
@@ -218,6 +224,7 @@ impl Check {
             let snapshots = Snapshots::open(&copy)?;
             // `check_all` reports a damaged cursor.
             self.cursor = snapshots.cursor().ok().flatten();
+            self.files = KnownFiles::of(&snapshots);
             snapshots.check_all(|row| match row {
                 Ok((run, image)) => self.snapshot(dir, run, &image),
                 Err(error) => self.find(dir, None, None, error.to_string()),
@@ -330,6 +337,7 @@ impl Check {
                     None
                 }
                 Ok(Record::Rows(bytes)) => codec::decode_row_write(bytes)
+                    .and_then(|write| self.files.apply(&write))
                     .err()
                     .map(|error| error.to_string()),
                 Ok(Record::Append(run, image)) => {

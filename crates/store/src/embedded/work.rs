@@ -8,6 +8,7 @@ use crane_core::RunId;
 use tokio::sync::oneshot;
 
 use super::copy::StoreCopy;
+use super::files::Release;
 use super::{Mutex, lock};
 use crate::Error;
 
@@ -31,6 +32,8 @@ pub(crate) struct Backlog {
     pub(crate) passive: Vec<RunId>,
     /// Runs whose references to payloads go, unless the run exists.
     pub(crate) released: Vec<RunId>,
+    /// Files whose chunks go, unless they have a row.
+    pub(crate) files: Vec<Release>,
     /// Bytes of payloads since the backlog was taken.
     pub(crate) payload_bytes: usize,
     /// Who waits for a checkpoint of everything.
@@ -69,6 +72,7 @@ impl Backlog {
             || self.opened
             || self.close
             || self.abandon
+            || !self.files.is_empty()
             || !self.requests.is_empty()
             || !self.copies.is_empty()
     }
@@ -79,6 +83,7 @@ impl Backlog {
         other.dirtied.append(&mut self.dirtied);
         other.passive.append(&mut self.passive);
         other.released.append(&mut self.released);
+        other.files.append(&mut self.files);
         self.payload_bytes = 0;
         self.sealed = false;
         other.requests.append(&mut self.requests);

@@ -3,6 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
+use crane_core::file::FileId;
 use crane_core::payload::PayloadHash;
 use crane_core::{Epoch, Json, RunId, Seq};
 
@@ -15,6 +17,8 @@ pub(super) struct Data {
     pub(super) runs: HashMap<RunId, Encoded>,
     /// Each payload with the runs that name it.
     pub(super) payloads: HashMap<PayloadHash, (Json, HashSet<RunId>)>,
+    /// By file and number.
+    pub(super) chunks: HashMap<(FileId, u32), Bytes>,
     pub(super) catalog: Catalog,
     pub(super) rows: RowData,
     /// By shard; 0 means that it was never acquired.

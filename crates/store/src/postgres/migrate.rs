@@ -37,7 +37,10 @@ const LEASE_POLL: Duration = Duration::from_millis(250);
 
 /// Additions that older versions can ignore, each with the name of a relation that it creates. They have no version, so
 /// that an older node can still start.
-const ADDITIONS: &[(&str, &str)] = &[("runs_in_doubt", include_str!("migrations/doubts.sql"))];
+const ADDITIONS: &[(&str, &str)] = &[
+    ("runs_in_doubt", include_str!("migrations/doubts.sql")),
+    ("file_chunks", include_str!("migrations/files.sql")),
+];
 
 /// Key of the advisory lock: `crane` as a number.
 const LOCK: i64 = 0x0063_7261_6e65;

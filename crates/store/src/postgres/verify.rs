@@ -5,6 +5,7 @@
 //!   run can have had, with one terminal event a round; that its status agrees with them; that the
 //!   epochs in which it was written never fall and never pass that of its shard;
 //! * of a payload that an event names: that it is there, with its hash and a reference of that run;
+//! * of a file: that it has all of its chunks;
 //! * of an epoch of a shard: that one start of one node has written in it, the one that owns it;
 //! * that nothing is there twice (a run, the remembered write of a tool), and no events are without a
 //!   run.
@@ -24,7 +25,7 @@ use tokio_postgres::Row;
 use super::connect::{Conn, Connector, Purpose};
 use super::problem::Problem;
 use super::types::{Uuid, big, status_of, unsigned};
-use super::{Options, format1, payloads, sql};
+use super::{Options, files, format1, payloads, sql};
 pub use crate::embedded::{Finding, Report};
 use crate::format1::Converter;
 use crate::named::{NamedPayload, NamedPayloads};
@@ -84,6 +85,9 @@ async fn check(conn: &Conn) -> Result<Report, Problem> {
     }
     for payload in NamedPayloads::distinct([std::mem::take(&mut check.named)]) {
         check_payload(conn, &payload, &mut check.report).await?;
+    }
+    if !is_format_1 {
+        files::verify(conn, &mut check.report).await?;
     }
     for row in conn.query(sql::ORPHANS, &[]).await? {
         let Uuid(run) = row.try_get(0)?;

@@ -27,7 +27,7 @@ use super::shared::{Delays, Shared};
 use super::types::{Uuid, big, unsigned};
 use super::{batch, rows, sql};
 use crate::metrics::{self, Trouble};
-use crate::{Append, Error, Write, codec};
+use crate::{Append, Error, Write, codec, files};
 
 /// Why a statement is not sent again.
 pub(crate) enum Stop {
@@ -86,11 +86,16 @@ impl Writer {
             group.settle_rest(|_| error.clone());
             return;
         }
+        // A run's files are named no later than its events are durable.
+        if let Err(stop) = self.rows(group, files::is_naming).await {
+            self.give_up(group, stop);
+            return;
+        }
         if let Err(stop) = self.appends(group).await {
             self.give_up(group, stop);
             return;
         }
-        if let Err(stop) = self.rows(group).await {
+        if let Err(stop) = self.rows(group, |write| !files::is_naming(write)).await {
             self.give_up(group, stop);
             return;
         }

@@ -5,6 +5,7 @@
 //!   writes:   (kind u8 | block)*
 //!   append:   shard u16 | epoch u64 | payloads u32 | (hash 32 | block)* | run 16 | image, as in the journal
 //!   rows:     a block with fence and expected rows | the write of rows, as in the journal
+//!   chunk:    file 16 | number u32 | bytes
 //!   change:   JSON
 //! ```
 //!
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use crane_core::file::FileId;
 use crane_core::payload::{Payload, PayloadHash};
 use crane_core::{Epoch, Json, RunId, ShardId};
 use serde::{Deserialize, Serialize};
@@ -21,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, u32_of};
 use crate::embedded::frame::{Fields, put_block};
 use crate::embedded::record;
+use crate::files::Chunk;
 use crate::{Append, Encoded, Error, Fence, RowWrite, Write};
 
 /// Most bytes of the body of a command.
@@ -28,6 +31,13 @@ pub(super) const FRAGMENT_BYTES: usize = 1 << 20;
 
 const APPEND: u8 = 1;
 const ROWS: u8 = 2;
+const CHUNK: u8 = 3;
+
+/// One of the writes of a command.
+pub(super) enum Entry {
+    Write(Write),
+    Chunk(Chunk),
+}
 
 /// What the body of a command is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,6 +156,16 @@ pub(super) fn put_write(out: &mut Vec<u8>, write: Write) {
     }
 }
 
+/// Appends a chunk of a file to the body of a command.
+pub(super) fn put_chunk(out: &mut Vec<u8>, chunk: &Chunk) {
+    out.push(CHUNK);
+    put_block(out, |out| {
+        out.extend(chunk.file.0.to_le_bytes());
+        out.extend(chunk.number.to_le_bytes());
+        out.extend_from_slice(&chunk.bytes);
+    });
+}
+
 fn put_append(out: &mut Vec<u8>, append: &Append) {
     out.extend(append.fence.shard.0.to_le_bytes());
     out.extend(append.fence.epoch.0.to_le_bytes());
@@ -169,12 +189,13 @@ fn put_append(out: &mut Vec<u8>, append: &Append) {
 }
 
 /// The writes in the body of a command.
-pub(super) fn writes(body: &[u8]) -> impl Iterator<Item = Result<Write, Error>> {
+pub(super) fn writes(body: &[u8]) -> impl Iterator<Item = Result<Entry, Error>> {
     let mut fields = Fields(body);
     std::iter::from_fn(move || {
         let write = match (fields.u8()?, fields.block()) {
-            (APPEND, Some(block)) => append(Fields(block)).map(Write::Append),
-            (ROWS, Some(block)) => rows(Fields(block)).map(Write::Rows),
+            (APPEND, Some(block)) => append(Fields(block)).map(Write::Append).map(Entry::Write),
+            (ROWS, Some(block)) => rows(Fields(block)).map(Write::Rows).map(Entry::Write),
+            (CHUNK, Some(block)) => chunk(Fields(block)).map(Entry::Chunk),
             _ => None,
         };
         Some(write.ok_or_else(unknown))
@@ -211,6 +232,14 @@ fn rows(mut fields: Fields<'_>) -> Option<RowWrite> {
         fence: conditions.fence.map(fence),
         expected: conditions.expected,
         ..codec::decode_row_write(fields.0).ok()?
+    })
+}
+
+fn chunk(mut fields: Fields<'_>) -> Option<Chunk> {
+    Some(Chunk {
+        file: FileId(u128::from_le_bytes(fields.array()?)),
+        number: fields.u32()?,
+        bytes: Bytes::copy_from_slice(fields.0),
     })
 }
 

@@ -13,7 +13,7 @@ use crane_core::{Json, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::command::{self, Change, Kind, Origin};
+use super::command::{self, Change, Entry, Kind, Origin};
 use super::ownership::{Outcome, Ownership};
 use super::session::{Session, respond};
 use crate::clock::boot_time;
@@ -194,7 +194,8 @@ impl Machine {
     fn write(&self, applier: &mut Applier<'_>, body: &[u8]) -> Result<Vec<Verdict>, Error> {
         let ownership = read(&self.ownership);
         let verdict = |write| match write? {
-            Write::Append(append) => {
+            Entry::Chunk(chunk) => applier.chunk(&chunk).map(|()| Verdict::Applied),
+            Entry::Write(Write::Append(append)) => {
                 let (shard, current) = (append.fence.shard, ownership.epoch(append.fence.shard));
                 match append.fence.epoch == current || !self.is_fenced {
                     true => applier.append(append),
@@ -204,7 +205,7 @@ impl Machine {
                     })),
                 }
             }
-            Write::Rows(rows) => {
+            Entry::Write(Write::Rows(rows)) => {
                 let fenced = rows.check_fence(|shard| ownership.epoch(shard));
                 let written = fenced.and_then(|()| applier.rows(&rows));
                 Ok(written.map_or_else(Verdict::Refused, |()| Verdict::Applied))

@@ -49,6 +49,8 @@ pub(super) struct Hello {
     pub(super) founders: Vec<u64>,
     /// Its clock when it sent this, in microseconds since 1970.
     pub(super) now: Option<i64>,
+    /// Whether its version applies the chunks of files.
+    pub(super) keeps_files: bool,
 }
 
 /// A request to the leader or its response, with an id that the asking node has chosen.

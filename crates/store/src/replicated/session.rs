@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 
 use super::command::{self, Change, FRAGMENT_BYTES, Kind, Origin};
 use super::ownership::Outcome;
+use crate::files::Chunk;
 use crate::metrics::Metrics;
 use crate::waiter::Waiter;
 use crate::{Error, RunStore, Write, rows};
@@ -30,6 +31,7 @@ pub(super) type Responder = oneshot::Sender<Result<Outcome, Error>>;
 /// Something to be written to the log.
 pub(super) enum Job {
     Write(Write, Waiter),
+    Chunk(Chunk, Waiter),
     Change(Change, Responder),
 }
 
@@ -99,7 +101,7 @@ impl Session {
             {
                 match self
                     .queued
-                    .pop_front_if(|job| body.is_empty() || matches!(job, Job::Write(..)))
+                    .pop_front_if(|job| body.is_empty() || !matches!(job, Job::Change(..)))
                 {
                     Some(Job::Write(write, waiter)) => match admit(&write, local) {
                         Ok(is_fenced) => {
@@ -107,6 +109,13 @@ impl Session {
                             callers.writes.push((waiter, is_fenced));
                         }
                         Err(error) => waiter.tell(Err(error)),
+                    },
+                    Some(Job::Chunk(chunk, waiter)) => match local.refusing() {
+                        None => {
+                            command::put_chunk(&mut body, &chunk);
+                            callers.writes.push((waiter, false));
+                        }
+                        Some(error) => waiter.tell(Err(error)),
                     },
                     Some(Job::Change(change, responder)) => {
                         (body, callers.change) = (change.encode(), Some(responder))
@@ -216,7 +225,7 @@ impl Session {
 impl Job {
     pub(super) fn refuse(self, error: Error) {
         match self {
-            Self::Write(_, waiter) => waiter.tell(Err(error)),
+            Self::Write(_, waiter) | Self::Chunk(_, waiter) => waiter.tell(Err(error)),
             Self::Change(_, responder) => respond(Some(responder), Err(error)),
         }
     }

@@ -1,8 +1,10 @@
 //! What the threads of a replicated store share.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
+use crane_core::NodeName;
 use tokio::runtime::Handle;
 
 use super::inbox::Inbox;
@@ -28,6 +30,8 @@ pub(super) struct Shared {
     pub(super) joining: tokio::sync::Mutex<()>,
     pub(super) hello: Mutex<Hello>,
     pub(super) status: Mutex<Replication>,
+    /// The members that are known to keep files.
+    pub(super) with_files: Mutex<BTreeSet<NodeName>>,
     /// The voters that a founder waits for before it serves.
     pub(super) founders: AtomicUsize,
     /// Whether the node has had no leader for longer than an election takes.
@@ -45,6 +49,7 @@ impl Shared {
             address: options.address.clone(),
             has_runs: local.has_runs(),
             has_rows: local.has_rows(),
+            keeps_files: true,
             ..Hello::default()
         };
         Self {
@@ -56,6 +61,7 @@ impl Shared {
             joining: Default::default(),
             hello: Mutex::new(hello),
             status: Mutex::default(),
+            with_files: Mutex::default(),
             founders: AtomicUsize::new(0),
             is_cut_off: AtomicBool::new(false),
             is_copying: AtomicBool::new(false),

@@ -19,7 +19,7 @@ use crane_core::limits;
 use crane_core::{Json, RunId, ShardId};
 use serde::{Deserialize, Serialize};
 
-use super::{Row, RowQuery, RowWrite, Table};
+use super::{Receipt, Row, RowQuery, RowWrite, Table};
 use crate::Error;
 
 /// The rows and receipts of all tables.
@@ -42,7 +42,7 @@ pub(super) struct TableData {
     pub(super) rows: BTreeMap<Arc<str>, Json>,
     /// Bytes of keys and rows.
     pub(super) bytes: usize,
-    pub(super) receipts: HashMap<Arc<str>, Remembered>,
+    pub(super) receipts: BTreeMap<Arc<str>, Remembered>,
     /// Receipts of writes that no run made, by order.
     loose: BTreeMap<u64, Arc<str>>,
 }
@@ -143,6 +143,40 @@ impl RowData {
     pub fn receipt(&self, table: &Table, key: &str) -> Option<Json> {
         let remembered = self.tables.get(table)?.receipts.get(key)?;
         Some(remembered.value.clone())
+    }
+
+    /// Whether a receipt whose key begins with `prefix` is of a run for which `counts` is true.
+    pub(crate) fn any_receipt(
+        &self,
+        table: &Table,
+        prefix: &str,
+        counts: impl FnMut(RunId) -> bool,
+    ) -> bool {
+        let Some(table) = self.tables.get(table) else {
+            return false;
+        };
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let receipts = table.receipts.range::<str, _>(from);
+        receipts
+            .take_while(|(key, _)| key.starts_with(prefix))
+            .filter_map(|(_, remembered)| remembered.run)
+            .any(counts)
+    }
+
+    /// Writes that restore the receipts of a run, and change no row.
+    pub(crate) fn receipts_of(&self, run: RunId) -> impl Iterator<Item = RowWrite> {
+        let ids = self.by_run.get(&run).into_iter().flatten();
+        ids.filter_map(move |(table, key)| {
+            let receipt = Receipt {
+                key: key.to_string(),
+                run: Some(run),
+                result: self.receipt(table, key)?,
+            };
+            Some(RowWrite {
+                receipt: Some(receipt),
+                ..RowWrite::new(table.clone(), BTreeMap::new())
+            })
+        })
     }
 
     /// Whether no table has a row.

@@ -23,10 +23,15 @@ const CHECKSUM: usize = 4;
 
 /// Writes the file of a payload, and returns it unsynced.
 pub(crate) fn write(path: &Path, payload: &Payload) -> io::Result<File> {
+    write_bytes(path, &payload.hash, payload.value.as_str().as_bytes())
+}
+
+/// The same for any bytes that are read under `hash`.
+pub(crate) fn write_bytes(path: &Path, hash: &PayloadHash, bytes: &[u8]) -> io::Result<File> {
     let mut out = BufWriter::with_capacity(BLOCK_BYTES, File::create(path)?);
     out.write_all(&MAGIC)?;
-    out.write_all(&(payload.value.size() as u64).to_le_bytes())?;
-    for block in blocks::of(payload) {
+    out.write_all(&(bytes.len() as u64).to_le_bytes())?;
+    for block in blocks::of_bytes(hash, bytes) {
         out.write_all(block.data)?;
         out.write_all(&block.checksum().to_le_bytes())?;
     }

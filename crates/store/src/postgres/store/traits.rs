@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::file::FileId;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
 use crane_core::{Generation, Json, RunId, RunStatus, Seq, ShardId};
@@ -18,7 +19,8 @@ use crate::leases::{Death, Leases, Owner, ShardTable};
 use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
 
-use crate::postgres::{payloads, renewal, shards};
+use crate::files::{Chunk, FileStore};
+use crate::postgres::{files, payloads, renewal, shards};
 use crate::{
     Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
     Unfinished, Write,
@@ -41,6 +43,10 @@ impl RunStore for PostgresStore {
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { payloads::read(&shared, hash, range).await })
+    }
+
+    fn files(&self) -> &dyn FileStore {
+        self
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {
@@ -171,6 +177,28 @@ impl RunStore for PostgresStore {
             self.shared.lifecycle.close();
             self.shared.lifecycle.check()
         })
+    }
+}
+
+impl FileStore for PostgresStore {
+    fn put_chunk(&self, chunk: Chunk) -> BoxFuture<'_, Result<(), Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { files::put(&shared, &chunk).await })
+    }
+
+    fn chunk(&self, file: FileId, number: u32) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { files::get(&shared, file, number).await })
+    }
+
+    fn named(&self, ids: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { files::named(&shared, &ids).await })
+    }
+
+    fn release_chunks(&self, file: Option<FileId>) -> BoxFuture<'_, Result<(), Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { files::release(&shared, file).await })
     }
 }
 

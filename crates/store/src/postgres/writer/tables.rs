@@ -1,15 +1,22 @@
 //! How a writer sends the writes of rows of a group.
 
 use super::{Stop, Writer};
+use crate::RowWrite;
 use crate::metrics::{self, Trouble};
 use crate::postgres::batch::Group;
 use crate::postgres::shared::Delays;
 use crate::postgres::{rows, sql};
 
 impl Writer {
-    /// Carries out the writes of rows, and notes their outcomes.
-    pub(super) async fn rows(&mut self, group: &mut Group) -> Result<(), Stop> {
-        let calls = rows::Calls::of(group.row_writes());
+    /// Carries out those writes of rows that are due, and notes their outcomes.
+    pub(super) async fn rows(
+        &mut self,
+        group: &mut Group,
+        is_due: fn(&RowWrite) -> bool,
+    ) -> Result<(), Stop> {
+        let mut writes = group.row_writes();
+        writes.retain(|(_, write)| is_due(write));
+        let calls = rows::Calls::of(writes);
         let mut outcomes = calls.refused;
         let mut stopped = Ok(());
         for call in calls.statements {

@@ -17,6 +17,7 @@ use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 use super::ReplicatedStore;
 
 use crate::embedded::{EmbeddedStore, horizon};
+use crate::files::FileStore;
 use crate::replicated::inbox::Input;
 use crate::replicated::session::Job;
 use crate::waiter::Waiter;
@@ -30,7 +31,10 @@ const LIST_WAIT: Duration = Duration::from_secs(1);
 
 impl ReplicatedStore {
     /// The local copy with every write that was acknowledged before this call, to `shard` or to anything.
-    async fn current(&self, shard: Option<ShardId>) -> Result<Arc<EmbeddedStore>, Error> {
+    pub(super) async fn current(
+        &self,
+        shard: Option<ShardId>,
+    ) -> Result<Arc<EmbeddedStore>, Error> {
         if !shard.is_some_and(|shard| self.owns(shard)) {
             self.barrier().await?;
         }
@@ -44,7 +48,7 @@ impl ReplicatedStore {
     }
 
     /// The outcome of reading the files of `local`, which a newer copy may have replaced meanwhile.
-    fn unless_replaced<T>(
+    pub(super) fn unless_replaced<T>(
         &self,
         local: &Arc<EmbeddedStore>,
         read: Result<T, Error>,
@@ -98,6 +102,10 @@ impl RunStore for ReplicatedStore {
             let local = self.current(None).await?;
             self.unless_replaced(&local, local.payload(hash, range).await)
         })
+    }
+
+    fn files(&self) -> &dyn FileStore {
+        self
     }
 
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>> {

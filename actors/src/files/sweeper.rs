@@ -1,0 +1,88 @@
+//! Applies retention to files, at the start of a node and then every hour.
+//!
+//! The nodes of a cluster share that work: each sweeps the tables whose numbers are those of its shards.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crane_core::file::{FileId, files_in};
+use crane_core::{ShardId, limits};
+use crane_store::files::{Survey, SweepTimes, TABLES};
+use crane_store::{RowQuery, RunStore};
+
+use crate::background::background;
+use crate::error::ReadError;
+use crate::schedules::state::TABLE;
+use crate::services::Services;
+use crate::stored_plans;
+
+/// Sweeps for as long as the node lives. Call it before the first upload.
+pub(crate) fn start_sweeping(services: &Arc<Services>) {
+    let now = services.clock.now();
+    // On a node that is alone, every upload from before its start is abandoned.
+    let mut first = services.lease.is_none().then_some(SweepTimes {
+        now,
+        abandoned_before: now,
+    });
+    let services = Arc::downgrade(services);
+    background(async move {
+        if first.is_none() {
+            tokio::time::sleep(limits::FIRST_FILE_SWEEP).await;
+        }
+        while let Some(services) = services.upgrade().filter(|node| !node.is_stopping()) {
+            let usual = SweepTimes::at(services.clock.now());
+            match sweep(&services, first.take().unwrap_or(usual)).await {
+                Ok(0) => {}
+                Ok(files) => tracing::info!(files, "retention removed files"),
+                Err(_) if services.is_stopping() => {}
+                Err(error) => tracing::warn!(%error, "retention of files waits for its next turn"),
+            }
+            drop(services);
+            tokio::time::sleep(limits::FILE_SWEEP).await;
+        }
+    });
+}
+
+/// One sweep; returns how many files it has removed.
+async fn sweep(services: &Services, times: SweepTimes) -> Result<usize, ReadError> {
+    let store = services.store.as_ref();
+    let (mut in_plans, mut removed) = (None, 0);
+    for number in 0..TABLES {
+        if services.is_elsewhere(ShardId(number)) {
+            continue;
+        }
+        let survey = Survey::of(store, number).await?;
+        if survey.is_empty() {
+            continue;
+        }
+        let kept = match in_plans.take() {
+            Some(kept) => kept,
+            None => files_of_plans(store).await?,
+        };
+        removed += survey.sweep(store, times, &kept).await?;
+        in_plans = Some(kept);
+    }
+    store.files().release_chunks(None).await?;
+    Ok(removed)
+}
+
+/// The files that stored plans and schedules name, for runs that are still to come.
+async fn files_of_plans(store: &dyn RunStore) -> Result<BTreeSet<FileId>, ReadError> {
+    let mut files = BTreeSet::new();
+    for head in stored_plans::list(store, None, usize::MAX).await? {
+        if let Some(plan) = stored_plans::load(store, &head.name).await? {
+            files.extend(files_in(plan.text.as_str()));
+        }
+    }
+    // The schedule of a workflow is in no plan.
+    let mut after: Option<String> = None;
+    loop {
+        let page = RowQuery::page(TABLE, "", after.as_deref(), limits::SWEPT_FILES);
+        let mut rows = store.rows(page).await?;
+        files.extend(rows.iter().flat_map(|row| files_in(row.value.as_str())));
+        match rows.pop() {
+            Some(last) => after = Some(last.key),
+            None => return Ok(files),
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! For which run a worker stores or reads a file.
+
+use crane_core::RunId;
+use crane_store::Error;
+
+use super::desk::Desk;
+
+impl Desk {
+    /// The run of a task that some node has given to a worker; `None` for any other text.
+    ///
+    /// # Errors
+    /// When the key of the store cannot be read.
+    pub async fn run_of(&self, task: &str) -> Result<Option<RunId>, Error> {
+        Ok(self.seal().await?.open(task).map(|id| id.run))
+    }
+}

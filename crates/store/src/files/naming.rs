@@ -1,0 +1,77 @@
+//! Which runs name which files.
+//!
+//! The bytes of an append are searched, and not its events one by one. So every place counts in which a run can hold
+//! JSON text, such as inputs, outputs, plans and questions, and a new kind of event cannot be forgotten here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use crane_core::file::{FILE_KEY, FileId, files_in};
+use crane_core::{Json, RunId};
+use memchr::memmem::Finder;
+
+use super::record::{is_file_table, mark_key, table};
+use crate::catalog::Catalog;
+use crate::rows::RowData;
+use crate::{Append, Error, Receipt, RowWrite, RunStore, Write};
+
+static KEY: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(FILE_KEY));
+
+/// Notes the files that an append names; call it right before that is submitted. Every store makes these writes durable
+/// no later than the append, and they fail only where it does, so nobody waits for them.
+pub fn name_files(store: &dyn RunStore, append: &Append) {
+    let payloads = append.payloads.iter();
+    let texts = payloads.map(|payload| payload.value.as_str().as_bytes());
+    let mut files = BTreeSet::new();
+    for text in texts.chain([append.events.bytes.as_slice()]) {
+        if let Some(first) = KEY.find(text) {
+            // From the quote before the key.
+            let rest = String::from_utf8_lossy(&text[first.saturating_sub(1)..]);
+            files.extend(files_in(&rest));
+        }
+    }
+    for file in files {
+        let write = RowWrite {
+            fence: Some(append.fence),
+            ..naming(file, append.run)
+        };
+        store.submit(Write::Rows(write), Box::new(drop));
+    }
+}
+
+/// Whether a run has named a file.
+///
+/// # Errors
+/// When the store fails.
+pub async fn is_named_by(store: &dyn RunStore, file: FileId, run: RunId) -> Result<bool, Error> {
+    let receipt = store.receipt(&table(file), &receipt_key(file, run)).await?;
+    Ok(receipt.is_some())
+}
+
+/// The write by which a run names a file. It removes the mark that a sweep expects, so that one of the two wins.
+pub(super) fn naming(file: FileId, run: RunId) -> RowWrite {
+    RowWrite {
+        receipt: Some(Receipt {
+            key: receipt_key(file, run),
+            run: Some(run),
+            result: Json::null(),
+        }),
+        ..RowWrite::new(table(file), BTreeMap::from([(mark_key(file), None)]))
+    }
+}
+
+/// Whether a write is one by which a run names a file.
+pub(crate) fn is_naming(write: &RowWrite) -> bool {
+    write.receipt.is_some() && is_file_table(&write.table)
+}
+
+/// Whether a run of the catalog names the file. The first append of a run may have failed after its receipt.
+pub(crate) fn named_in(rows: &RowData, catalog: &Catalog, file: FileId) -> bool {
+    rows.any_receipt(&table(file), &format!("{file}/"), |run| {
+        catalog.get(run).is_some()
+    })
+}
+
+fn receipt_key(file: FileId, run: RunId) -> String {
+    format!("{file}/{run}")
+}
