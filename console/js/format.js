@@ -27,12 +27,19 @@ export function duration(ms) {
 export const milliseconds = (text) =>
   sum([...text.matchAll(/([\d.]+)(ms|s|m|h|d)/g)], (part) => part[1] * UNITS[part[2]]);
 
-/** A time relative to now, in one unit. */
+/** Bytes in the unit that suits them. */
+export function size(bytes) {
+  if (bytes < 1000) return count(bytes, "byte");
+  return bytes < 999_500 ? `${Math.round(bytes / 1e3)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
+}
+
+/** A time relative to now. People plan by one in the future, so that is rounded, and may have two units. */
 export function relative(at) {
   const ms = Date.parse(at) - Date.now();
   if (ms < UNITS.s && ms > -UNITS.m) return "just now";
-  const length = duration(Math.abs(ms)).split(" ", 2).join(" ");
-  return ms > 0 ? `in ${length}` : `${length} ago`;
+  if (ms < 0) return `${duration(-ms).split(" ", 2).join(" ")} ago`;
+  const step = ms >= UNITS.d ? UNITS.h : ms >= UNITS.m ? UNITS.m : 1;
+  return `in ${duration(Math.round(ms / step) * step).replace(/ 0 \w+$/, "")}`;
 }
 
 /** An unknown cost is never shown as zero, and neither is a tiny one. */
@@ -40,6 +47,9 @@ export function dollars(usd) {
   if (usd == null) return "unknown";
   return `$${usd === 0 || usd >= 0.1 ? usd.toFixed(2) : usd.toLocaleString("en-US", { maximumSignificantDigits: 3 })}`;
 }
+
+/** Why an amount that a run has spent is marked with `≈`. */
+export const ESTIMATED = "Includes the reservation of a model call that was lost or reported no usage.";
 
 /** `JSON.parse` that keeps integers above 2^53, such as ids, exactly. */
 export function parse(text) {

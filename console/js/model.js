@@ -26,6 +26,8 @@ export const hasEnded = (item) => !isActive(item) && item.status !== "pending";
 export const isInside = (address, outer) => address === outer || address.startsWith(`${outer}.`);
 /** Whether a step runs the function of a workflow. */
 export const isCode = ({ id }) => id.endsWith(":code");
+/** Whether a step is a request that a workflow's own client has sent through the model proxy. */
+export const isProxied = (step) => Boolean(step.called_by && step.model) && !["agent", "llm"].includes(step.tool_name);
 
 /** The name of the workflow that is all of `plan`, as in a run that was started with a workflow's name. */
 export const workflowOf = (plan) => (plan?.steps?.length === 1 ? plan.steps[0].workflow : undefined);
@@ -42,7 +44,7 @@ export function tally(steps) {
 }
 
 export class Run {
-  /** What models are writing, by step. */
+  /** What models and tools are writing, by step. */
   texts = new Map();
   /** The events after the snapshot. The next snapshot may be older than some of them. */
   #recent = [];

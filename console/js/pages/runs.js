@@ -3,7 +3,7 @@
 import { address, here, param, runLink } from "../address.js";
 import { follow, list, may, query } from "../api.js";
 import { h, patch } from "../dom.js";
-import { cut, dollars, duration, milliseconds, number, sum, waiting } from "../format.js";
+import { ESTIMATED, cut, dollars, duration, milliseconds, number, sum, waiting } from "../format.js";
 import { elapsed } from "../model.js";
 import { paced, poll } from "../pace.js";
 import {
@@ -50,6 +50,10 @@ export function runsPage(root, signal) {
 
 const refine = (changes) => here({ ...changes, before: "" });
 const newestFirst = (a, b) => (a.created_at + a.run_id < b.created_at + b.run_id ? 1 : -1);
+
+function cost({ usd, estimated }) {
+  return estimated && usd != null ? h("abbr", { title: ESTIMATED }, `≈ ${dollars(usd)}`) : dollars(usd);
+}
 
 /** The runs that match the filters of the address. */
 class RunList {
@@ -235,7 +239,7 @@ class RunList {
         meter(status === "completed" ? 1 : done / total, status),
       ),
       h("span.figure", {}, duration(elapsed(run))),
-      h("span.figure", {}, spent?.model_calls > 0 && dollars(spent.usd)),
+      h("span.figure", {}, spent?.model_calls > 0 && cost(spent)),
       h("span.figure", {}, soft(moment(run.created_at))),
     );
   }

@@ -2,8 +2,9 @@
 
 import { may, path, post, session } from "../api.js";
 import { h } from "../dom.js";
-import { json, parse, undisguised } from "../format.js";
+import { json, parse } from "../format.js";
 import { choices, comparison } from "./divergence.js";
+import { filesIn, gallery, withFileNames } from "./files.js";
 import { budgetFields, dialog, field, form, jsonField, schemaFields, submit } from "./forms.js";
 import { code } from "./value.js";
 import { button, note } from "./widgets.js";
@@ -39,20 +40,19 @@ function workflowCallOf({ kind, step, text }) {
 /** What is asked. It is never shortened, since a person decides by it. */
 export function question(wait) {
   if (wait.divergence) return comparison(wait);
+  const input = (value) => [code(json(value)), gallery(filesIn(value))];
   const own = workflowCallOf(wait);
-  if (own) return [h("p.asked", {}, "Call ", h("code", {}, own.tool), " with this input?"), code(json(own.input))];
+  if (own) return [h("p.asked", {}, "Call ", h("code", {}, own.tool), " with this input?"), input(own.input)];
   const call = callOf(wait);
   if (call) {
     const tool = h("code", {}, call.tool);
     const words = wait.edited ? ["The call of ", tool, " was changed to"] : ["The agent wants to call ", tool];
     const warning = call.warning ? [h("p.error", {}, call.warning)] : [];
-    return [...warning, h("p.asked", {}, words), code(json(wait.edited || call.input))];
+    return [...warning, h("p.asked", {}, words), input(wait.edited || call.input)];
   }
-  return h(
-    "p.asked",
-    {},
-    wait.kind === "signal" ? ["Waits for the signal ", h("code", {}, wait.text)] : undisguised(wait.text),
-  );
+  if (wait.kind === "signal") return h("p.asked", {}, "Waits for the signal ", h("code", {}, wait.text));
+  const { text, files } = withFileNames(wait.text);
+  return [h("p.asked", {}, text), gallery(files)];
 }
 
 /** The buttons or the form for an entry of `GET /waits`. Calls `done` when the answer is saved. */

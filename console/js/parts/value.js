@@ -1,8 +1,8 @@
 // Inputs, outputs and other values of any size: the beginning at once, the rest on demand.
 
-import { request } from "../api.js";
 import { h } from "../dom.js";
 import { cut, json, number } from "../format.js";
+import { filesIn, gallery, save } from "./files.js";
 import { dialog } from "./forms.js";
 import { button, note, notify } from "./widgets.js";
 
@@ -34,7 +34,7 @@ export function value(title, content, url) {
   const block = (action, body) => h(".stack.tight", {}, h(".row.spread", {}, h("h3", {}, title), action), body);
   if (url && typeof content?.$payload?.bytes === "number") {
     return block(
-      button("Download", () => download(url), ".quiet"),
+      button("Download", () => save(url, `${url.split("/").slice(-2).join("-")}.json`), ".quiet"),
       note(`${number(content.$payload.bytes)} bytes, too large to show.`),
     );
   }
@@ -42,12 +42,6 @@ export function value(title, content, url) {
   const isAnswer = typeof content?.text === "string" && Object.keys(content).length === 1;
   return block(
     button("Copy JSON", () => copy(text), ".quiet"),
-    excerpt(isAnswer ? content.text : text),
+    [gallery(filesIn(content)), excerpt(isAnswer ? content.text : text)],
   );
-}
-
-async function download(url) {
-  const href = URL.createObjectURL(await (await request(url)).blob());
-  h("a", { href, download: `${url.split("/").slice(-2).join("-")}.json` }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }

@@ -1,21 +1,26 @@
-// The conversation of an agent, and the text that a model is writing. Both are plain text, also if they hold Markdown.
+// The conversation of an agent or a model call, and the text that a step is writing. All is plain text, also Markdown.
 
 import { h } from "../../dom.js";
 import { count, cut, json } from "../../format.js";
+import { attachments } from "../../parts/files.js";
 import { dialog } from "../../parts/forms.js";
 import { excerpt } from "../../parts/value.js";
 import { button, section, sign, soft } from "../../parts/widgets.js";
 
 const MOST_SHOWN = 30;
-const SPEAKERS = { system: "Instructions", user: "User", assistant: "Model" };
+const SPEAKERS = { system: "Instructions", user: "User", assistant: "Model", tool: "Result of a tool" };
+const HISTORY_LOST = "Earlier turns of this chat had been removed by the retention, so the model has not seen them.";
 
-/** The last messages of `GET .../messages`; each call is shown together with its result. `steps` are the agent's. */
-export function conversation(title, messages, steps = []) {
-  const edited = steps.some((step) => step.edited);
-  const turns = [];
+/** The last messages of `GET .../messages` of `step`, with the `steps` inside it. A call is shown with its result. */
+export function conversation(title, messages, step, steps = []) {
+  const edited = steps.some((inner) => inner.edited);
+  const [turns, callers] = [[], new Map()];
   for (const message of messages) {
-    if (message.role === "tool") turns.at(-1)?.results.set(message.call_id, message);
+    // The request of a framework may hold a result without its call.
+    const caller = message.role === "tool" && callers.get(message.call_id);
+    if (caller) caller.results.set(message.call_id, message);
     else turns.push({ ...message, number: turns.length + 1, results: new Map(), edited });
+    for (const call of message.calls ?? []) callers.set(call.id, turns.at(-1));
   }
   const earlier = turns.slice(0, -MOST_SHOWN);
   const showEarlier = () => dialog(title, earlier.map(drawTurn));
@@ -23,18 +28,20 @@ export function conversation(title, messages, steps = []) {
     turns.length > 0 &&
     section(
       title,
+      step.history_lost && h("p.callout", { "data-status": "waiting" }, HISTORY_LOST),
       earlier.length > 0 && button(`Show ${count(earlier.length, "earlier message")}`, showEarlier),
       turns.slice(-MOST_SHOWN).map(drawTurn),
     )
   );
 }
 
-function drawTurn({ role, text, calls = [], number, results, edited }) {
+function drawTurn({ role, text, files, calls = [], number, results, edited }) {
   return h(
     ".message",
     { "data-key": number, "data-role": role },
     h("b.note", {}, SPEAKERS[role] ?? role),
     text && excerpt(text, (part) => h("p.prose", {}, part)),
+    attachments(files),
     calls.map((call) => drawCall(call, results.get(call.id), edited)),
   );
 }
@@ -59,7 +66,7 @@ function drawCall(call, result, hasEdits) {
       {},
       soft(changed ? "Arguments that the model had asked for" : "Arguments"),
       excerpt(json(call.arguments)),
-      result && [soft(result.error ? "Error" : "Result"), excerpt(result.text ?? "")],
+      result && [soft(result.error ? "Error" : "Result"), excerpt(result.text ?? ""), attachments(result.files)],
     ),
   );
 }

@@ -3,11 +3,11 @@
 import { here, param } from "../../address.js";
 import { may, path, post, request } from "../../api.js";
 import { h } from "../../dom.js";
-import { cut, dollars, duration, milliseconds, number, waiting } from "../../format.js";
+import { ESTIMATED, cut, dollars, duration, milliseconds, number, waiting } from "../../format.js";
 import { elapsed, hasEnded } from "../../model.js";
 import { budgetFields, dialog, field, jsonField } from "../../parts/forms.js";
 import { copy } from "../../parts/value.js";
-import { badge, button, labels, meter, moment, soft, tile } from "../../parts/widgets.js";
+import { badge, button, labels, meter, moment, note, soft, tile } from "../../parts/widgets.js";
 import { pauseButton, relatives, undos } from "./control.js";
 import { forkButton } from "./fork.js";
 import { isAnswerable } from "./questions.js";
@@ -51,6 +51,7 @@ export function head(run, retried) {
     why(run),
     undos(view, retried),
     unmatched(view.unmatched_calls),
+    unrecorded(view.unrecorded_tools),
     h(
       ".tiles.of-run",
       {},
@@ -62,6 +63,7 @@ export function head(run, retried) {
       ),
       spending(view),
     ),
+    view.spent?.estimated && note(`≈ ${ESTIMATED}`),
   ];
 }
 
@@ -94,6 +96,34 @@ function unmatched(calls = []) {
   );
 }
 
+/** What a framework has called past Crane: tools by their name, and models by their address. */
+function unrecorded(names = []) {
+  const { tools, models } = Object.groupBy(names, (name) => (name.includes("/") ? "models" : "tools"));
+  const warning = (some, what, advice) =>
+    some &&
+    h(
+      "p.callout.unrecorded",
+      { "data-status": "waiting" },
+      h("b", {}, `${what}: `),
+      some.slice(0, MOST_NAMED).map((name, index) => [index > 0 && ", ", h("code", {}, name)]),
+      some.length > MOST_NAMED && ` and ${number(some.length - MOST_NAMED)} more`,
+      `\n${advice}`,
+    );
+  return [
+    warning(
+      tools,
+      "Tools that no step has recorded",
+      "They run again whenever the workflow is replayed, after a crash or a long wait. " +
+        "Make each a step: with @crane.step in Python, or step() in TypeScript.",
+    ),
+    warning(
+      models,
+      "Model requests that went past Crane",
+      "No budget counts them, and each replay pays for them again. Add their provider to [models] in crane.toml.",
+    ),
+  ];
+}
+
 /** Tiles for what a run or step has spent, each against its limit. */
 export function spending({ spent, budget }) {
   const limited = (name, key, format, read = (value) => value) => {
@@ -105,9 +135,10 @@ export function spending({ spent, budget }) {
       meter(used / most, used < 0.8 * most ? "running" : "waiting"),
     );
   };
+  const about = (name) => (spent?.estimated ? `${name} ≈` : name);
   return [
-    limited("Cost", "usd", dollars),
-    limited("Tokens", "tokens", number),
+    limited(about("Cost"), "usd", dollars),
+    limited(about("Tokens"), "tokens", number),
     limited("Model calls", "model_calls", number),
     limited("Tool calls", "tool_calls", number),
     limited("Time budget", "time", duration, milliseconds),

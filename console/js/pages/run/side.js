@@ -4,10 +4,11 @@ import { here, runLink } from "../../address.js";
 import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, cut, dollars, duration, line, number, sum, waiting, words } from "../../format.js";
-import { elapsed, hasEnded, isCode, isInside } from "../../model.js";
+import { elapsed, hasEnded, isCode, isInside, isProxied } from "../../model.js";
 import { paced } from "../../pace.js";
 import { excerpt, value } from "../../parts/value.js";
-import { badge, facts, meter, moment, note, section, soft } from "../../parts/widgets.js";
+import { badge, facts, meter, note, section, soft } from "../../parts/widgets.js";
+import { attempts, lastFailure } from "./attempts.js";
 import { conversation, writing } from "./conversation.js";
 import { tryNowButton } from "./control.js";
 import { forkButton } from "./fork.js";
@@ -21,12 +22,17 @@ export function sidePanel({ run, url, signal, chosen }) {
   const values = {};
   let shown;
   const messagesOf = (step) => (hasConversation(run, step) ? get(url + path`/steps/${step.id}/messages`, signal) : []);
+  // The child may have been removed, or be on a node that does not respond.
+  const childOf = ({ child_run: id }) => id && get(path`/runs/${id}?view=summary`, signal).catch(() => null);
 
   async function readStep(step) {
     const stepUrl = url + path`/steps/${step.id}`;
-    const [detail, messages] = await Promise.all([get(stepUrl, signal), messagesOf(step)]);
+    const [detail, messages, child] = await Promise.all([get(stepUrl, signal), messagesOf(step), childOf(step)]);
     return [
-      [stepFacts(detail, step.parent, run.view), conversation("Conversation", messages, run.children.get(step.id))],
+      [
+        stepFacts(detail, step.parent, run.view, child),
+        conversation("Conversation", messages, detail, run.children.get(step.id)),
+      ],
       stepValues({ ...step, ...detail }, stepUrl),
     ];
   }
@@ -34,11 +40,11 @@ export function sidePanel({ run, url, signal, chosen }) {
   async function readRun() {
     // Events have a reference in place of a large value, which `/input` and `/result` would send whole.
     const dataOf = async (window) => (await get(`${url}/events?${window}`, signal))[0].data;
-    const agents = run.steps.filter((step) => step.tool_name === "agent" && !step.parent);
+    const talker = mainConversation(run);
     const [first, last, messages] = await Promise.all([
       values.first ?? dataOf("limit=1"),
       values.last ?? (run.view.status === "completed" ? dataOf("last=1") : null),
-      agents.length === 1 ? messagesOf(agents[0]) : [],
+      talker ? messagesOf(talker) : [],
     ]);
     Object.assign(values, { first, last });
     const { input, prompt, trace_id: trace } = values.first;
@@ -46,7 +52,7 @@ export function sidePanel({ run, url, signal, chosen }) {
       [
         h("h2", {}, "Overview"),
         values.last && value("Result", values.last.result, `${url}/result`),
-        conversation(`Conversation of ${agents[0]?.id}`, messages, run.children.get(agents[0]?.id)),
+        conversation(`Conversation of ${talker?.id}`, messages, talker, run.children.get(talker?.id)),
       ],
       [
         slowest(run),
@@ -82,8 +88,15 @@ export function sidePanel({ run, url, signal, chosen }) {
   return { element, draw, refresh, navigate };
 }
 
+/** The step whose conversation tells the story of the run: its only agent, or the last model call of a framework. */
+function mainConversation(run) {
+  const agents = run.steps.filter((step) => step.tool_name === "agent" && (!step.parent || step.called_by));
+  return agents.length === 1 ? agents[0] : run.steps.findLast(isProxied);
+}
+
 /** A loop over models has none of its own, and the turns of an agent are in that of the agent. */
 function hasConversation(run, step) {
+  if (isProxied(step)) return true;
   const isLoop = run.children.get(step.id)?.[0].tool_name === step.tool_name;
   const isTurn = step.tool_name === "llm" && run.byId.get(step.parent)?.tool_name === "agent";
   return (
@@ -94,7 +107,15 @@ function hasConversation(run, step) {
 /** To a fork, `page.3` is an item. With `child_runs: N` the step with that address is a slice of other items. */
 const isSlice = (step) => step.options?.child_runs > 1 && /\.\d+$/.test(step.id);
 
-function stepFacts(step, parent, view) {
+/** How the time of a step that has ended divides. For a step with a child run, only the child knows that. */
+function timeOf({ kind, child_run: childId, ran_ms: ran, waited_ms: waited }, child) {
+  if (kind === "wait") return `waited ${duration(ran + waited)}`;
+  if (!childId) return `ran ${duration(ran)}, waited ${duration(waited)}`;
+  const queued = child && Date.parse(child.started_at ?? child.completed_at) - Date.parse(child.created_at);
+  return `took ${duration(ran + waited)}${queued >= 100 ? `; its child run was queued for ${duration(queued)}` : ""}`;
+}
+
+function stepFacts(step, parent, view, child) {
   const { usage, parts, depends_on: needs = [] } = step;
   return [
     h(
@@ -112,10 +133,14 @@ function stepFacts(step, parent, view) {
     facts([
       ["Function", step.local && `${step.target}, in the workflow's process`],
       ["Label", step.called_by && step.name],
+      ["Kind of error", step.status === "failed" && step.error_kind && words(step.error_kind)],
       ["Exception", step.error_type && h("code", {}, step.error_type)],
       [
         step.kind === "workflow" || isCode(step) ? "Workflow" : "Tool",
-        step.tool_name && !step.local && h("a", { href: path`#/tools?find=${step.tool_name}` }, step.tool_name),
+        step.tool_name &&
+          !step.local &&
+          !isProxied(step) &&
+          h("a", { href: path`#/tools?find=${step.tool_name}` }, step.tool_name),
       ],
       ["Child run", step.child_run && h("a", { href: runLink(step.child_run) }, step.child_run)],
       ["Undone by", step.undone && stepLink(`${step.id}:undo`)],
@@ -126,13 +151,7 @@ function stepFacts(step, parent, view) {
           h(".row", {}, needs.slice(0, 8).map(stepLink), needs.length > 8 && `and ${number(needs.length - 8)} more`),
       ],
       ["Started", step.started_at && new Date(step.started_at).toLocaleString()],
-      [
-        "Time",
-        step.started_at &&
-          hasEnded(step) &&
-          step.kind !== "workflow" &&
-          `ran ${duration(step.ran_ms)}, waited ${duration(step.waited_ms)}`,
-      ],
+      ["Time", step.started_at && hasEnded(step) && step.kind !== "workflow" && timeOf(step, child)],
       [
         step.kind === "workflow" ? "Calls" : "Parts",
         parts &&
@@ -159,34 +178,12 @@ function stepFacts(step, parent, view) {
 }
 
 function stepValues(step, url) {
-  const attempt = (one) =>
-    h(
-      "li",
-      {},
-      h(
-        ".row",
-        {},
-        badge(one.status === "lost" ? "failed" : one.status, `${one.attempt}. ${one.status}`),
-        soft(
-          line(
-            one.round > 1 && `round ${one.round}`,
-            one.duration_ms != null && duration(one.duration_ms),
-            one.worker,
-            one.model,
-            one.error_kind && words(one.error_kind),
-          ),
-        ),
-      ),
-      one.error && note(cut(one.error, 500)),
-      Date.parse(one.retry_at) > Date.now() && note("Next attempt ", moment(one.retry_at)),
-    );
   return [
-    typeof step.error_data?.traceback === "string" &&
-      section("Traceback", h(".traceback", {}, excerpt(step.error_data.traceback))),
+    lastFailure(step),
     step.status === "completed" && value("Output", step.output, `${url}/output`),
     step.tool_input != null &&
       value(step.edited ? "Input, changed by a person" : "Input", step.tool_input, `${url}/input`),
-    step.history.length > 0 && section("Attempts", h("ul.stack.tight", {}, step.history.map(attempt))),
+    attempts(step),
     Object.keys(step.options ?? {}).length > 0 &&
       h(
         "details",

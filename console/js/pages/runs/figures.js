@@ -1,4 +1,4 @@
-// The last hour in four figures, each with a bar for every minute.
+// The last hour in four figures, each with a bar for every minute. A node counts only from its start.
 
 import { get } from "../../api.js";
 import { h, patch, s } from "../../dom.js";
@@ -15,18 +15,20 @@ const FIGURES = [
 
 export function figures(signal) {
   const element = h(".tiles.wide-only");
-  const draw = (points) =>
+  const draw = ({ points, since = null }) =>
     patch(
       element,
-      FIGURES.map((figure) => chart(figure, points)),
+      FIGURES.map((figure) => chart(figure, points, since)),
     );
-  draw([]);
-  poll(signal, 5000, async () => draw((await get("/stats?window=1h&step=1m", signal)).points));
+  draw({ points: [] });
+  poll(signal, 5000, async () => draw(await get("/stats?window=1h&step=1m", signal)));
   return element;
 }
 
-function chart({ name, key, status, format }, points) {
-  const values = points.map((point) => point[key] ?? 0);
+function chart({ name, key, status, format }, points, since) {
+  // Other nodes may have counted for longer, but only their part.
+  const isComplete = (point) => !since || Date.parse(point.at) + 60_000 > Date.parse(since);
+  const values = points.map((point) => (isComplete(point) && point[key]) || 0);
   const most = Math.max(...values) || 1;
   const d = values.map((value, index) => `M${index + 0.5} 1v${-value / most}`).join("");
   const bars = s(
@@ -36,5 +38,7 @@ function chart({ name, key, status, format }, points) {
   );
   const total = sum(values, Number);
   const isUnpriced = key === "cost_usd" && !total && points.some((point) => point.tokens);
-  return tile(`${name}, last hour`, points.length ? format(isUnpriced ? null : total) : "–", bars);
+  const start = since && new Date(since).toLocaleTimeString([], { timeStyle: "short" });
+  const period = start ? `since the start at ${start}` : "last hour";
+  return tile(`${name}, ${period}`, points.length ? format(isUnpriced ? null : total) : "–", bars);
 }
