@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   GET   ──> a page with the question               changes nothing: mail scanners and chats open links
+//!   GET ?file=ID ──> a file that an open question names
 //!   POST  ──> JSON, a form or text ──> the run ──> a page for browsers, JSON for programs
 //! ```
 //!
@@ -10,8 +11,10 @@
 
 mod content;
 mod form;
+mod frame;
 mod html;
 mod page;
+mod question;
 
 use std::convert::Infallible;
 
@@ -31,9 +34,10 @@ use utoipa_axum::routes;
 
 use super::error::ApiError;
 use super::state::Api;
-use super::{answer, query};
+use super::{answer, files, query};
 use content::Content;
 use page::Refused;
+use question::Question;
 
 /// The route of links.
 pub(super) const ROUTE: &str = "/answer/{token}";
@@ -70,6 +74,7 @@ impl FromRequestParts<Api> for Token {
     params(
         ("token" = String, Path, description = "The end of the link"),
         ("step" = Option<String>, Query, description = "The step to show, if several are waiting"),
+        ("file" = Option<String>, Query, description = "The id of a file that an open question names, to get its content instead of the page"),
     ),
     responses(
         (status = OK, body = String, description = "A page for people", content_type = "text/html"),
@@ -82,15 +87,32 @@ async fn get_link(
     State(api): State<Api>,
     Token(token): Token,
     RawQuery(query): RawQuery,
+    headers: HeaderMap,
 ) -> Response {
+    if let Some(id) = parameter(query.as_deref(), "file") {
+        let file = Box::pin(file(&api, &token, &id, &headers)).await;
+        return file.map_or_else(|error| page::error(&error), frame::protect);
+    }
     match api.node.router().linked(&token).await {
         Ok(Some(view)) => {
-            let step = step_of(query.as_deref());
+            let step = parameter(query.as_deref(), "step");
             page::show(StatusCode::OK, &view, step.as_deref(), Refused::default())
         }
         Ok(None) => page::error(&unknown()),
         Err(error) => page::error(&refusal(error)),
     }
+}
+
+/// The content of a file, if a question that is open at the link names it.
+async fn file(api: &Api, token: &str, id: &str, headers: &HeaderMap) -> Result<Response, ApiError> {
+    let view = view(api, token).await?;
+    let texts = view.open.iter().filter_map(|wait| wait.text.as_deref());
+    let named = texts
+        .flat_map(|text| Question::read(text).files)
+        .find(|file| id.parse() == Ok(file.id));
+    let detail = "no open question at this link has this file";
+    let file = named.ok_or_else(|| ApiError::new(ErrorType::NotFound, detail))?;
+    files::respond(api, file.id, headers).await
 }
 
 /// Answers a question, or sends a signal, through a link.
@@ -122,7 +144,7 @@ async fn post_link(State(api): State<Api>, Token(token): Token, request: Request
         (Ok(Some(view)), Some(_)) if is_browser => page::thanks(&view),
         (Ok(Some(_)), Some(run_id)) => {
             let received = answer::json(StatusCode::OK, &ReceivedAnswer { run_id });
-            page::protect(received.into_response())
+            frame::protect(received.into_response())
         }
         (Ok(_), _) => refuse(unknown(), is_browser),
         (Err(error), _) => match (refusal(error), sent.form) {
@@ -155,7 +177,7 @@ struct Form {
 
 async fn read(api: &Api, token: &str, request: Request) -> Result<Sent, ApiError> {
     let (parts, body) = request.into_parts();
-    let step = step_of(parts.uri.query());
+    let step = parameter(parts.uri.query(), "step");
     let key = key(&parts.headers);
     let sent = |data: &Value| Sent {
         answer: LinkAnswer {
@@ -235,11 +257,11 @@ fn asked<'v>(view: &'v LinkView, step: Option<&str>) -> (WaitKind, Option<&'v Va
     }
 }
 
-/// The parameter `step`. Others are ignored: services add their own to the links in a message.
-fn step_of(query: Option<&str>) -> Option<String> {
-    let pairs = query::pairs(query?).ok()?.into_iter();
-    let mut steps = pairs.filter(|(name, step)| name == "step" && !step.is_empty());
-    steps.next().map(|(_, step)| step)
+/// One parameter. Unknown ones are ignored: services add their own to the links in a message.
+fn parameter(query: Option<&str>, wanted: &str) -> Option<String> {
+    let mut pairs = query::pairs(query?).ok()?.into_iter();
+    let (_, value) = pairs.find(|(name, value)| name == wanted && !value.is_empty())?;
+    Some(value)
 }
 
 /// Whether the sender is a browser that shows what it gets.
@@ -290,6 +312,6 @@ fn refusal(error: RouteError) -> ApiError {
 fn refuse(error: ApiError, is_browser: bool) -> Response {
     match is_browser {
         true => page::error(&error),
-        false => page::protect(error.into_response()),
+        false => frame::protect(error.into_response()),
     }
 }

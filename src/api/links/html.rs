@@ -37,6 +37,11 @@ impl Html {
         self.element(tag, &[], |html| html.text(text));
     }
 
+    /// The same with a class.
+    pub(super) fn classed(&mut self, tag: &'static str, class: &'static str, text: &str) {
+        self.element(tag, &[("class", class)], |html| html.text(text));
+    }
+
     /// An element that has no end, such as `input`.
     pub(super) fn void(&mut self, tag: &'static str, attributes: Attributes<'_>) {
         self.0.push('<');

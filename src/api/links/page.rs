@@ -1,6 +1,7 @@
-//! The pages behind links: they work on a phone and without JavaScript, and load nothing.
+//! The pages behind links: they work on a phone and without JavaScript, and load nothing but the images of their
+//! question.
 
-use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use crane_core::Timestamp;
 use crane_core::event::WaitKind;
@@ -9,21 +10,12 @@ use crane_core::run::view::{LinkView, OpenWait, PastWait};
 use serde_json::Value;
 
 use super::form::{self, Control, Field, Fields, ONLY};
+use super::frame::{Standing, nonce, page};
 use super::html::Html;
+use super::question::Question;
 use super::{KEY, WAIT};
 use crate::api::error::ApiError;
 use crate::output::foreign::controls_display;
-
-const STYLES: &str = "
-:root { color-scheme: light dark; font: 100%/1.5 system-ui, sans-serif; }
-body { max-width: 34rem; margin: 0 auto; padding: 1rem; overflow-wrap: anywhere; }
-h1 { font-size: 1.4rem; white-space: pre-line; }
-label { display: block; margin: 1rem 0; }
-small { display: block; opacity: .75; }
-input, select, textarea { box-sizing: border-box; width: 100%; padding: .6rem; font: inherit; }
-button { min-width: 7rem; margin: .5rem .5rem 0 0; padding: .8rem 1.2rem; font: inherit; }
-.wrong { border-left: .3rem solid #c33; padding-left: .7rem; }
-";
 
 /// What was sent with a form that the run has refused.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,59 +33,97 @@ pub(super) fn show(
 ) -> Response {
     match super::chosen(view, step) {
         Some(wait) => {
-            let title = question(wait.kind, wait.text.as_deref());
-            page(status, &title, |html| {
+            let question = question(wait.kind, wait.text.as_deref());
+            page(status, asking(wait.kind), title(&question), |html| {
+                question.write(html);
                 if let Some(until) = wait.until {
-                    html.line("p", &format!("Please answer before {}.", time(until)));
+                    html.classed(
+                        "p",
+                        "until",
+                        &format!("Please answer before {}.", time(until)),
+                    );
                 }
                 form(html, wait.kind, wait.schema.as_ref(), Some(wait), refused);
             })
         }
-        None if view.open.len() > 1 => page(status, "Several questions are open", |html| {
-            html.line("p", "Choose one:");
-            html.element("ul", &[], |html| {
-                for wait in &view.open {
-                    choice(html, wait);
-                }
-            });
-        }),
+        None if view.open.len() > 1 => page(
+            status,
+            asking(view.kind),
+            "Several questions are open",
+            |html| {
+                html.line("p", "Choose one:");
+                html.element("ul", &[], |html| {
+                    for wait in &view.open {
+                        choice(html, wait);
+                    }
+                });
+            },
+        ),
         None => closed(status, view, refused),
     }
+}
+
+fn asking(kind: WaitKind) -> Standing {
+    match kind == WaitKind::Approval {
+        true => Standing::Open("Your approval is needed"),
+        false => Standing::Open("Your answer is needed"),
+    }
+}
+
+fn title(question: &Question) -> &str {
+    question.heading().0.unwrap_or("A question for you")
 }
 
 /// A wait in the list of those that are open.
 fn choice(html: &mut Html, wait: &OpenWait) {
     let address = format!("?step={}", wait.step);
     html.element("li", &[], |html| {
-        let text = question(wait.kind, wait.text.as_deref());
-        html.element("a", &[("href", &address)], |html| html.text(&text));
-        html.line("small", wait.step.as_str());
+        html.element("a", &[("href", &address)], |html| {
+            html.element("span", &[], |html| {
+                html.line("b", &question(wait.kind, wait.text.as_deref()).text);
+                html.line("small", wait.step.as_str());
+            });
+            html.classed("span", "verb", "Answer");
+        });
     });
 }
 
 /// The page when nothing is open.
 fn closed(status: StatusCode, view: &LinkView, refused: Refused<'_>) -> Response {
-    let last = view.last.as_ref();
-    let title = last.map(|last| question(view.kind, last.text.as_deref()));
     let is_ended = view.status.is_ended();
-    let is_signal = view.kind == WaitKind::Signal;
-    match (last, title) {
-        (Some(last), Some(title)) => page(status, &title, |html| {
-            html.line("p", &outcome(last));
-            if is_ended {
-                html.line("p", "The run has ended.");
-            }
-        }),
-        _ if is_ended => page(status, "The run has ended", |html| {
-            html.line("p", "It needs no answer any more.");
-        }),
-        _ if is_signal => page(status, &question(view.kind, Some(&view.name)), |html| {
-            let early = "The run does not wait for this yet. It keeps what you send until then.";
-            html.line("p", early);
-            form(html, view.kind, view.schema.as_ref(), None, refused);
-        }),
-        _ => {
-            let mut response = page(status, "The question is not open yet", |html| {
+    match &view.last {
+        Some(last) => {
+            // The files of a question are served only while it is open.
+            let question = Question {
+                files: Vec::new(),
+                ..question(view.kind, last.text.as_deref())
+            };
+            page(status, ending(last), title(&question), |html| {
+                question.write(html);
+                let end = if is_ended { " The run has ended." } else { "" };
+                html.line("p", &(outcome(last) + end));
+            })
+        }
+        None if is_ended => page(
+            status,
+            Standing::Idle("Closed"),
+            "The run has ended",
+            |html| {
+                html.line("p", "It needs no answer any more.");
+            },
+        ),
+        None if view.kind == WaitKind::Signal => {
+            let question = question(view.kind, Some(&view.name));
+            page(status, asking(view.kind), title(&question), |html| {
+                let early =
+                    "The run does not wait for this yet. It keeps what you send until then.";
+                html.line("p", early);
+                form(html, view.kind, view.schema.as_ref(), None, refused);
+            })
+        }
+        None => {
+            let soon = Standing::Idle("One moment");
+            let mut response = page(status, soon, "The question is not open yet", |html| {
                 html.line("p", "This page looks again every five seconds.");
             });
             // The message with the link was faster than the run.
@@ -101,6 +131,15 @@ fn closed(status: StatusCode, view: &LinkView, refused: Refused<'_>) -> Response
             headers.insert(header::REFRESH, HeaderValue::from_static("5"));
             response
         }
+    }
+}
+
+fn ending(last: &PastWait) -> Standing {
+    match (last.answered_at, last.approved) {
+        (None, _) => Standing::Idle("Closed"),
+        (_, Some(true)) => Standing::Good("Approved"),
+        (_, Some(false)) => Standing::Bad("Rejected"),
+        (_, None) => Standing::Good("Answered"),
     }
 }
 
@@ -125,16 +164,23 @@ fn outcome(last: &PastWait) -> String {
 
 /// The page after an answer.
 pub(super) fn thanks(view: &LinkView) -> Response {
-    page(StatusCode::OK, "Thank you", |html| {
-        html.line("p", "Your answer is saved.");
-        if !view.open.is_empty() {
-            html.element("p", &[], |html| {
-                html.element("a", &[("href", "?")], |html| {
-                    html.text("Another question is open")
+    page(
+        StatusCode::OK,
+        Standing::Good("Received"),
+        "Thank you",
+        |html| {
+            if view.open.is_empty() {
+                html.line("p", "Your answer is saved. You can close this page.");
+            } else {
+                html.line("p", "Your answer is saved.");
+                html.element("p", &[], |html| {
+                    html.element("a", &[("href", "?")], |html| {
+                        html.text("Another question is open")
+                    });
                 });
-            });
-        }
-    })
+            }
+        },
+    )
 }
 
 /// The page of an error.
@@ -147,7 +193,7 @@ pub(super) fn error(error: &ApiError) -> Response {
         status if status.is_server_error() => "This does not work at the moment",
         _ => "This answer cannot be read",
     };
-    page(status, title, |html| {
+    page(status, Standing::Bad("Sorry"), title, |html| {
         html.line("p", &sentence(&error.detail));
         if status != StatusCode::NOT_FOUND {
             html.element("p", &[], |html| {
@@ -164,10 +210,10 @@ fn sentence(message: &str) -> String {
     first.chain(rest).chain(['.']).collect()
 }
 
-fn question(kind: WaitKind, text: Option<&str>) -> String {
+fn question(kind: WaitKind, text: Option<&str>) -> Question {
     let text = text.unwrap_or("Your answer");
     match kind {
-        WaitKind::Signal => format!("Send \u{201c}{text}\u{201d}"),
+        WaitKind::Signal => Question::read(&format!("Send \u{201c}{text}\u{201d}")),
         WaitKind::Time
         | WaitKind::Approval
         | WaitKind::Ask
@@ -180,7 +226,7 @@ fn question(kind: WaitKind, text: Option<&str>) -> String {
         | WaitKind::NoWorker
         | WaitKind::Child
         | WaitKind::Paused
-        | WaitKind::Budget => text.to_owned(),
+        | WaitKind::Budget => Question::read(text),
     }
 }
 
@@ -207,7 +253,7 @@ fn form(
             "" => message.clone(),
             path => format!("{path}: {message}"),
         };
-        html.element("p", &[("class", "wrong")], |html| html.text(&text));
+        html.classed("p", "wrong", &text);
     }
     html.element("form", &[("method", "post")], |html| {
         let (name, value) = match wait {
@@ -221,15 +267,17 @@ fn form(
         if kind == WaitKind::Approval {
             let comment = text_of(refused.given, "comment").unwrap_or_default();
             html.element("label", &[], |html| {
-                html.text("Comment");
+                html.text("Comment (optional)");
                 html.element("textarea", &[("name", "comment"), ("rows", "2")], |html| {
                     html.value(comment);
                 });
             });
-            for (value, text) in [("yes", "Yes"), ("no", "No")] {
-                let button = [("type", "submit"), ("name", "approved"), ("value", value)];
-                html.element("button", &button, |html| html.text(text));
-            }
+            html.element("div", &[("class", "actions")], |html| {
+                for (value, text) in [("yes", "Approve"), ("no", "Reject")] {
+                    let button = [("type", "submit"), ("name", "approved"), ("value", value)];
+                    html.element("button", &button, |html| html.text(text));
+                }
+            });
             return;
         }
         for field in form::fields(schema) {
@@ -238,7 +286,9 @@ fn form(
             let text = given.unwrap_or_else(|| field.default());
             html.element("label", &[], |html| label(html, &field, &text, is_required));
         }
-        html.element("button", &[("type", "submit")], |html| html.text("Send"));
+        html.element("div", &[("class", "actions")], |html| {
+            html.element("button", &[("type", "submit")], |html| html.text("Send"));
+        });
     });
 }
 
@@ -303,59 +353,4 @@ fn label(html: &mut Html, field: &Field<'_>, text: &str, is_required: bool) {
             html.element("textarea", &attributes, |html| html.value(text));
         }
     }
-}
-
-/// A random text that no other page has.
-fn nonce() -> String {
-    let mut random = [0; 32];
-    if let Err(error) = getrandom::fill(&mut random) {
-        tracing::warn!(%error, "no random numbers from the system");
-    }
-    blake3::Hash::from_bytes(random).to_hex().to_string()
-}
-
-fn page(status: StatusCode, title: &str, content: impl FnOnce(&mut Html)) -> Response {
-    let nonce = nonce();
-    let text = Html::document(|html| {
-        html.element("head", &[], |html| {
-            html.void("meta", &[("charset", "utf-8")]);
-            let viewport = "width=device-width, initial-scale=1";
-            html.void("meta", &[("name", "viewport"), ("content", viewport)]);
-            html.line("title", title);
-            html.style(&nonce, STYLES);
-        });
-        html.element("body", &[], |html| {
-            html.line("h1", title);
-            content(html);
-        });
-    });
-    let mut response = Response::new(text.into());
-    *response.status_mut() = status;
-    let policy = format!(
-        "default-src 'none'; style-src 'nonce-{nonce}'; form-action 'self'; base-uri 'none'; \
-         frame-ancestors 'none'"
-    );
-    let headers = response.headers_mut();
-    if let Ok(policy) = HeaderValue::from_maybe_shared(bytes::Bytes::from(policy)) {
-        headers.insert(header::CONTENT_SECURITY_POLICY, policy);
-    }
-    let html = HeaderValue::from_static("text/html; charset=utf-8");
-    headers.insert(header::CONTENT_TYPE, html);
-    protect(response)
-}
-
-/// Adds what keeps a link where it is: nobody stores the response, and other sites do not learn its address.
-pub(super) fn protect(mut response: Response) -> Response {
-    const HEADERS: [(HeaderName, &str); 4] = [
-        (header::CACHE_CONTROL, "no-store"),
-        // The page's own form needs it: without a referrer browsers send no origin either.
-        (header::REFERRER_POLICY, "same-origin"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (HeaderName::from_static("x-robots-tag"), "noindex"),
-    ];
-    for (name, value) in HEADERS {
-        let headers = response.headers_mut();
-        headers.insert(name, HeaderValue::from_static(value));
-    }
-    response
 }
