@@ -22,6 +22,7 @@ mod completions;
 mod config;
 mod endpoint;
 mod failure;
+mod files;
 mod folder;
 mod format;
 mod health;
@@ -133,6 +134,9 @@ enum Command {
     Plans(plans::Command),
     /// List, pause, resume and run the schedules of stored plans and workflows
     Schedules(schedules::Arguments),
+    /// Upload and download files
+    #[command(subcommand)]
+    Files(files::Command),
     /// Verify stored runs
     Check(check::Arguments),
     /// Check and show the configuration, create tokens
@@ -211,6 +215,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Plan(command) => plan::run(&command),
         Command::Schedules(arguments) => block_on(schedules::run(arguments)),
         Command::Plans(command) => block_on(plans::run(command)),
+        Command::Files(command) => block_on(files::run(command)),
         Command::Config(command) => config::run(&command, cli.log.as_deref()),
         Command::Health(arguments) => block_on_one_thread(health::run(arguments)),
         Command::Check(arguments) => block_on_one_thread(check::run(arguments)),

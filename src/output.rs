@@ -67,6 +67,19 @@ pub fn print_part(text: &str) -> io::Result<()> {
     write_stdout(text, "", Reader::Program)
 }
 
+/// Writes bytes to standard output as they are; the caller has made sure that it is no terminal. Returns whether
+/// anybody still reads them.
+///
+/// # Errors
+/// As [`print()`].
+pub fn print_bytes(bytes: &[u8]) -> io::Result<bool> {
+    let mut stream = io::stdout().lock();
+    match stream.write_all(bytes).and_then(|()| stream.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        written => written.map(|()| true),
+    }
+}
+
 /// Who reads a text if it does not go to a terminal.
 #[derive(Clone, Copy)]
 enum Reader {

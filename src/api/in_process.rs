@@ -20,8 +20,8 @@ use tower::ServiceExt;
 use super::error::{ApiError, Failure};
 use super::state::{Api, Parts};
 use super::{
-    cluster, events, fallback, identity, language_models, plans, runs, schedules, tools, waits,
-    work,
+    cluster, events, fallback, files, identity, language_models, plans, runs, schedules, tools,
+    waits, work,
 };
 use crate::config::Config;
 use crate::life::Life;
@@ -53,6 +53,7 @@ impl InProcess {
             runs::routes(),
             events::routes(),
             waits::routes(),
+            files::routes(),
             plans::routes(),
             schedules::routes(),
             language_models::routes(),
@@ -65,17 +66,28 @@ impl InProcess {
         let routes = routes.fallback(fallback::not_found).with_state(api);
         Self { routes, caller }
     }
-}
 
-impl Routes for InProcess {
-    fn call(&self, mut request: Request<Bytes>) -> BoxFuture<'static, Response<BodyStream>> {
+    fn handle(&self, mut request: Request<Body>) -> BoxFuture<'static, Response<BodyStream>> {
         request.extensions_mut().insert(self.caller.clone());
-        let response = self.routes.clone().oneshot(request.map(Body::from));
+        let response = self.routes.clone().oneshot(request);
         Box::pin(async move {
             let Ok(response) = response.await;
             with_cause(response)
                 .map(|body| body.into_data_stream().map_err(io::Error::other).boxed())
         })
+    }
+}
+
+impl Routes for InProcess {
+    fn call(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<BodyStream>> {
+        self.handle(request.map(Body::from))
+    }
+
+    fn call_streaming(
+        &self,
+        request: Request<BodyStream>,
+    ) -> BoxFuture<'static, Response<BodyStream>> {
+        self.handle(request.map(Body::from_stream))
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! `crane plans run` is the same command with the name of a stored plan.
 
+mod files;
 mod resume;
 
 use std::path::PathBuf;
@@ -21,11 +22,13 @@ use super::supervised::WorkOptions;
 use super::target::{Place, Target};
 use crate::output::{self, counted};
 use crate::plan_file::Document;
+use files::InputFiles;
 
 /// Execute a plan, a workflow or a prompt, with a live view, and print its result
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  crane run examples/order.yaml --input price=3\n  \
+    crane run read.yaml --file scan=invoice.pdf\n  \
     crane run --prompt \"calculate (10 + 5) * 2\"\n  crane run --resume\n  \
     crane run --work \"python shop.py\" plan.yaml\n  \
     crane run --work \"python app.py\" --workflow hello --input name=Ada\n  \
@@ -58,13 +61,13 @@ pub(super) struct Arguments {
     timeout: Option<String>,
 
     /// Print the plan for the prompt instead of running it
-    #[arg(long, requires = "prompt", conflicts_with_all = ["plan", "resume", "detach", "key"])]
+    #[arg(long, requires = "prompt", conflicts_with_all = ["plan", "resume", "detach", "key", "files"])]
     plan_only: bool,
 
     /// Resume the unfinished runs of the data directory, or only this one (an id, its first
     /// characters, or `last`). With `-o json` it prints an array of runs
     #[arg(long, value_name = "ID", num_args = 0..=1,
-        conflicts_with_all = ["plan", "inputs", "input_file", "labels", "key"])]
+        conflicts_with_all = ["plan", "inputs", "input_file", "files", "labels", "key"])]
     resume: Option<Option<Reference>>,
 
     #[command(flatten)]
@@ -92,6 +95,10 @@ struct StartOptions {
     /// File with the run's input, a YAML or JSON object
     #[arg(long, value_name = "FILE")]
     input_file: Option<PathBuf>,
+
+    /// Upload a file, such as an image or a PDF, as a value of the run's input
+    #[arg(long = "file", value_name = "NAME=PATH", value_parser = files::named_path)]
+    files: Vec<(String, String)>,
 
     /// A label, to find the run later with `crane runs list --label`
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
@@ -139,7 +146,7 @@ impl StartOptions {
         &self,
         target: &Target,
         access: Access,
-        request: &NewRun,
+        mut request: NewRun,
         plan: Option<&Document>,
     ) -> Result<u8, Failure> {
         let launch = Launch {
@@ -148,11 +155,19 @@ impl StartOptions {
             is_verbose: self.verbose,
         };
         let key = self.key.as_deref();
+        let files = InputFiles::open(&self.files, &self.inputs)?;
         let launched = launch.run(target, access, async |connection| {
             let is_alone = connection.local.is_some_and(|local| !local.has_workers());
             let lacks_worker = is_alone && request.workflow.is_some();
-            let submit = async || connection.client.submit_or_find(request, key).await;
-            let submitted = connection.with_late_tools(submit).await;
+            let client = &connection.client;
+            files.upload(client, &mut request).await?;
+            let submit = async || client.submit_or_find(&request, key).await;
+            let mut submitted = connection.with_late_tools(submit).await;
+            if let Err(refusal) = &submitted
+                && let Some(same) = Box::pin(files.as_before(client, &request, refusal)).await?
+            {
+                submitted = Box::pin(client.submit_or_find(&same, key)).await;
+            }
             let (run, exists) = submitted.map_err(|error| match request::refused(error, plan) {
                 Failure::Usage(errors) if lacks_worker && request::is_unknown(&errors) => {
                     Failure::Usage(format!(
@@ -188,7 +203,7 @@ impl RunStored {
         let (target, mut request) = self.options.request()?;
         request.plan_name = Some(self.name);
         self.options
-            .start(&target, Access::Execute, &request, None)
+            .start(&target, Access::Execute, request, None)
             .await
     }
 }
@@ -222,7 +237,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     request.timeout = arguments.timeout;
     if !arguments.plan_only {
         return options
-            .start(&target, Access::Start, &request, plan.as_ref())
+            .start(&target, Access::Start, request, plan.as_ref())
             .await;
     }
     let planned = target.call(Access::Start, async |client| {

@@ -1,6 +1,6 @@
 //! Steps of a run, also those inside of groups and loops, and their payloads.
 
-use crane_api_types::{ExecutedStep, NEXT};
+use crane_api_types::{ExecutedStep, NEXT, StepDetail};
 use crane_core::{Json, RunId, StepStatus};
 
 use super::{Client, Error, Message};
@@ -54,6 +54,24 @@ impl Client {
         })
     }
 
+    /// The step with this address, with its rules and attempts.
+    ///
+    /// # Errors
+    /// As [`Client::steps`].
+    pub async fn step(&self, run: RunId, step: &str) -> Result<StepDetail, Error> {
+        self.get(self.route(&["runs", &run.to_string(), "steps", step]))
+            .await
+    }
+
+    /// The whole input of a run.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn input(&self, run: RunId) -> Result<Json, Error> {
+        self.get(self.route(&["runs", &run.to_string(), "input"]))
+            .await
+    }
+
     /// The whole result of a run, also where the run shows `{"$payload": ..}`.
     ///
     /// # Errors
@@ -79,7 +97,7 @@ impl Client {
         self.payload(run, step, "input").await
     }
 
-    /// The conversation of the `llm` or `agent` step with this address so far.
+    /// The conversation of the `llm` step, `agent` step or proxied model call with this address so far.
     ///
     /// # Errors
     /// As [`Client::steps`]; `not_found` also for a step of another kind.

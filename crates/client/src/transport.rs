@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use http_body_util::BodyExt as _;
 use hyper::body::Bytes;
 use reqwest::{Body, Request, Response};
 
@@ -15,7 +17,7 @@ use super::{Client, Error, Options};
 /// The address of a node in this process. The domain is reserved, and nothing connects to it.
 const IN_PROCESS: &str = "http://in-process.invalid";
 
-/// The body of a response, piece by piece as the node produces it.
+/// The body of a response or of an upload, piece by piece.
 pub type BodyStream = BoxStream<'static, std::io::Result<Bytes>>;
 
 /// The routes of a node in this process.
@@ -25,6 +27,16 @@ pub trait Routes: Send + Sync {
         &self,
         request: hyper::Request<Bytes>,
     ) -> BoxFuture<'static, hyper::Response<BodyStream>>;
+
+    /// The same for an upload, whose body comes piece by piece. By default there is no route for one.
+    fn call_streaming(
+        &self,
+        _request: hyper::Request<BodyStream>,
+    ) -> BoxFuture<'static, hyper::Response<BodyStream>> {
+        let mut response = hyper::Response::new(futures_util::stream::empty().boxed());
+        *response.status_mut() = hyper::StatusCode::NOT_IMPLEMENTED;
+        Box::pin(std::future::ready(response))
+    }
 }
 
 /// The way of a client's requests.
@@ -60,8 +72,13 @@ impl Client {
         for (name, value) in &self.0.headers {
             head.headers.entry(name).or_insert_with(|| value.clone());
         }
-        let body = Bytes::copy_from_slice(body.as_bytes().unwrap_or_default());
-        let response = routes.call(hyper::Request::from_parts(head, body)).await;
-        Ok(response.map(Body::wrap_stream).into())
+        let response = match body.as_bytes().map(Bytes::copy_from_slice) {
+            Some(whole) => routes.call(hyper::Request::from_parts(head, whole)),
+            None => {
+                let pieces = body.into_data_stream().map_err(std::io::Error::other);
+                routes.call_streaming(hyper::Request::from_parts(head, pieces.boxed()))
+            }
+        };
+        Ok(response.await.map(Body::wrap_stream).into())
     }
 }
