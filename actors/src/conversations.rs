@@ -2,6 +2,8 @@
 //!
 //! Architecture Invariant: a conversation that does not reach back to its first message has `history_lost`.
 
+pub(crate) mod files;
+
 use std::collections::HashSet;
 use std::sync::Arc;
 

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::entry::ModelEntry;
 use super::ledger::LabelReservation;
 use super::port::OnText;
+use crate::conversations::files;
 use crate::secrets::Credentials;
 use crate::services::Services;
 use crate::term::ShardTerm;
@@ -86,6 +87,18 @@ async fn admit_and_send(
     loop {
         let (permit, mut reservation) =
             admit_and_reserve(services, term, &entry, call, &how).await?;
+        // Not before the permit, or every call in the queue would have its files in memory.
+        let loaded = match files::load(services, call).await {
+            Ok(loaded) if loaded.is_none() || term.is_none_or(ShardTerm::may_call) => loaded,
+            unused => {
+                permit.used(None);
+                drop(permit);
+                reservation.settle(None).await;
+                unused?;
+                continue;
+            }
+        };
+        let call = loaded.as_ref().map_or(call, |loaded| &loaded.call);
         reservation.spend();
         let lessons = entry.model.lessons();
         let result = send(services, &entry, call, &how, &credentials, on_text).await;

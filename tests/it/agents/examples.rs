@@ -81,9 +81,15 @@ fn support_refunds_after_an_approval() {
 #[test]
 fn every_plan_of_the_document_is_valid() {
     let home = Home::new();
-    let document = ["docs/agents.md", "docs/budgets.md", "docs/chats.md", "docs/fixed-arguments.md", "docs/first-agent.md"]
-        .map(|page| std::fs::read_to_string(repository(page)).unwrap())
-        .concat();
+    let document = [
+        "docs/agents.md",
+        "docs/budgets.md",
+        "docs/chats.md",
+        "docs/fixed-arguments.md",
+        "docs/first-agent.md",
+    ]
+    .map(|page| std::fs::read_to_string(repository(page)).unwrap())
+    .concat();
     for block in document.split("```yaml\n").skip(1) {
         home.file("plan.yaml", block.split("```").next().unwrap());
         let checked = home.crane("plan check plan.yaml");

@@ -76,15 +76,17 @@ fn images_in_messages_and_results_reach_no_model_as_text() {
     plan["plans"] = json!({"shot": {"steps": [{"id": "take", "tool": "echo", "input": shot}]}});
     agency.once(&agency.submit(&plan), "completed");
     let body = &agency.provider.requests()[1].body;
-    for kept in [
-        "Compare.",
-        "a shop",
-        "300 bytes of image/png",
-        "300 bytes of image/jpeg",
-    ] {
+    let images = ["image/png", "image/jpeg"]
+        .map(|kind| json!({"inlineData": {"mimeType": kind, "data": data}}).to_string());
+    for kept in ["Compare.", "a shop", &images[0], &images[1]] {
         assert!(body.contains(kept), "{kept}: {body}");
     }
-    assert!(!body.contains("Q3JhbmUh"));
+    assert_eq!(body.matches(&data).count(), images.len());
+    // Inside of other data it is not a part.
+    plan["steps"][0]["input"]["prompt"] = json!({"question": "Compare.", "with": part});
+    agency.once(&agency.submit(&plan), "completed");
+    let body = &agency.provider.requests()[2].body;
+    assert!(body.contains("300 bytes of image/jpeg") && body.matches(&data).count() == 1);
     agency.home.file("plan.json", plan.to_string());
     let checked = agency.home.crane("plan check plan.json");
     assert!(

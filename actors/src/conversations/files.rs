@@ -1,0 +1,108 @@
+//! Puts the contents of stored files into a request, for the time of its call.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use crane_core::file::{FileId, essence};
+use crane_core::model::{Attachment, FileContent, Message, ModelCall};
+use crane_core::tool::ToolError;
+use crane_store::Error;
+
+use crate::files::{FileError, FileRecord};
+use crate::memory::{Hold, is_large};
+use crate::services::Services;
+
+/// How many times its size a file takes during a call: as base64 in the request, in its JSON, and in its body.
+const COPIES: usize = 4;
+
+/// A call whose request names no stored file.
+pub(crate) struct Loaded {
+    pub(crate) call: ModelCall,
+    _room: Option<Hold>,
+}
+
+fn stored(file: &Attachment) -> Option<FileId> {
+    match file.content {
+        FileContent::Stored(id) => Some(id),
+        FileContent::Base64(_) | FileContent::Url(_) => None,
+    }
+}
+
+/// The call with the contents of its stored files; `None` if it has none. A wrong file in a message is an error. In a
+/// result it is not the plan's fault, and the model gets a note.
+pub(crate) async fn load(
+    services: &Services,
+    call: &ModelCall,
+) -> Result<Option<Loaded>, ToolError> {
+    let ids: Vec<FileId> = call.request.files().filter_map(stored).collect();
+    if ids.is_empty() {
+        return Ok(None);
+    }
+    let (store, mut call) = (services.files(), call.clone());
+    let mut records = HashMap::new();
+    for id in ids {
+        match store.record(id).await {
+            Ok(record) => _ = records.insert(id, record),
+            Err(FileError::Unknown(_)) => {}
+            Err(error) => return Err(failure(&error)),
+        }
+    }
+    for message in &mut call.request.messages {
+        if let Message::Tool(_) = message {
+            message.retain_files(|file| check(file, &records).is_ok());
+        }
+        for file in message.files() {
+            check(file, &records).map_err(ToolError::invalid_input)?;
+        }
+    }
+    // The run has limited these sizes, and they are the true ones.
+    let bytes: usize = call.request.files().map(|file| file.bytes as usize).sum();
+    let room = is_large(bytes).then(|| services.memory.hold());
+    if let Some(room) = &room {
+        Box::pin(room.cover(COPIES * bytes)).await;
+    }
+    let mut contents: HashMap<FileId, Arc<str>> = HashMap::new();
+    let ids: Vec<FileId> = call.request.files().filter_map(stored).collect();
+    for id in ids {
+        let Some(record) = records.remove(&id) else {
+            continue;
+        };
+        let content = store.read(&record).await.map_err(|error| failure(&error))?;
+        contents.insert(record.id, STANDARD.encode(content).into());
+    }
+    for file in call.request.files_mut() {
+        if let Some(content) = stored(file).and_then(|id| contents.get(&id)) {
+            file.content = FileContent::Base64(content.clone());
+        }
+    }
+    Ok(Some(Loaded { call, _room: room }))
+}
+
+/// Checks a file value against the store, since the reservation and the limits of the request have relied on it.
+fn check(file: &Attachment, records: &HashMap<FileId, FileRecord>) -> Result<(), String> {
+    let Some(id) = stored(file) else {
+        return Ok(());
+    };
+    let record = records.get(&id);
+    let record = record.ok_or_else(|| FileError::Unknown(id).to_string())?;
+    let (media_type, bytes) = (essence(&record.media_type), record.size());
+    if (&media_type, bytes) == (&file.media_type, file.bytes) {
+        return Ok(());
+    }
+    Err(format!(
+        "file {id} has {bytes} bytes of {media_type}, but its value says {} bytes of {:.64}; pass the value on as its upload returned it",
+        file.bytes, file.media_type
+    ))
+}
+
+fn failure(error: &FileError) -> ToolError {
+    let problem = format!("a file cannot be read: {error}");
+    match error {
+        FileError::Store(Error::Corrupt { .. })
+        | FileError::Unknown(_)
+        | FileError::TooLarge(_) => ToolError::permanent(problem),
+        FileError::Store(_) => ToolError::transient(problem),
+    }
+}
