@@ -19,6 +19,8 @@ use crate::clock::Clock;
 use crate::services::Services;
 pub use crane_store::files::{FileRecord, NewFile};
 pub(crate) use sweeper::start_sweeping;
+#[cfg(test)]
+pub(crate) use sweeper::sweep;
 
 /// The files of a node's store. Cheap to clone.
 #[derive(Clone, Debug)]

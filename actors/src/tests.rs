@@ -15,6 +15,7 @@ mod counts;
 mod crash_loops;
 mod elsewhere;
 mod endpoints;
+mod files;
 mod following;
 mod growing;
 mod handover;

@@ -44,7 +44,7 @@ pub(crate) fn start_sweeping(services: &Arc<Services>) {
 }
 
 /// One sweep; returns how many files it has removed.
-async fn sweep(services: &Services, times: SweepTimes) -> Result<usize, ReadError> {
+pub(crate) async fn sweep(services: &Services, times: SweepTimes) -> Result<usize, ReadError> {
     let store = services.store.as_ref();
     let (mut in_plans, mut removed) = (None, 0);
     for number in 0..TABLES {

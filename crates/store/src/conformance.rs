@@ -9,6 +9,7 @@
 
 mod appends;
 mod clock;
+mod files;
 mod lists;
 mod payloads;
 mod restarts;
@@ -24,6 +25,7 @@ use futures_core::future::BoxFuture;
 
 pub use appends::*;
 pub use clock::TestClock;
+pub use files::*;
 pub use lists::*;
 pub use payloads::*;
 pub use restarts::*;
@@ -55,6 +57,7 @@ macro_rules! conformance_suite {
             a_reopened_run_keeps_its_payloads,
             a_payload_stays_when_it_comes_during_its_removal,
             a_reopened_run_outlives_its_record_in_history,
+            a_file_goes_a_day_after_its_last_run,
         );
     };
     ($open:expr) => {
@@ -95,6 +98,10 @@ macro_rules! conformance_suite {
             appends_with_payloads_keep_their_order,
             a_refused_append_leaves_no_payload,
             a_huge_run_is_loaded_wherever_it_is,
+            files_are_read_as_they_were_uploaded,
+            an_unfinished_upload_is_removed,
+            a_file_stays_only_if_a_run_names_it,
+            a_file_stays_when_it_is_named_during_its_removal,
         );
     };
     (@retire $pair:expr; $($name:ident),+ $(,)?) => {

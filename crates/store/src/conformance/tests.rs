@@ -217,3 +217,23 @@ control!(
     Payloads,
     payloads_are_read_as_they_were_appended
 );
+control!(
+    a_store_that_forgets_files_turns_the_suite_red,
+    Memory,
+    files_are_read_as_they_were_uploaded
+);
+control!(
+    a_store_that_notes_no_run_for_a_file_turns_the_suite_red,
+    Receipts,
+    a_file_stays_only_if_a_run_names_it
+);
+control!(
+    a_store_that_removes_files_blindly_turns_the_suite_red,
+    Expected,
+    a_file_stays_when_it_is_named_during_its_removal
+);
+control!(
+    a_store_that_revives_removed_uploads_turns_the_suite_red,
+    Expected,
+    an_unfinished_upload_is_removed
+);

@@ -7,6 +7,7 @@
 mod basics;
 mod crashes;
 mod damage;
+mod files;
 mod golden;
 pub(crate) mod kit;
 mod payloads;

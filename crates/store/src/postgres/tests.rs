@@ -7,6 +7,7 @@
 
 mod check;
 mod fences;
+mod files;
 mod format1;
 mod history;
 mod kit;

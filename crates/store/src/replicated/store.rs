@@ -37,7 +37,7 @@ const STUCK: &str = "this node has a leader, but does not catch up. If that last
 
 /// One member of a replicated store: a handle to its threads.
 pub struct ReplicatedStore {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     driver: Option<JoinHandle<()>>,
     _engine: Engine,
 }
