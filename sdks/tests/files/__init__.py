@@ -1,0 +1,1 @@
+"""Files, against the real program and by plain HTTP."""
