@@ -262,6 +262,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
             refused_since: None,
             delivery: Delivery::AtLeastOnce,
             model: None,
+            proxied: None,
         }),
         large: None,
         needs_durable_permit: false,

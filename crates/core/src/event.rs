@@ -24,6 +24,8 @@ mod fork;
 mod form;
 mod lease;
 mod model;
+mod proxy;
+mod trace;
 mod value;
 mod wait;
 mod workflow;
@@ -46,6 +48,8 @@ pub use fork::{Remembered, RememberedItems, TakenItems};
 pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
+pub use proxy::{ProxySession, RequestTerms, Stamp};
+pub use trace::ErrorTrace;
 pub use wait::WaitKind;
 pub use workflow::{
     CallKind, CallSite, Divergence, ErrorDetail, Guard, RecordedCall, RememberedCall, Resolution,
@@ -382,6 +386,26 @@ pub enum Event {
         /// The first `call_remembered` event of that record.
         source: Seq,
     },
+    /// This run of the function sends requests to models through the proxy. The key of an earlier one ends.
+    ProxyOpened(Arc<ProxySession>),
+    /// The proxy has refused a request. This attempt of the function gets no new call, and ends as soon as it can.
+    ProxyClosed,
+    /// The function has sent the request of this proxied call, for the first time or again.
+    RequestReceived {
+        /// The hash of the client's id for this try.
+        #[serde(default, rename = "_id")]
+        id: Option<u128>,
+        /// The first time: what later requests are matched with.
+        #[serde(default, rename = "_terms")]
+        terms: Option<Arc<RequestTerms>>,
+    },
+    /// The function uses these tools or models without a step, so they run again in each attempt.
+    ToolsUnrecorded {
+        /// The names of the tools, or the addresses of the models.
+        names: Vec<Arc<str>>,
+    },
+    /// The failure of this attempt, which follows, has this traceback and log.
+    ErrorTraced(Box<ErrorTrace>),
 }
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.
@@ -479,7 +503,12 @@ impl Event {
             | Self::DivergenceResolved { .. }
             | Self::CallsUnmatched { .. }
             | Self::CallRemembered(_)
-            | Self::RecordInherited { .. } => false,
+            | Self::RecordInherited { .. }
+            | Self::ProxyOpened(_)
+            | Self::ProxyClosed
+            | Self::RequestReceived { .. }
+            | Self::ToolsUnrecorded { .. }
+            | Self::ErrorTraced(_) => false,
         }
     }
 }

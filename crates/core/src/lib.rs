@@ -34,6 +34,7 @@ pub mod number;
 pub mod payload;
 pub mod placement;
 pub mod plan;
+pub mod proxy;
 pub mod quarantine;
 pub mod restart;
 pub mod retry;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::Event;
+use super::{Event, RequestTerms};
 use crate::json::Json;
 
 /// One list of the events with a value, for both kinds of borrow.
@@ -59,9 +59,18 @@ macro_rules! value_of {
             | Event::CodeDiverged(_)
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
-            | Event::RecordInherited { .. } => None,
+            | Event::RecordInherited { .. }
+| Event::ProxyOpened(_)
+| Event::ProxyClosed
+| Event::RequestReceived { .. }
+| Event::ToolsUnrecorded { .. }
+| Event::ErrorTraced(_) => None,
         }
     };
+}
+
+fn terms_bytes(terms: Option<&RequestTerms>) -> usize {
+    terms.map_or(0, RequestTerms::content_bytes)
 }
 
 impl Event {
@@ -76,6 +85,7 @@ impl Event {
     }
 
     /// Bytes of the strings and values in the event, without payloads that are stored apart.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub fn content_bytes(&self) -> usize {
         let strings = match self {
             Self::RunAccepted(accepted) => {
@@ -95,7 +105,12 @@ impl Event {
             }
             Self::FormAdded { form } => form.size(),
             Self::CallAdded(call) => call.content_bytes(),
-            Self::CallRemembered(remembered) => remembered.call.content_bytes(),
+            Self::CallRemembered(remembered) => {
+                remembered.call.content_bytes() + terms_bytes(remembered.terms.as_deref())
+            }
+            Self::RequestReceived { terms, .. } => terms_bytes(terms.as_deref()),
+            Self::ToolsUnrecorded { names } => names.iter().map(|name| name.len()).sum(),
+            Self::ErrorTraced(trace) => trace.content_bytes(),
             Self::ValueRecorded { id, parent, .. } => {
                 id.len() + parent.as_deref().map_or(0, str::len)
             }
@@ -137,7 +152,9 @@ impl Event {
             | Self::StepRetryRequested
             | Self::CallRepeated { .. }
             | Self::DivergenceResolved { .. }
-            | Self::RecordInherited { .. } => 0,
+            | Self::RecordInherited { .. }
+            | Self::ProxyOpened(_)
+            | Self::ProxyClosed => 0,
         };
         let length = |json: Option<&Json>| json.map_or(0, |json| json.as_str().len());
         strings + length(self.plan()) + length(self.value())
@@ -195,7 +212,12 @@ impl Event {
             | Self::DivergenceResolved { .. }
             | Self::CallsUnmatched { .. }
             | Self::CallRemembered(_)
-            | Self::RecordInherited { .. } => None,
+            | Self::RecordInherited { .. }
+            | Self::ProxyOpened(_)
+            | Self::ProxyClosed
+            | Self::RequestReceived { .. }
+            | Self::ToolsUnrecorded { .. }
+            | Self::ErrorTraced(_) => None,
         }
     }
 }

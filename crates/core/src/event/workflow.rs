@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::RequestTerms;
 use crate::ids::{Address, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{ERROR_DATA_BYTES, TARGET_BYTES};
@@ -53,6 +54,8 @@ pub enum CallKind {
     Wait,
     /// Nothing: the call is invalid, and fails without an attempt.
     Invalid,
+    /// A model, through the proxy. The function has no id for it.
+    Model,
 }
 
 /// What the guard makes of a call.
@@ -177,6 +180,9 @@ pub struct RememberedCall {
     pub is_value: bool,
     /// The class and data of its error.
     pub detail: Option<ErrorDetail>,
+    /// Of a proxied call: what requests are matched with. Other calls do not store this field, so none may follow it.
+    #[serde(default, rename = "_terms", skip_serializing_if = "Option::is_none")]
+    pub terms: Option<Arc<RequestTerms>>,
 }
 
 impl RecordedCall {

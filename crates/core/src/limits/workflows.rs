@@ -20,3 +20,7 @@ pub const DIVERGED_CALLS: usize = 20;
 pub const SHOWN_INPUT_BYTES: usize = 4 << 10;
 /// Calls that a workflow lists as unmatched.
 pub const UNMATCHED_CALLS: usize = 1_000;
+/// Bytes of the traceback and the log lines of one failed attempt.
+pub const TRACE_BYTES: usize = 16 << 10;
+/// Bytes of these in one run, after which it keeps no more of them.
+pub const RUN_TRACE_BYTES: usize = 16 << 20;

@@ -14,6 +14,7 @@ mod code;
 pub(super) mod dynamic;
 mod grow;
 pub(super) mod places;
+mod proxied;
 pub(super) mod record;
 pub(super) mod slices;
 mod track;
@@ -21,7 +22,7 @@ mod track;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::event::{AddedCall, Event, Numbers, Record, RecordedCall};
+use crate::event::{AddedCall, CallKind, Event, Numbers, Record, RecordedCall};
 use crate::ids::{BodyIndex, PartIndex, StepIndex};
 use crate::plan::{Body, Plan, Step};
 use dynamic::{NewStep, drive};
@@ -38,6 +39,8 @@ pub(super) enum Role {
     Code,
     /// It is a call that runs in the process of the function.
     Local,
+    /// It is a request to a model that the function has sent through the proxy.
+    Proxied,
     /// It is any other call of the function.
     Call,
 }
@@ -135,6 +138,7 @@ impl Graph {
         let (position, call) = call.unzip();
         self.named.insert((by, name.clone()), step);
         let role = match &recorded {
+            Some(call) if call.kind == CallKind::Model => Role::Proxied,
             Some(_) if plan.body(body).steps.iter().any(Step::is_local) => Role::Local,
             Some(_) => Role::Call,
             None if &*name == CODE => Role::Code,
@@ -276,7 +280,12 @@ impl Graph {
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
             | Event::CallRemembered(_)
-            | Event::RecordInherited { .. } => {}
+            | Event::RecordInherited { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. }
+            | Event::ErrorTraced(_) => {}
         }
     }
 

@@ -5,6 +5,7 @@ pub(super) mod facts;
 pub(super) mod ledger;
 pub(super) mod live;
 pub(super) mod part;
+pub(super) mod proxy;
 pub(super) mod readers;
 pub(super) mod status;
 pub(super) mod step;

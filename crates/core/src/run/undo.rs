@@ -82,7 +82,12 @@ impl Run {
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
             | Event::CallRemembered(_)
-            | Event::RecordInherited { .. } => return,
+            | Event::RecordInherited { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. }
+            | Event::ErrorTraced(_) => return,
         };
         if let Some(undoing) = &self.facts.undos.undoing {
             // Also if an undo has poisoned the run: users need the first cause.

@@ -4,4 +4,5 @@ mod evaluate;
 pub(super) mod hide;
 pub(super) mod link;
 pub(super) mod payloads;
+pub(super) mod requests;
 pub(super) mod scope;

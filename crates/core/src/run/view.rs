@@ -79,6 +79,8 @@ pub struct RunView<'a> {
     outcome_checks: &'a [OutcomeCheck],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unmatched_calls: Vec<&'a Address>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unrecorded_tools: Vec<&'a str>,
     result: Option<&'a Json>,
     #[serde(flatten)]
     footer: Footer<'a>,
@@ -133,6 +135,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         outcomes_checked: run.outcomes_checked(),
         outcome_checks: &run.outcome_checks,
         unmatched_calls: run.unmatched_calls().collect(),
+        unrecorded_tools: run.unrecorded_tools().map(|name| &**name).collect(),
         result: run.result.as_ref(),
         parent: run.parent().map(|order| order.parent),
         undo: run.undo_counts(),

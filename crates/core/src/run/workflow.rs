@@ -4,6 +4,7 @@
 //!   entry ──> results, values, cancels ──> guard ──> calls ──> suspension or end        entry, guard, calls
 //!                                            └─ diverges ──> held for a person
 //!   end of the turn ──> the changes of the record since the last answer                 answer
+//!   a request to a model ──> the recorded call that fits, or a new one                 proxy
 //! ```
 //!
 //! The function runs from the top in each attempt, and the record answers the calls that it has made before. The fold of
@@ -15,5 +16,6 @@ pub(super) mod driver;
 mod entry;
 mod form;
 mod guard;
+mod proxy;
 mod request;
 mod resolve;

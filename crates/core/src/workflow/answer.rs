@@ -33,6 +33,9 @@ pub struct Answer {
     /// The ids of local calls that would start if they were sent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ready: Vec<Arc<str>>,
+    /// The tools and models that the run's functions use without a step.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unrecorded_tools: Vec<Arc<str>>,
 }
 
 impl Answer {

@@ -6,10 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{Call, is_default};
 use crate::cause::Cause;
-use crate::event::{ErrorDetail, TaskLease};
+use crate::event::{ErrorDetail, ErrorTrace, TaskLease};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::parse_duration;
+use crate::proxy::Opening;
 use crate::tool::{ErrorKind, ToolError};
 
 /// An entry on its way to the run, with the attempt of the function that has sent it.
@@ -39,6 +40,12 @@ pub struct Entry {
     pub n: u64,
     /// The `after` of the last answer.
     pub after: Seq,
+    /// The key with which this run of the function sends requests to models.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<Opening>,
+    /// The hosts and paths of requests that look like model calls, and have not gone through the proxy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unrecorded: Vec<Arc<str>>,
     /// How attempts of local calls have ended.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub results: Vec<CallResult>,
@@ -131,6 +138,12 @@ pub struct RaisedError {
     /// What the function needs to build the exception again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data: Option<Json>,
+    /// Its traceback, for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub traceback: Option<Arc<str>>,
+    /// The last lines that the attempt has logged.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub log: Vec<Arc<str>>,
 }
 
 /// The kinds of errors that a function reports.
@@ -165,6 +178,11 @@ impl RaisedError {
             retry_after: pause.and_then(|pause| parse_duration(pause).ok()),
             ..ToolError::new(kind, message)
         }
+    }
+
+    /// Its traceback and log, if it has any.
+    pub(crate) fn trace(&self) -> Option<ErrorTrace> {
+        ErrorTrace::new(self.traceback.as_deref(), &self.log)
     }
 
     /// Its class and data, if it has any.

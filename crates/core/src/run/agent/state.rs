@@ -81,6 +81,11 @@ impl ModelCalls {
             .is_some_and(|state| state.request.purpose == Purpose::Summary)
     }
 
+    /// The last request of a step.
+    pub(in crate::run) fn request(&self, step: StepIndex) -> Option<&Reservation> {
+        self.calls.get(&step).map(|state| &state.request)
+    }
+
     /// The step asks anew, in another round or as the next call of a poll.
     pub(in crate::run) fn start_over(&mut self, step: StepIndex) {
         if let Some(state) = self.calls.get_mut(&step) {
@@ -162,6 +167,7 @@ impl Run {
             account.reserved = account.reserved.minus(reserved);
             account.spent = account.spent.plus(cost);
             account.is_unpriced |= is_unpriced;
+            account.is_estimated |= end.is_billed && end.usage.is_none();
         });
     }
 

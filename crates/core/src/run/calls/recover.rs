@@ -14,7 +14,7 @@ use crate::ids::{Attempt, PartIndex, StepIndex};
 use crate::limits::Limits;
 use crate::plan::{Delivery, OnError, Step};
 use crate::quarantine::Suspect;
-use crate::run::machine::report::{CRASHED, cancelled, is_poison, unknown};
+use crate::run::machine::report::{CRASHED, cancelled, is_poison, unanswered, unknown};
 use crate::run::{Decision, Effect, Phase, Run, StepState};
 use crate::time::Timestamp;
 
@@ -71,7 +71,9 @@ impl Run {
         let waiting = self.facts.agenda.ready.iter();
         let waiting = waiting.filter_map(|step| Some((*step, self.step(*step)?)));
         let calls = running.chain(waiting.filter(|(_, state)| state.is_lost()));
-        calls.filter(|(step, _)| self.delivery(*step) == Delivery::AtLeastOnce)
+        calls.filter(|(step, _)| {
+            self.delivery(*step) == Delivery::AtLeastOnce && !self.is_proxied(*step)
+        })
     }
 
     /// The calls that have begun on the run's node, and so end with it.
@@ -132,7 +134,8 @@ impl Run {
         };
         let failing = self.phase == Phase::Failing || lost.iter().any(fails_run);
         let is_poisonous = |(step, _, state): &&(StepIndex, &Step, &StepState)| {
-            let may_repeat = !once(*step) && !self.part_of(*step).is_stopped;
+            let may_repeat =
+                !once(*step) && !self.is_proxied(*step) && !self.part_of(*step).is_stopped;
             may_repeat && alone && is_poison(state, limits)
         };
         let poison = lost.iter().find(is_poisonous).filter(|_| !failing);
@@ -146,6 +149,10 @@ impl Run {
         let mut ended = Vec::new();
         for (step, _, state) in lost.iter().filter(|lost| once(lost.0)) {
             decision.note(unknown(*step, state.attempt, CRASHED));
+            ended.push(*step);
+        }
+        for (step, ..) in lost.iter().filter(|lost| self.is_proxied(lost.0)) {
+            decision.note(self.failure(*step, unanswered()));
             ended.push(*step);
         }
         let Some((poison, _, state)) = poison else {

@@ -12,7 +12,9 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use crate::event::{CallKind, ErrorDetail, Event, Guard, RecordedCall, Remembered, RememberedCall};
+use crate::event::{
+    CallKind, ErrorDetail, Event, Guard, RecordedCall, Remembered, RememberedCall, RequestTerms,
+};
 use crate::ids::{Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::run::state::workflows::{DrawnValue, Stage};
@@ -117,7 +119,7 @@ impl Run {
             .iter()
             .filter(|(step, _)| kept.contains(step) && self.is_inherited(**step));
         let calls =
-            calls.filter_map(|(step, call)| Some((call.ended, self.inherited_call(*step)?)));
+            calls.filter_map(|(step, call)| Some((call.ended, self.inherited_call(*step, kept)?)));
         let values = record
             .values
             .iter()
@@ -136,7 +138,7 @@ impl Run {
         self.payload(value).cloned().unwrap_or_else(Json::null)
     }
 
-    fn inherited_call(&self, step: StepIndex) -> Option<Inherited> {
+    fn inherited_call(&self, step: StepIndex, kept: &BTreeSet<StepIndex>) -> Option<Inherited> {
         let (recorded, state) = (self.recorded_call(step)?, self.step(step)?);
         let (form, _) = self.plan.as_ref()?.form(recorded.form)?;
         let outcome = Remembered {
@@ -156,21 +158,60 @@ impl Run {
             items: None,
             from: Vec::new(),
         };
+        let (input, terms) = match self.is_proxied(step) {
+            true => self
+                .inherited_request(step, kept)
+                .map(|(input, terms)| (input, Some(terms)))?,
+            false => (self.whole_value(&recorded.input), None),
+        };
         let call = RememberedCall {
             key: None,
             call: RecordedCall {
-                input: self.whole_value(&recorded.input),
+                input,
                 replaces: None,
                 after: Seq(0),
                 ..recorded.clone()
             },
             is_value: false,
             detail: self.error_detail(step).cloned(),
+            terms,
         };
         Some(Inherited {
             call,
             outcome: Some((form.clone(), outcome)),
         })
+    }
+
+    /// The input and the terms of a proxied call. It takes along what it shares with calls that are not `kept`.
+    fn inherited_request(
+        &self,
+        step: StepIndex,
+        kept: &BTreeSet<StepIndex>,
+    ) -> Option<(Json, Arc<RequestTerms>)> {
+        let mut terms = self.proxy_around(step)?.requests.get(&step)?.terms.clone();
+        let mut stored = self.stored_request(step)?;
+        let is_lost = |id: &Arc<str>| {
+            self.proxied_call(step, id)
+                .is_none_or(|other| !kept.contains(&other))
+        };
+        stored.previous.take_if(|id| is_lost(id));
+        let lacks_head = stored.head_of.take_if(|id| is_lost(id)).is_some();
+        let lacks_base = stored.continues.take_if(|(id, _)| is_lost(id)).is_some();
+        if lacks_head || lacks_base {
+            let (mut whole, terms) = (self.whole_request(step)?, Arc::make_mut(&mut terms));
+            let of_head = whole.times.remove_entry(&0);
+            if lacks_head {
+                (stored.head, terms.has_head) = (whole.head, true);
+                stored.times.extend(of_head);
+            }
+            if lacks_base {
+                stored.messages = whole.messages;
+                stored.times.append(&mut whole.times);
+                (terms.base, terms.shared, terms.links) = (None, 0, self.request_links(step));
+                terms.times = (0..).zip(self.request_times(step)).collect();
+            }
+        }
+        Some((stored.to_json(), terms))
     }
 
     fn inherited_value(&self, drawn: &DrawnValue) -> Inherited {
@@ -194,6 +235,7 @@ impl Run {
                 call,
                 is_value: true,
                 detail: None,
+                terms: None,
             },
             outcome: None,
         }
@@ -225,7 +267,9 @@ impl Run {
             .inherits
             .and_then(|seq| memory.calls.get_key_value(&seq))
         else {
-            let key = self.record_key(workflow).filter(|_| record.ids.is_empty());
+            let key = self
+                .record_key(workflow)
+                .filter(|_| record.ids.is_empty() && record.calls.is_empty());
             let found = key.and_then(|key| {
                 memory
                     .records
@@ -279,14 +323,19 @@ impl Run {
         }
     }
 
-    /// The fold of a call or value that was taken over, if the workflow takes any. Returns the exception of that call.
-    pub(in crate::run) fn take_inherited(&mut self, workflow: StepIndex) -> Option<ErrorDetail> {
+    /// The fold of a call or value that was taken over, if the workflow takes any. Returns the exception of that call,
+    /// and the terms of its request.
+    pub(in crate::run) fn take_inherited(
+        &mut self,
+        workflow: StepIndex,
+    ) -> Option<(Option<ErrorDetail>, Option<Arc<RequestTerms>>)> {
         let taken = self
             .record(workflow)
             .filter(|record| record.code.is_none())?
             .inherits?;
         let calls = &self.facts.memory.as_ref()?.calls;
-        let detail = calls.get(&taken)?.detail.clone();
+        let RememberedCall { detail, terms, .. } = calls.get(&taken)?;
+        let found = (detail.clone(), terms.clone());
         let next = calls
             .range((Bound::Excluded(taken), Bound::Unbounded))
             .next();
@@ -294,6 +343,6 @@ impl Run {
             .filter(|(_, call)| call.key.is_none())
             .map(|(seq, _)| *seq);
         self.record_mut(workflow)?.inherits = next;
-        detail
+        Some(found)
     }
 }

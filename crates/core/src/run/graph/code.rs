@@ -134,6 +134,9 @@ impl Run {
             workflows.details.remove(&code);
         }
         orphans.into_iter().for_each(|step| self.note(step));
+        if !is_running {
+            self.end_requests(workflow, code);
+        }
         if status == StepStatus::Failed {
             self.spread_limit(code);
         }

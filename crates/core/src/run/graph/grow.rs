@@ -51,7 +51,7 @@ impl Run {
                 // It needs no place, and the calls in the queue may be many.
                 Role::Code => self.facts.agenda.ready.push_front(step),
                 // It starts when its function sends it.
-                Role::Local => {}
+                Role::Local | Role::Proxied => {}
                 Role::Call | Role::Other => self.facts.agenda.ready.push_back(step),
             }
         }

@@ -42,6 +42,13 @@ impl Run {
         self.role(step) == Role::Local
     }
 
+    /// The local call of this function with this id, while an attempt of it runs.
+    pub fn running_local(&self, code: StepIndex, id: &str) -> Option<StepIndex> {
+        let record = self.record_around(code)?;
+        let (step, _) = record.find(id)?;
+        record.running.contains(&step).then_some(step)
+    }
+
     /// What a function has asked for in this step.
     pub fn recorded_call(&self, step: StepIndex) -> Option<&RecordedCall> {
         self.facts.graph.recorded(step)
@@ -119,7 +126,7 @@ impl Run {
         match self.role(step) {
             Role::Other => None,
             Role::Code => self.step(self.parent_of(step)?)?.input.as_ref(),
-            Role::Local | Role::Call => Some(&self.recorded_call(step)?.input),
+            Role::Local | Role::Proxied | Role::Call => Some(&self.recorded_call(step)?.input),
         }
     }
 
@@ -168,7 +175,7 @@ impl Run {
     /// calls finish, like the other calls of a stopped part. In a cancellation it is aborted with them.
     pub(in crate::run) fn must_end(&self, step: StepIndex, is_stopped: bool) -> bool {
         match self.role(step) {
-            Role::Other | Role::Call => false,
+            Role::Other | Role::Proxied | Role::Call => false,
             Role::Code => {
                 is_stopped
                     && self.phase != Phase::Cancelling
@@ -190,6 +197,10 @@ impl Run {
         let Some((record, call)) = self.record_around(step).zip(self.call_state(step)) else {
             return false;
         };
+        if self.is_proxied(step) {
+            // Errors that its function has failed with are forgotten.
+            return self.error_detail(step).is_some();
+        }
         let has_returned =
             record.code.and_then(|code| self.status_of(code)) == Some(StepStatus::Completed);
         self.status_of(step) == Some(StepStatus::Failed)
@@ -204,6 +215,8 @@ impl Run {
             return Vec::new();
         };
         let repeats = |step: &StepIndex| match self.status_of(*step) {
+            // The next equal request opens it.
+            Some(status) if status.is_ended() && self.is_proxied(*step) => false,
             Some(StepStatus::Completed) => false,
             Some(StepStatus::Failed) => !self.is_failure_handled(*step),
             // A wait begins anew whenever it is asked for.
@@ -223,7 +236,7 @@ impl Run {
 
     /// Where a call stands by the state of its step.
     pub(super) fn stage_of(&self, step: StepIndex) -> Stage {
-        let is_local = self.is_local(step);
+        let is_local = matches!(self.role(step), Role::Local | Role::Proxied);
         match self.status_of(step).unwrap_or_default() {
             StepStatus::Completed | StepStatus::Failed | StepStatus::Skipped => Stage::Ended,
             StepStatus::Cancelled => Stage::Dormant,

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use super::Role;
-use crate::event::{ErrorDetail, RecordedCall};
+use crate::event::{CallKind, ErrorDetail, RecordedCall};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage};
@@ -39,7 +39,8 @@ impl Run {
         let Some(record) = self.record_mut(workflow) else {
             return;
         };
-        if let Some(Slot::Call(old)) = record.ids.insert(call.id.clone(), Slot::Call(step))
+        if call.kind != CallKind::Model
+            && let Some(Slot::Call(old)) = record.ids.insert(call.id.clone(), Slot::Call(step))
             && let Some(state) = record.calls.remove(&old)
         {
             record.changes.remove(&(state.changed, Slot::Call(old)));
@@ -80,10 +81,16 @@ impl Run {
                 .for_each(|verdict| verdict.is_lifted = true);
             record.touch(replaced, seq);
         }
-        // A function that gets further is not what kills its workers.
-        if let Some(code) = record.code {
-            self.change(code, |state| (state.lost_attempts, state.losses) = (0, 0));
+        // A function or a local call that gets further is not what kills its workers.
+        let code = record.code;
+        let callers = call
+            .parent
+            .as_ref()
+            .map(|_| Vec::from_iter(self.callers(step)));
+        for caller in code.into_iter().chain(callers.into_iter().flatten()) {
+            self.change(caller, |state| (state.lost_attempts, state.losses) = (0, 0));
         }
+        self.note_progress(workflow, step, call);
         self.restage(workflow, step, at);
     }
 
@@ -132,6 +139,7 @@ impl Run {
             if self
                 .call_state(step)
                 .is_some_and(|call| call.stage == Stage::Ready)
+                && !self.is_proxied(step)
             {
                 self.announce(workflow, step, Stage::Ready, at);
             }
@@ -187,10 +195,17 @@ impl Run {
         if let Some(code) = record.code.filter(|_| was_last) {
             self.note(code);
         }
+        self.end_requests(workflow, step);
     }
 
     /// Notes the stage of a call, and tells its function if that has changed.
     pub(in crate::run) fn restage(&mut self, workflow: StepIndex, step: StepIndex, at: Timestamp) {
+        if self.is_proxied(step) {
+            if let Some(stage) = self.restage_proxied(workflow, step) {
+                self.wake(workflow, step, stage, at);
+            }
+            return;
+        }
         let (stage, seq) = (self.stage_of(step), self.seq);
         let Some(record) = self.record_mut(workflow) else {
             return;
@@ -242,11 +257,17 @@ impl Run {
     fn announce(&mut self, workflow: StepIndex, step: StepIndex, stage: Stage, at: Timestamp) {
         let seq = self.seq;
         self.live.functions.changed.insert(workflow);
-        let Some(record) = self.record_mut(workflow) else {
-            return;
-        };
-        record.touch(step, seq);
-        let code = record.code.filter(|_| !record.is_running);
+        if let Some(record) = self.record_mut(workflow) {
+            record.touch(step, seq);
+        }
+        self.wake(workflow, step, stage, at);
+    }
+
+    /// Lets a suspended function run again, if it waits for a call to come to this stage.
+    fn wake(&mut self, workflow: StepIndex, step: StepIndex, stage: Stage, at: Timestamp) {
+        let code = self
+            .record(workflow)
+            .and_then(|record| record.code.filter(|_| !record.is_running));
         let is_suspended = |code: &StepIndex| {
             self.step(*code)
                 .is_some_and(|state| state.waiting == Some(StepWait::Suspended))

@@ -187,7 +187,12 @@ impl Run {
             | Event::CodeDiverged(_)
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
-            | Event::RecordInherited { .. } => false,
+            | Event::RecordInherited { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. }
+            | Event::ErrorTraced(_) => false,
         }
     }
 
@@ -264,12 +269,18 @@ impl Run {
             Event::ValueRecorded { .. } | Event::RecordInherited { .. } => open && is_workflow(),
             Event::CallRepeated { .. } => {
                 let stage = self.call_state(step.index).map(|call| call.stage);
-                self.phase == Phase::Running && stage == Some(Stage::Dormant)
+                let is_unanswered = self.is_proxied(step.index)
+                    && self.status_of(step.index) == Some(StepStatus::Failed);
+                self.phase == Phase::Running && (stage == Some(Stage::Dormant) || is_unanswered)
             }
-            Event::ErrorRaised(_) => open && step.running,
-            Event::CodeSuspended { .. } | Event::CodeDiverged(_) | Event::CallsUnmatched { .. } => {
-                open && step.running && self.is_code(step.index)
-            }
+            Event::RequestReceived { .. } => open && self.is_proxied(step.index),
+            Event::ErrorRaised(_) | Event::ErrorTraced(_) => open && step.running,
+            Event::CodeSuspended { .. }
+            | Event::CodeDiverged(_)
+            | Event::CallsUnmatched { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::ToolsUnrecorded { .. } => open && step.running && self.is_code(step.index),
             Event::DivergenceResolved { .. } => {
                 open && step.current && self.divergence(step.index).is_some()
             }

@@ -73,8 +73,8 @@ impl Run {
             (_, Input::ChildReported(step, order, report)) => {
                 self.child_reported(step, order, report, now, limits, decision)
             }
-            // Its parts depend on each other, so the turn decides and applies them one by one.
-            (_, Input::Entry(_)) => {}
+            // Their parts depend on each other, so the turn decides and applies them one by one.
+            (_, Input::Entry(_) | Input::Proxy(_)) => {}
             (_, Input::Signal(signal)) => {
                 self.check_answer(&signal)?;
                 self.arrived(*signal, limits, decision)?

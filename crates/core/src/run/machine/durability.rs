@@ -89,7 +89,12 @@ impl Run {
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
             | Event::CallRemembered(_)
-            | Event::RecordInherited { .. } => Eager,
+            | Event::RecordInherited { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. }
+            | Event::ErrorTraced(_) => Eager,
         }
     }
 

@@ -95,7 +95,11 @@ impl Run {
     /// Changes the run by a record that was checked, or that was decided on this very state.
     pub(in crate::run) fn absorb(&mut self, record: &Record) {
         self.seq = record.seq;
-        self.facts.bytes += EVENT_BYTES + record.event.content_bytes();
+        let bytes = match matches!(record.event, Event::ErrorTraced(_)) {
+            true => &mut self.facts.calls.trace_bytes,
+            false => &mut self.facts.bytes,
+        };
+        *bytes += EVENT_BYTES + record.event.content_bytes();
         self.facts.payloads.absorb(record);
         match record.step {
             Some((step, attempt)) => self.absorb_of_step(step, attempt, record),
@@ -196,7 +200,12 @@ impl Run {
             | Event::CodeDiverged(_)
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
-            | Event::RecordInherited { .. } => {}
+            | Event::RecordInherited { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. }
+            | Event::ErrorTraced(_) => {}
         }
     }
 

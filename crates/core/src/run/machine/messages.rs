@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::budget::Budget;
 use crate::event::{
-    Accepted, ErrorDetail, Fact, ParentOrder, Record, Reservation, Settlement, TaskLease, WaitKind,
+    Accepted, ErrorDetail, ErrorTrace, Fact, ParentOrder, Record, Reservation, Settlement,
+    TaskLease, WaitKind,
 };
 use crate::expr::SecretRef;
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex, ToolName};
@@ -22,6 +23,7 @@ use crate::limits;
 use crate::model::{Completion, EarlierStep, History, ModelCall, ModelFailure};
 use crate::payload::Payload;
 use crate::plan::{Delivery, Plan};
+use crate::proxy::{Forwarded, Forwarding, ProxyAnswer, ProxyInput};
 use crate::run::{Inheritance, LinkRef, LinkTarget};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
@@ -106,6 +108,9 @@ pub enum Input {
     Recalled(StepIndex, Result<Arc<History>, ToolError>),
     /// The function of a workflow has sent an entry. It is never refused, and [`Turn::answers`] has its answer.
     Entry(Box<EntryInput>),
+    /// It has sent a request to a model. That is never refused either, and [`Turn::proxied`] of this turn or a later one
+    /// has its answer.
+    Proxy(Box<ProxyInput>),
     /// The earliest timer is due.
     TimerFired,
     /// Somebody wants the run cancelled.
@@ -260,6 +265,21 @@ pub enum Outcome {
     Answered(Arc<Completion>),
     /// A model has not.
     Unanswered(ModelFailure),
+    /// The provider has responded to a proxied call.
+    Forwarded(Arc<Forwarded>),
+    /// With this failure, of which a worker has sent a traceback or log lines.
+    Traced(Box<Outcome>, Box<ErrorTrace>),
+}
+
+impl Outcome {
+    /// The same with a traceback and log lines, if there are any.
+    #[must_use]
+    pub fn traced(self, trace: Option<ErrorTrace>) -> Self {
+        match trace {
+            Some(trace) => Self::Traced(Box::new(self), Box::new(trace)),
+            None => self,
+        }
+    }
 }
 
 /// Something to do once the events it follows from are durable.
@@ -327,6 +347,8 @@ pub struct StartStep {
     pub delivery: Delivery,
     /// The request, if a model is called in place of a tool.
     pub model: Option<Box<ModelCall>>,
+    /// What is sent in place of that request, if the call is proxied.
+    pub proxied: Option<Forwarding>,
 }
 
 /// What one input leads to.
@@ -362,6 +384,9 @@ pub struct Turn {
     /// The running attempts of functions whose records have changes that no answer has shown. They are told once all
     /// events so far are durable.
     pub news: Vec<(StepIndex, Attempt)>,
+    /// The answers to requests to models, of this turn or of earlier ones, each with its ticket. They may leave the node
+    /// once all events so far are durable.
+    pub proxied: Vec<(u64, ProxyAnswer)>,
     /// Bytes of the large inputs of the steps that it starts.
     pub(in crate::run) input_bytes: usize,
 }

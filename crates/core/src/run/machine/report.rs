@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::advance::not_done;
 use super::messages::{Decision, Outcome, Rejected};
-use crate::event::{Event, Fact, FailureReason};
+use crate::event::{ErrorTrace, Event, Fact, FailureReason};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
-use crate::limits::{ERROR_BYTES, LONGEST_DURATION, Limits};
+use crate::limits::{ERROR_BYTES, LONGEST_DURATION, Limits, RUN_TRACE_BYTES};
 use crate::plan::{Delivery, Repeat, Step};
 use crate::retry;
 use crate::run::values::payloads::over_payload;
@@ -44,9 +44,15 @@ impl Run {
             return;
         };
         let attempt = state.attempt;
-        let Some(outcome) = self.settle_model(step, outcome, duration_us, now, decision) else {
-            return;
+        let outcome = match outcome {
+            Outcome::Traced(outcome, trace) => {
+                decision.events.extend(self.trace_of(step, trace));
+                return self.reported(step, *outcome, duration_us, now, limits, decision);
+            }
+            _ if self.is_proxied(step) => self.settle_proxied(step, outcome, duration_us, decision),
+            _ => self.settle_model(step, outcome, duration_us, now, decision),
         };
+        let Some(outcome) = outcome else { return };
         if self.phase == Phase::Cancelling {
             let late = self.late(outcome, limits);
             decision.note(Event::StepCancelled { late }.of(step, attempt));
@@ -79,9 +85,11 @@ impl Run {
                 })
             }
             // Only steps without a model get here with the outcome of one.
-            Outcome::Aborted | Outcome::Answered(_) | Outcome::Unanswered(_) => {
-                self.lost(step, CRASHED, state, limits, decision)
-            }
+            Outcome::Aborted
+            | Outcome::Answered(_)
+            | Outcome::Unanswered(_)
+            | Outcome::Forwarded(_)
+            | Outcome::Traced(..) => self.lost(step, CRASHED, state, limits, decision),
             Outcome::Lost => self.lost(step, SILENT, state, limits, decision),
             Outcome::Released => {
                 decision.note(self.interrupted(step, RELEASED, attempt, now, duration_us))
@@ -90,6 +98,13 @@ impl Run {
                 decision.note(self.interrupted(step, STOPPED, attempt, now, duration_us))
             }
         }
+    }
+
+    /// The record of the traceback and log of a running attempt, if the run has room for them.
+    pub(in crate::run) fn trace_of(&self, step: StepIndex, trace: Box<ErrorTrace>) -> Option<Fact> {
+        let has_room = self.facts.calls.trace_bytes < RUN_TRACE_BYTES;
+        (has_room && self.phase != Phase::Cancelling)
+            .then(|| self.about(step, Event::ErrorTraced(trace)))
     }
 
     /// The end of an attempt that has failed, which is that of its step unless another follows.
@@ -315,6 +330,8 @@ impl Run {
             | Outcome::Lost
             | Outcome::Answered(_)
             | Outcome::Unanswered(_)
+            | Outcome::Forwarded(_)
+            | Outcome::Traced(..)
             | Outcome::Released => None,
         }
     }
@@ -368,6 +385,14 @@ pub(in crate::run) fn unknown(step: StepIndex, attempt: Attempt, how: &str) -> F
         duration_us: 0,
     };
     event.of(step, attempt)
+}
+
+/// The error of a proxied call that has ended with its actor or its node.
+pub(in crate::run) fn unanswered() -> ToolError {
+    ToolError::new(
+        ErrorKind::Disconnected,
+        "the call was cut off without an answer; it is made again when the function repeats its request",
+    )
 }
 
 pub(in crate::run) fn cancelled(step: StepIndex, attempt: Attempt) -> Fact {

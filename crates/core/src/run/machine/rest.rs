@@ -31,6 +31,7 @@ impl Run {
         let asleep = || self.wake_at().map_or(Rest::UntilTold, Rest::Until);
         match self.phase {
             _ if self.is_queued() => Rest::UntilTold,
+            Phase::Running if self.live.requests.need_actor() => Rest::Busy,
             Phase::Running if is_outside && (self.is_paused() || is_settled && has_work) => {
                 asleep()
             }

@@ -75,7 +75,12 @@ impl Mark {
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
             | Event::CallRemembered(_)
-            | Event::RecordInherited { .. } => Self::Within,
+            | Event::RecordInherited { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. }
+            | Event::ErrorTraced(_) => Self::Within,
         }
     }
 

@@ -12,6 +12,7 @@
 
 use super::advance::failed;
 use super::messages::{Decision, Effect, StartStep, Turn};
+use super::spending::Shortfall;
 use crate::event::{Event, FailureReason};
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
@@ -108,6 +109,10 @@ impl Run {
             );
             return Ok(());
         }
+        if self.is_proxied(step) {
+            self.release_proxied(step, decision);
+            return Ok(());
+        }
         if definition.is_some_and(Step::is_child) {
             return self.begin_child(step, now, limits, decision);
         }
@@ -185,6 +190,26 @@ impl Run {
         }
     }
 
+    /// Lets a proxied call that does not fit into a budget ask for more, wait for such a question, or fail.
+    pub(in crate::run) fn refuse_call(
+        &self,
+        step: StepIndex,
+        short: Shortfall,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        self.lack_budget(step, short, now, limits, decision);
+    }
+
+    /// Ends the wait of a proxied call once no budget around it asks a person. It starts with its next request.
+    fn release_proxied(&self, step: StepIndex, decision: &mut Decision) {
+        let is_around = |asked| self.budget_owners(step).any(|owner| owner == asked);
+        if !self.budget_questions().any(|(_, asked)| is_around(asked)) {
+            decision.note(self.release_of(step));
+        }
+    }
+
     /// Starts a step whose work a child run does, unless it has to wait for room in a budget.
     pub(super) fn begin_child(
         &self,
@@ -247,6 +272,7 @@ impl Run {
             refused_since: state.refused_since,
             delivery: self.delivery(step),
             model: None,
+            proxied: None,
         }))
     }
 

@@ -65,6 +65,10 @@ impl Run {
         }
         loop {
             self.end_overdue(now, limits, &mut decision, &mut turn);
+            if !self.live.requests.waiting.is_empty() {
+                self.serve_waiting(now, limits, &mut decision, &mut turn);
+                self.settle(now, limits, &mut decision, &mut turn);
+            }
             self.start_ready(now, limits, &mut decision, &mut turn);
             // A wait may have begun just now whose time is over already.
             let next = self.next_deadline();
@@ -77,6 +81,7 @@ impl Run {
         turn.eager |= turn.is_full();
         self.revise(timer, now, &mut turn);
         self.answer_functions(&mut turn);
+        self.end_claims(&mut turn);
         self.close_ended(&mut turn);
         (turn, answers)
     }
@@ -132,10 +137,12 @@ impl Run {
         }
         match &input {
             Input::Entry(entry) => self.take_entry(entry, now, limits, decision, turn),
+            Input::Proxy(request) => self.take_proxied(request, now, limits, decision, turn),
             Input::Recovered { .. } => self.raise_all_news(),
             _ => self.note_child_input(&input, now),
         }
         let aside = self.prepare(&input)?;
+        let proxied = self.note_proxied_report(&input);
         self.decide_into(input, now, limits, decision)?;
         if let Some(by) = by {
             for fact in &mut decision.events {
@@ -148,6 +155,9 @@ impl Run {
         self.live.slot |= aside.slot;
         if !self.commit(decision, now, limits, turn) {
             return Err(Rejected::NotLoaded);
+        }
+        if let Some(step) = proxied {
+            self.fence_after(step, now, limits, decision, turn);
         }
         self.settle(now, limits, decision, turn);
         Ok(())
@@ -176,6 +186,7 @@ impl Run {
             | Input::Loaded(_)
             | Input::Recalled(..)
             | Input::Entry(_)
+            | Input::Proxy(_)
             | Input::TimerFired
             | Input::Cancel
             | Input::Control(_)

@@ -87,4 +87,6 @@ pub(in crate::run) struct Calls {
     pub(in crate::run) is_suspect: bool,
     /// The steps that have ever ended without an answer. No other step can have an unknown outcome.
     pub(in crate::run) unanswered: BTreeSet<StepIndex>,
+    /// Bytes of the tracebacks and logs of failed attempts. They have a limit of their own.
+    pub(in crate::run) trace_bytes: usize,
 }

@@ -30,6 +30,8 @@ pub(in crate::run) struct Account {
     pub(in crate::run) kept: Amounts,
     /// Whether a model without a price was called.
     pub(in crate::run) is_unpriced: bool,
+    /// Whether a call without a reported usage counts with its reservation.
+    pub(in crate::run) is_estimated: bool,
     /// What happened when it was used up last.
     pub(in crate::run) exhausted: Option<OnExhausted>,
     /// Steps that run, or wait for something other than a person. The time runs while there are any.
@@ -63,6 +65,11 @@ impl Spent {
     pub fn of(&self, kind: BudgetKind) -> Option<u64> {
         (kind != BudgetKind::Usd || !self.0.is_unpriced).then_some(self.0.spent[kind])
     }
+
+    /// Whether it includes the reservation of a call that was lost, or whose usage was not reported.
+    pub fn is_estimated(&self) -> bool {
+        self.0.is_estimated
+    }
 }
 
 impl Serialize for Spent {
@@ -73,6 +80,9 @@ impl Serialize for Spent {
                 kind.as_str(),
                 &self.of(kind).map(|amount| kind.write(amount)),
             )?;
+        }
+        if self.is_estimated() {
+            map.serialize_entry("estimated", &true)?;
         }
         map.end()
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use super::proxy::Requests;
 use super::workflows::Functions;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
@@ -39,6 +40,7 @@ pub(in crate::run) struct Live {
     /// When all children get it again.
     pub(in crate::run) check_children_at: Option<Timestamp>,
     pub(in crate::run) functions: Functions,
+    pub(in crate::run) requests: Requests,
 }
 
 /// The tools and models that a turn sees. The fold never does: what a decision takes from them is in its events.

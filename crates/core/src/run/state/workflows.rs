@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use super::proxy::Proxy;
 use super::storage::Unused;
 use crate::event::{CallSite, Divergence, ErrorDetail};
 use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
@@ -17,6 +18,8 @@ pub(in crate::run) struct Workflows {
     pub(in crate::run) details: BTreeMap<StepIndex, ErrorDetail>,
     /// How many of the running calls of the run are functions.
     pub(in crate::run) running: usize,
+    /// The tools and models that functions use without a step.
+    pub(in crate::run) unrecorded: BTreeSet<Arc<str>>,
 }
 
 impl Unused for Workflows {
@@ -25,6 +28,7 @@ impl Unused for Workflows {
             all: BTreeMap::new(),
             details: BTreeMap::new(),
             running: 0,
+            unrecorded: BTreeSet::new(),
         };
         &UNUSED
     }
@@ -65,6 +69,8 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) unmatched: Vec<Address>,
     /// In a fork: the `call_remembered` event that it takes over next.
     pub(in crate::run) inherits: Option<Seq>,
+    /// Its proxied model calls, once it has needed the proxy.
+    pub(in crate::run) proxy: Option<Box<Proxy>>,
 }
 
 /// A place in the record.

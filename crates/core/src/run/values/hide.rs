@@ -127,7 +127,12 @@ pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
         | Event::CodeDiverged(_)
         | Event::DivergenceResolved { .. }
         | Event::CallsUnmatched { .. }
-        | Event::RecordInherited { .. } => None,
+        | Event::RecordInherited { .. }
+        | Event::ProxyOpened(_)
+        | Event::ProxyClosed
+        | Event::RequestReceived { .. }
+        | Event::ToolsUnrecorded { .. }
+        | Event::ErrorTraced(_) => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)
 }

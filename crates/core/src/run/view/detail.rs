@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -47,10 +48,15 @@ struct AttemptView<'a> {
     worker: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     model: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    traceback: Option<&'a str>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    log: &'a [Arc<str>],
 }
 
 impl<'a> AttemptView<'a> {
     #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn apply(&mut self, record: &'a Record) {
         let (status, duration_us) = match &record.event {
             Event::StepTaken { worker, .. } => {
@@ -59,6 +65,10 @@ impl<'a> AttemptView<'a> {
             }
             Event::ModelCalled(call) => {
                 self.model = Some(&call.model);
+                return;
+            }
+            Event::ErrorTraced(trace) => {
+                (self.traceback, self.log) = (trace.traceback.as_deref(), &trace.log);
                 return;
             }
             Event::StepAttemptFailed {
@@ -115,7 +125,11 @@ impl<'a> AttemptView<'a> {
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
             | Event::CallRemembered(_)
-            | Event::RecordInherited { .. } => return,
+            | Event::RecordInherited { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. } => return,
         };
         self.status = status;
         self.completed_at = Some(record.at);

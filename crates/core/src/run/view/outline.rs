@@ -21,6 +21,8 @@ struct OutlineView<'a> {
     execution_log: Vec<StepLine<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unmatched_calls: Vec<&'a Address>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unrecorded_tools: Vec<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -87,6 +89,7 @@ pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
         plan: run.plan.as_deref().map(plan_shape),
         execution_log: steps.filter_map(|step| line(run, step)).collect(),
         unmatched_calls: run.unmatched_calls().collect(),
+        unrecorded_tools: run.unrecorded_tools().map(|name| &**name).collect(),
     }
 }
 

@@ -242,7 +242,12 @@ impl Ends {
             | Event::ErrorRaised(_)
             | Event::CallsUnmatched { .. }
             | Event::CallRemembered(_)
-            | Event::RecordInherited { .. } => Self::Nothing,
+            | Event::RecordInherited { .. }
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. }
+            | Event::ErrorTraced(_) => Self::Nothing,
         }
     }
 }

@@ -16,6 +16,7 @@ use crate::run::state::workflows::Stage;
 use crate::run::values::hide;
 use crate::run::{ModelUse, Run, RunStatus, Spent, StepState, StepStatus};
 use crate::time::{Timestamp, milliseconds};
+use crate::tool::ErrorKind;
 
 /// A step as users see it.
 #[derive(Debug, Serialize)]
@@ -45,9 +46,11 @@ pub struct StepView<'a> {
     model: Option<&'a ModelUse>,
 }
 
-/// What goes on around a step: its wait, its parts, its child run, its undo and its function. Most steps have none of these.
+/// What goes on around a step: its failure, its wait, its parts, its child run, its undo and its function. Most steps have none of these.
 #[derive(Debug, Serialize)]
 pub(super) struct Situation<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error_kind: Option<ErrorKind>,
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting_for: Option<Waiting<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -64,7 +67,11 @@ pub(super) struct Situation<'a> {
 
 impl<'a> Situation<'a> {
     pub(super) fn of(run: &'a Run, step: StepIndex) -> Self {
+        let failed = run
+            .step(step)
+            .filter(|state| state.status == StepStatus::Failed);
         Self {
+            error_kind: failed.and_then(|state| Some(state.error.as_ref()?.kind)),
             waiting_for: waiting_for(run, step),
             parts: PartCounts::of(run, step),
             child_run: run.child(step),

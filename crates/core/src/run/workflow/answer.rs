@@ -63,7 +63,7 @@ impl Run {
             let over = entry
                 .over
                 .or_else(|| self.over_reason(entry.code, entry.attempt));
-            let answer = match (over, self.record_around(entry.code)) {
+            let mut answer = match (over, self.record_around(entry.code)) {
                 (None, Some(record)) => {
                     // An answer with `more` or `replay` makes the function read on by itself.
                     if let Some(workflow) = self.parent_of(entry.code).filter(|_| entry.is_new) {
@@ -73,6 +73,7 @@ impl Run {
                 }
                 (over, _) => Answer::over(over.unwrap_or(OverReason::Stale)),
             };
+            answer.unrecorded_tools = self.unrecorded_tools().cloned().collect();
             turn.answers.push(answer);
         }
         let running = changed.into_iter().filter_map(|workflow| {

@@ -76,10 +76,18 @@ impl Deciding<'_> {
     }
 
     /// Holds the function for a person, or only says that the guard would.
-    pub(super) fn hold(&mut self, divergence: Divergence, entry: &Entry) -> Result<(), Dropped> {
+    pub(super) fn hold(
+        &mut self,
+        mut divergence: Divergence,
+        entry: &Entry,
+    ) -> Result<(), Dropped> {
         if entry.tentative {
             self.reply.status = AnswerStatus::Diverges;
             return Err(Dropped);
+        }
+        let claims = self.run.live.requests.claims.get(&self.workflow);
+        if let Some(difference) = claims.and_then(|claims| claims.difference.as_ref()) {
+            divergence.reason = format!("{}. Before that, {difference}", divergence.reason).into();
         }
         self.apply(
             Event::CodeDiverged(Arc::new(divergence)).of(self.reply.code, self.reply.attempt),

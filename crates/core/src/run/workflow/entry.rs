@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::proxy::Serving;
 use super::request::check_depth;
 use crate::event::{Event, Fact};
 use crate::ids::StepIndex;
@@ -106,12 +107,21 @@ impl Deciding<'_> {
             };
             self.apply(taken.of(code, input.attempt))?;
         }
+        if !is_cancelled && (entry.proxy.is_some() || !entry.unrecorded.is_empty()) {
+            let mut serving = self.serving();
+            entry.proxy.iter().for_each(|opening| serving.open(opening));
+            serving.list_unrecorded(entry.unrecorded.clone());
+        }
         let mut has_run_astray = false;
         for result in &entry.results {
             has_run_astray |= !self.take_result(result)? && result.ahead;
         }
         if is_cancelled {
             return self.apply(cancelled(code, input.attempt));
+        } else if self.serving().is_closed() {
+            self.serving()
+                .end_closed(entry.suspend || entry.end.is_some());
+            return Err(Dropped);
         } else if has_run_astray {
             self.reply.status = AnswerStatus::Replay;
             return Err(Dropped);
@@ -129,6 +139,18 @@ impl Deciding<'_> {
             Some(end) => self.end(end, entry),
             None if entry.suspend => self.suspend(entry),
             None => Ok(()),
+        }
+    }
+
+    fn serving(&mut self) -> Serving<'_> {
+        Serving {
+            run: self.run,
+            workflow: self.workflow,
+            code: self.reply.code,
+            now: self.now,
+            limits: self.limits,
+            decision: self.decision,
+            turn: self.turn,
         }
     }
 
@@ -233,7 +255,9 @@ impl Deciding<'_> {
         let open = record
             .calls
             .iter()
-            .filter(|(step, call)| call.stage.is_open() && !record.running.contains(step));
+            .filter(|(step, call)| call.stage.is_open() && !record.running.contains(step))
+            // The end of a model call wakes nobody.
+            .filter(|(step, call)| call.stage != Stage::Open || !self.run.is_proxied(**step));
         let callers = open.flat_map(|(step, _)| self.run.callers(*step));
         ignored.extend(callers.filter_map(|step| Some(self.run.recorded_call(step)?.id.clone())));
         let ahead = entry.results.iter().filter(|result| result.ahead);
@@ -264,6 +288,10 @@ impl Deciding<'_> {
             let divergence = self.run.guard_end(record, &entry.unreached, error.as_ref());
             let steps = self.run.unmatched(record, &entry.unreached);
             if let Some(divergence) = divergence {
+                let trace = end.error.as_ref().and_then(RaisedError::trace);
+                let trace = trace.filter(|_| !entry.tentative).map(Box::new);
+                let traced = trace.and_then(|trace| self.run.trace_of(code, trace));
+                self.decision.events.extend(traced);
                 return self.hold(divergence, entry);
             } else if !steps.is_empty() {
                 self.apply(Event::CallsUnmatched { steps }.of(code, self.reply.attempt))?;
@@ -291,10 +319,11 @@ impl Run {
 
 fn outcome(output: Option<&Json>, error: Option<&RaisedError>) -> Outcome {
     if let Some(raised) = error {
-        return match raised.detail() {
+        let failure = match raised.detail() {
             Some(detail) => Outcome::Raised(raised.to_error(), Box::new(detail)),
             None => Outcome::Failed(raised.to_error()),
         };
+        return failure.traced(raised.trace());
     }
     let output = output.cloned().unwrap_or_else(Json::null);
     match check_depth("output", &output) {

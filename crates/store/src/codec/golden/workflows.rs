@@ -49,6 +49,7 @@ pub(super) fn events() -> [Event; 11] {
         call: call(CallKind::Tool, Guard::Repeatable),
         is_value: false,
         detail: Some(detail.clone()),
+        terms: None,
     };
     [
         Event::FormAdded {

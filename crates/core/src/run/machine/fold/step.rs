@@ -111,7 +111,20 @@ impl Run {
 
             // The step stays where it is.
             Event::ModelCalled(request) => self.reserve(step, request, at),
-            Event::ModelSettled(end) => self.settle_call(step, end, at),
+            Event::ModelSettled(end) => {
+                self.settle_call(step, end, at);
+                self.note_response(step, end);
+            }
+            Event::ProxyOpened(session) => self.open_proxy(step, session),
+            Event::ProxyClosed => self.close_proxy(step),
+            Event::RequestReceived { id, terms } => self.receive_request(step, *id, terms.as_ref()),
+            Event::ToolsUnrecorded { names } => self
+                .facts
+                .workflows
+                .unrecorded
+                .extend(names.iter().cloned()),
+            // Only views read it.
+            Event::ErrorTraced(_) => {}
             Event::BudgetSet { budget, .. } => self.set_budget(Some(step), **budget),
             Event::BudgetExhausted {
                 kind,
@@ -129,8 +142,12 @@ impl Run {
             Event::CallAdded(call) => {
                 let added = StepIndex::from_position(self.steps.len());
                 self.add_call(step, call, at);
-                if let Some(detail) = self.take_inherited(step) {
+                let (detail, terms) = self.take_inherited(step).unwrap_or_default();
+                if let Some(detail) = detail {
                     self.describe_error(added, detail);
+                }
+                if terms.is_some() {
+                    self.receive_request(added, None, terms.as_ref());
                 }
             }
             Event::CallRepeated { after } => {

@@ -1,0 +1,65 @@
+//! What events record of the model proxy: the key of a function, and the terms by which requests are matched.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+/// A run of a function that sends requests to models.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProxySession {
+    /// A hash of the hash of its key.
+    #[serde(default, rename = "_key")]
+    pub key: u128,
+    /// The worker's clock when this run of the function began, in milliseconds since 1970.
+    pub started_ms: i64,
+    /// How far that clock is ahead of the node's.
+    pub clock_offset_ms: i64,
+    /// How far the worker's zone is ahead of UTC, in seconds.
+    pub utc_offset_s: i32,
+    /// Whether the clock rule is off.
+    pub exact: bool,
+    /// Why the worker's token may not call models.
+    pub refusal: Option<Arc<str>>,
+}
+
+/// What the fold keeps of a proxied request, so that matching reads no payload. Events have it inside, so it cannot get
+/// new fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestTerms {
+    /// The hash of the request and of the local call around it.
+    pub exact: u128,
+    /// The same with all times masked.
+    pub masked: u128,
+    /// The same with only those masked that were "now"; `None` if none was.
+    pub clocked: Option<u128>,
+    /// The hash of its head, with all times masked.
+    pub head: u128,
+    /// Whether this call stores that head.
+    pub has_head: bool,
+    /// The id of the call that has its first messages.
+    pub base: Option<Arc<str>>,
+    /// How many messages these are.
+    pub shared: u32,
+    /// For each message that it stores itself, the hash of that and all before it, with all times masked.
+    pub links: Vec<u128>,
+    /// How many times it has.
+    pub time_count: u32,
+    /// Those that are not as in its base, by their positions.
+    pub times: Vec<(u32, Stamp)>,
+}
+
+/// A date or a time in a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stamp {
+    /// As it stands there.
+    pub text: Arc<str>,
+    /// Whether it lay between the start of the function and the request, by the worker's clock.
+    pub is_now: bool,
+}
+
+impl RequestTerms {
+    pub(super) fn content_bytes(&self) -> usize {
+        let times = self.times.iter().map(|(_, stamp)| stamp.text.len() + 4);
+        size_of::<u128>() * (4 + self.links.len()) + times.sum::<usize>()
+    }
+}

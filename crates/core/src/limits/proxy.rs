@@ -1,0 +1,18 @@
+//! The bounds of proxied model calls in a run.
+
+/// Tokens that are reserved for an answer whose limit neither the request nor the model's entry names.
+pub const PROXY_ANSWER_TOKENS: u64 = 8_192;
+/// Tokens that are reserved for a continued response that the run does not know, if the model has no `context`.
+pub const PROXY_EARLIER_TOKENS: u64 = 32_768;
+/// Requests of one workflow that wait for a place, or for room in a budget.
+pub const PROXY_WAITING: usize = 4_096;
+/// By how many milliseconds a time in a request may be ahead of the worker's clock as the node knows it.
+pub const PROXY_CLOCK_SLACK_MS: i64 = 2_000;
+/// Recorded calls with which one request is compared time by time.
+pub const PROXY_CANDIDATES: usize = 64;
+/// Calls behind a model's answer among which the steps for the results of its tools are looked for.
+pub const PROXY_TOOL_WINDOW: usize = 512;
+/// Names that a run lists in `unrecorded_tools`.
+pub const UNRECORDED_TOOLS: usize = 100;
+/// Bytes that a held run shows on each side of the first difference between two requests.
+pub const SHOWN_DIFFERENCE_BYTES: usize = 60;

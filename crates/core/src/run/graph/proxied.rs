@@ -1,0 +1,235 @@
+//! The fold of the proxied model calls of a workflow, and the questions that the machine asks about them.
+//!
+//! Such a call starts only with a request, whose bytes no event has. So nothing repeats it: whatever ends it without an
+//! answer fails its step, and the next equal request opens that step again.
+
+use std::sync::Arc;
+
+use super::Role;
+use crate::event::{ProxySession, RecordedCall, RequestTerms, Settlement};
+use crate::ids::{Attempt, Seq, StepIndex};
+use crate::json::Json;
+use crate::run::state::proxy::{Occasion, Proxy, RecordedRequest, plain_name};
+use crate::run::state::workflows::Stage;
+use crate::run::{Run, StepStatus};
+use crate::tool::ErrorKind;
+
+impl Run {
+    /// Whether the step is a request to a model that a function has sent through the proxy.
+    pub fn is_proxied(&self, step: StepIndex) -> bool {
+        self.role(step) == Role::Proxied
+    }
+
+    /// The tools whose results models have read though no step has recorded them, and the addresses of model calls
+    /// that have missed the proxy; sorted.
+    pub fn unrecorded_tools(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.facts.workflows.unrecorded.iter()
+    }
+
+    pub(in crate::run) fn proxy(&self, workflow: StepIndex) -> Option<&Proxy> {
+        self.record(workflow)?.proxy.as_deref()
+    }
+
+    /// The proxy of the workflow that a function or a call belongs to.
+    pub(in crate::run) fn proxy_around(&self, step: StepIndex) -> Option<&Proxy> {
+        self.proxy(self.parent_of(step)?)
+    }
+
+    fn used_proxy_mut(&mut self, workflow: StepIndex) -> Option<&mut Proxy> {
+        self.record_mut(workflow)?.proxy.as_deref_mut()
+    }
+
+    fn proxy_mut(&mut self, workflow: StepIndex) -> Option<&mut Proxy> {
+        if self.proxy(workflow).is_none() {
+            let calls = self.record(workflow)?.calls.keys();
+            let others = calls.filter(|step| !self.is_proxied(**step));
+            let others = others.filter_map(|step| self.recorded_call(*step));
+            let proxy = Proxy {
+                step_names: others.flat_map(names).collect(),
+                ..Proxy::default()
+            };
+            self.record_mut(workflow)?.proxy = Some(Box::new(proxy));
+        }
+        self.used_proxy_mut(workflow)
+    }
+
+    /// The [stored answer](crate::proxy::StoredAnswer) of a proxied call: its output, or the data of its error.
+    pub(in crate::run) fn recorded_answer(&self, step: StepIndex) -> Option<&Json> {
+        match self.status_of(step)? {
+            StepStatus::Completed => self.output(step),
+            _ => self.error_detail(step)?.data.as_ref(),
+        }
+    }
+
+    /// Whether a proxied call has an answer, or is getting one.
+    pub(in crate::run) fn can_answer(&self, step: StepIndex) -> bool {
+        self.status_of(step) == Some(StepStatus::Running) || self.recorded_answer(step).is_some()
+    }
+
+    /// The occasion of a request that is made in this local call, or for `None` by the function itself.
+    pub(in crate::run) fn occasion(&self, workflow: StepIndex, caller: Option<&str>) -> Occasion {
+        let session = self
+            .proxy(workflow)
+            .and_then(|proxy| proxy.session.as_ref());
+        let caller = caller.and_then(|id| self.record(workflow)?.find(id));
+        (
+            session.map_or(Seq(0), |(opened, _)| *opened),
+            caller.map_or(Attempt(0), |(step, _)| self.last_attempt(step)),
+        )
+    }
+
+    /// The fold of `proxy_opened`.
+    pub(in crate::run) fn open_proxy(&mut self, code: StepIndex, session: &Arc<ProxySession>) {
+        let seq = self.seq;
+        if let Some(proxy) = self
+            .parent_of(code)
+            .and_then(|around| self.proxy_mut(around))
+            && let Some((_, earlier)) = proxy.session.replace((seq, session.clone()))
+        {
+            proxy.ended_keys.insert(earlier.key);
+        }
+    }
+
+    /// The fold of `proxy_closed`.
+    pub(in crate::run) fn close_proxy(&mut self, code: StepIndex) {
+        if let Some(proxy) = self
+            .parent_of(code)
+            .and_then(|around| self.proxy_mut(around))
+        {
+            proxy.is_closed = true;
+        }
+    }
+
+    /// The fold of `request_received`, and of a proxied call that a fork takes over.
+    pub(in crate::run) fn receive_request(
+        &mut self,
+        step: StepIndex,
+        id: Option<u128>,
+        terms: Option<&Arc<RequestTerms>>,
+    ) {
+        let Some((workflow, call)) = self.parent_of(step).zip(self.recorded_call(step)) else {
+            return;
+        };
+        let (name, caller) = (call.id.clone(), call.parent.clone());
+        let asked = self.occasion(workflow, caller.as_deref());
+        let Some(proxy) = self.proxy_mut(workflow) else {
+            return;
+        };
+        if let Some(request) = proxy.requests.get_mut(&step) {
+            (request.asked, request.id) = (asked, id);
+        } else if let Some(terms) = terms.cloned() {
+            for link in &terms.links {
+                proxy.links.entry(*link).or_insert(step);
+            }
+            if terms.has_head {
+                proxy.heads.entry(terms.head).or_insert(step);
+            }
+            proxy.ids.insert(name, step);
+            proxy.by_caller.entry(caller).or_default().push(step);
+            proxy.unanswered.insert((terms.exact, step));
+            let request = RecordedRequest { terms, asked, id };
+            proxy.requests.insert(step, request);
+        }
+    }
+
+    /// The fold of `model_settled`, as far as later requests depend on it.
+    pub(in crate::run) fn note_response(&mut self, step: StepIndex, end: &Settlement) {
+        let workflow = self.parent_of(step).filter(|_| self.is_proxied(step));
+        let Some(proxy) = workflow.and_then(|workflow| self.used_proxy_mut(workflow)) else {
+            return;
+        };
+        if end.stop.is_some() {
+            proxy.is_cut_off = end.failure == Some(ErrorKind::Budget);
+        }
+        if let Some((id, usage)) = end.response_id.as_deref().zip(end.usage) {
+            proxy.responses.insert(id.into(), (step, usage.total()));
+        }
+    }
+
+    /// The function has made a new call, so it has handled the errors that providers have given it so far.
+    pub(super) fn note_progress(
+        &mut self,
+        workflow: StepIndex,
+        step: StepIndex,
+        call: &RecordedCall,
+    ) {
+        let is_proxied = self.is_proxied(step);
+        if let Some(proxy) = self.used_proxy_mut(workflow) {
+            proxy.unread.clear();
+            if !is_proxied {
+                proxy.step_names.extend(names(call));
+            }
+        }
+    }
+
+    /// Notes the stage of a proxied call. Returns it if the function has waited for this change: only a call that is held
+    /// for a budget keeps it suspended.
+    pub(super) fn restage_proxied(
+        &mut self,
+        workflow: StepIndex,
+        step: StepIndex,
+    ) -> Option<Stage> {
+        let (stage, seq) = (self.stage_of(step), self.seq);
+        let record = self.record_mut(workflow)?;
+        let call = record.calls.get_mut(&step)?;
+        let before = std::mem::replace(&mut call.stage, stage);
+        if before == stage {
+            return None;
+        }
+        let (is_held, was_held) = (stage == Stage::Blocked, before == Stage::Blocked);
+        record.open = record.open + u32::from(is_held) - u32::from(was_held);
+        if stage == Stage::Ended {
+            call.ended = seq;
+        } else if before == Stage::Ended {
+            call.is_kept = false;
+            self.facts.workflows.details.remove(&step);
+        }
+        let is_refused = self.error_detail(step).is_some() && !self.is_kept(step);
+        let proxy = self.proxy_mut(workflow)?;
+        proxy.held = proxy.held + u32::from(is_held) - u32::from(was_held);
+        proxy.unread.extend(is_refused.then_some(step));
+        self.index_answer(workflow, step);
+        was_held.then_some(stage)
+    }
+
+    fn index_answer(&mut self, workflow: StepIndex, step: StepIndex) {
+        let can_answer = self.can_answer(step);
+        if let Some(proxy) = self.used_proxy_mut(workflow)
+            && let Some(request) = proxy.requests.get(&step)
+        {
+            match can_answer {
+                true => _ = proxy.unanswered.remove(&(request.terms.exact, step)),
+                false => _ = proxy.unanswered.insert((request.terms.exact, step)),
+            }
+        }
+    }
+
+    /// Follows the end of an attempt of a function or of a local call. If it has failed, the errors of providers that it
+    /// has not handled are forgotten, or each retry would get them again.
+    pub(super) fn end_requests(&mut self, workflow: StepIndex, ended: StepIndex) {
+        let Some((proxy, state)) = self.proxy(workflow).zip(self.step(ended)) else {
+            return;
+        };
+        let error = state.error.as_ref();
+        let has_failed = state.status == StepStatus::Cancelled
+            || error.is_some_and(|error| error.kind != ErrorKind::Interrupted);
+        let is_code = self.is_code(ended);
+        let is_own = |step: &StepIndex| is_code || self.callers(*step).any(|step| step == ended);
+        let unread = proxy.unread.iter().copied().take_while(|_| has_failed);
+        let forgotten = Vec::from_iter(unread.filter(is_own));
+        for step in &forgotten {
+            self.facts.workflows.details.remove(step);
+            self.index_answer(workflow, *step);
+        }
+        if let Some(proxy) = self.used_proxy_mut(workflow).filter(|_| is_code) {
+            proxy.unread.drain(..forgotten.len());
+            (proxy.session, proxy.is_closed) = (None, false);
+            proxy.ended_keys.clear();
+        }
+    }
+}
+
+fn names(call: &RecordedCall) -> impl Iterator<Item = String> {
+    let written = std::iter::once(call.target.as_str()).chain(call.name.as_deref());
+    written.map(plain_name)
+}

@@ -1,0 +1,111 @@
+//! What a workflow knows of its proxied model calls, and what its live actor knows of the requests of the function.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
+
+use crate::event::{ProxySession, RequestTerms};
+use crate::ids::{Attempt, Seq, StepIndex};
+use crate::model::ToolCall;
+use crate::proxy::ProxyInput;
+
+/// The id of the local call in which requests are made; `None` for the function itself.
+pub(in crate::run) type Caller = Option<Arc<str>>;
+
+/// The proxied calls of a workflow. They are among the calls of its record, but the function knows none of them by an id.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Proxy {
+    /// The current run of the function, with the event that has opened the proxy for it.
+    pub(in crate::run) session: Option<(Seq, Arc<ProxySession>)>,
+    /// The keys of earlier runs in the same attempt.
+    pub(in crate::run) ended_keys: HashSet<u128>,
+    /// The fence: this attempt of the function gets no new call, and ends as soon as it can.
+    pub(in crate::run) is_closed: bool,
+    pub(in crate::run) requests: BTreeMap<StepIndex, RecordedRequest>,
+    /// The calls by their ids, with which they refer to each other.
+    pub(in crate::run) ids: HashMap<Arc<str>, StepIndex>,
+    pub(in crate::run) by_caller: HashMap<Caller, Vec<StepIndex>>,
+    /// The call that stores the message with each of [`RequestTerms::links`].
+    pub(in crate::run) links: HashMap<u128, StepIndex>,
+    /// The call that stores each head.
+    pub(in crate::run) heads: HashMap<u128, StepIndex>,
+    /// The call of each response by the provider's id, with the tokens that a request reads which continues it.
+    pub(in crate::run) responses: HashMap<Box<str>, (StepIndex, u64)>,
+    /// The calls that neither run nor have an answer, by [`RequestTerms::exact`].
+    pub(in crate::run) unanswered: BTreeSet<(u128, StepIndex)>,
+    /// The calls with a recorded error behind which the function has made no call.
+    pub(in crate::run) unread: Vec<StepIndex>,
+    /// How many calls wait until a person raises a budget.
+    pub(in crate::run) held: u32,
+    /// Whether a budget has cut the latest answer off.
+    pub(in crate::run) is_cut_off: bool,
+    /// The [plain names](plain_name) of the other calls of the workflow.
+    pub(in crate::run) step_names: HashSet<String>,
+}
+
+/// The request of a proxied call.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct RecordedRequest {
+    pub(in crate::run) terms: Arc<RequestTerms>,
+    /// When it was sent last.
+    pub(in crate::run) asked: Occasion,
+    /// The hash of the client's id for that try.
+    pub(in crate::run) id: Option<u128>,
+}
+
+/// A run of a function, by the event that has opened the proxy for it, and an attempt of a local call in it. On each
+/// occasion, a recorded call answers one request.
+pub(in crate::run) type Occasion = (Seq, Attempt);
+
+/// What the live actor knows of the requests of its run's functions.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Requests {
+    /// By workflow.
+    pub(in crate::run) claims: BTreeMap<StepIndex, Claims>,
+    /// The requests of each function that wait for a place or for room in a budget, oldest first.
+    pub(in crate::run) waiting: BTreeMap<StepIndex, VecDeque<ProxyInput>>,
+    /// The tools that answers have called, until a request continues them. Such a request may only have their ids.
+    pub(in crate::run) tool_calls: BTreeMap<StepIndex, Vec<ToolCall>>,
+}
+
+/// Which recorded calls a run of a function has used. That is not stored, or each replay would make the journal grow.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct Claims {
+    /// The event that has opened the proxy.
+    pub(in crate::run) opened: Seq,
+    /// Whether this actor has decided that event, and so has seen all requests since.
+    pub(in crate::run) is_complete: bool,
+    /// Whether another actor could not tell from the events which calls are used.
+    pub(in crate::run) is_needed: bool,
+    pub(in crate::run) callers: HashMap<Caller, CallerClaims>,
+    /// In words, how the first request that the record could not answer differs from a call that is left.
+    pub(in crate::run) difference: Option<String>,
+}
+
+/// The same for one occasion.
+#[derive(Clone, Debug, Default)]
+pub(in crate::run) struct CallerClaims {
+    pub(in crate::run) occasion: Occasion,
+    /// The calls that are not used.
+    pub(in crate::run) unused: BTreeSet<StepIndex>,
+    /// The same under each of their hashes.
+    pub(in crate::run) by_hash: BTreeSet<(u128, StepIndex)>,
+    /// The call that has answered each id of a request.
+    pub(in crate::run) by_id: HashMap<u128, StepIndex>,
+    /// The call that has answered the latest request with each exact hash.
+    pub(in crate::run) latest: HashMap<u128, StepIndex>,
+}
+
+impl Requests {
+    /// Whether something would be lost with the actor.
+    pub(in crate::run) fn need_actor(&self) -> bool {
+        !self.waiting.is_empty() || self.claims.values().any(|claims| claims.is_needed)
+    }
+}
+
+/// A name without its namespace, case and separators: `mcp__shop__get_order` and `getOrder` have the same.
+pub(in crate::run) fn plain_name(name: &str) -> String {
+    let last = name.rsplit(['.', '/', ':']).next().unwrap_or(name);
+    let last = last.trim_matches('_').rsplit("__").next().unwrap_or(last);
+    let letters = last.chars().filter(|letter| letter.is_alphanumeric());
+    letters.flat_map(char::to_lowercase).collect()
+}

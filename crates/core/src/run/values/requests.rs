@@ -1,0 +1,182 @@
+//! How the requests of proxied calls are stored, and put together again.
+//!
+//! ```text
+//!   model.1   head, messages 1 to 2
+//!   model.2   head of model.1, 2 messages of model.1, messages 3 to 4
+//!   model.3   head of model.1, 4 messages of model.2, messages 5 to 6
+//! ```
+//!
+//! Pieces are shared if they are equal but for their times, so that a clock in a prompt costs no copy. Each call has its
+//! own times in its terms, and readers put them in.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::event::{RequestTerms, Stamp};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::proxy::{Exchange, StoredAnswer};
+use crate::run::Run;
+
+/// The input of a proxied call.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::run) struct StoredRequest {
+    pub(in crate::run) route: Arc<str>,
+    pub(in crate::run) model: Arc<str>,
+    /// The id of the call whose response it continues at the provider.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::run) previous: Option<Arc<str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::run) head: Option<Json>,
+    /// The id of the call that has the head instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::run) head_of: Option<Arc<str>>,
+    /// The id of the call that has its first messages, and how many these are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::run) continues: Option<(Arc<str>, u32)>,
+    /// The rest of them.
+    pub(in crate::run) messages: Vec<Json>,
+    /// The times in the pieces that it has itself: under 0 those of the head, under 1 those of the first message.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(in crate::run) times: BTreeMap<u32, Vec<Arc<str>>>,
+}
+
+impl StoredRequest {
+    pub(in crate::run) fn to_json(&self) -> Json {
+        serde_json::to_string(self).map_or_else(|_| Json::null(), Json::from_string)
+    }
+
+    /// Exchanges the times in a request that has all of its pieces.
+    fn set_times(&mut self, stamps: Vec<Stamp>) {
+        let mut stamps = stamps.into_iter().map(|stamp| stamp.text);
+        for (position, times) in &mut self.times {
+            let own = Vec::from_iter(stamps.by_ref().take(times.len()));
+            let piece = match position.checked_sub(1) {
+                Some(message) => self.messages.get_mut(message as usize),
+                None => self.head.as_mut(),
+            };
+            if let Some(piece) = piece.filter(|_| own != *times && own.len() == times.len()) {
+                *piece = Json::from_string(with_times(piece.as_str(), times, &own));
+                *times = own;
+            }
+        }
+    }
+}
+
+/// A text with other times in place of its own.
+pub(in crate::run) fn with_times(mut text: &str, own: &[Arc<str>], others: &[Arc<str>]) -> String {
+    let mut changed = String::with_capacity(text.len());
+    for (own, other) in own.iter().zip(others) {
+        if let Some((before, rest)) = text.split_once(&**own) {
+            changed.extend([before, &**other]);
+            text = rest;
+        }
+    }
+    changed + text
+}
+
+impl Run {
+    /// A proxied call behind those whose responses it continues at the provider; empty for any other step. Only for a
+    /// copy of the run that takes no turns.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first: see [`Run::lend`].
+    pub fn exchanges(&mut self, step: StepIndex) -> Result<Vec<Exchange>, Vec<Json>> {
+        let (mut exchanges, mut next) = (Vec::new(), Some(step));
+        let most = self.proxy_around(step).map_or(0, |proxy| proxy.ids.len());
+        while let Some(step) = next.filter(|step| self.is_proxied(*step) && exchanges.len() < most)
+        {
+            let answer = self
+                .recorded_answer(step)
+                .and_then(|answer| self.payload(answer));
+            let Some(request) = self.whole_request(step) else {
+                break;
+            };
+            next = request.previous.and_then(|id| self.proxied_call(step, &id));
+            exchanges.push(Exchange {
+                route: request.route,
+                head: request.head.unwrap_or_else(Json::null),
+                messages: request.messages,
+                answer: answer.and_then(StoredAnswer::read),
+            });
+        }
+        exchanges.reverse();
+        let missing = self.take_missing();
+        missing.is_empty().then_some(exchanges).ok_or(missing)
+    }
+
+    /// The proxied call with this id in the workflow of another call.
+    pub(in crate::run) fn proxied_call(&self, beside: StepIndex, id: &str) -> Option<StepIndex> {
+        self.proxy_around(beside)?.ids.get(id).copied()
+    }
+
+    /// A proxied call and those that have its first messages, each with its terms.
+    fn bases(&self, step: StepIndex) -> impl Iterator<Item = (StepIndex, &RequestTerms)> {
+        let proxy = self.proxy_around(step);
+        let with_terms = move |step: StepIndex| Some((step, &*proxy?.requests.get(&step)?.terms));
+        let chain = std::iter::successors(with_terms(step), move |(_, terms)| {
+            with_terms(*proxy?.ids.get(terms.base.as_ref()?)?)
+        });
+        chain.take(proxy.map_or(0, |proxy| proxy.requests.len()))
+    }
+
+    /// All times in the request of a proxied call.
+    pub(in crate::run) fn request_times(&self, step: StepIndex) -> Vec<Stamp> {
+        let count = self
+            .bases(step)
+            .next()
+            .map_or(0, |(_, terms)| terms.time_count);
+        let mut stamps = vec![None; count as usize];
+        let bases = self.bases(step).take_while(|_| count > 0);
+        for (position, stamp) in bases.flat_map(|(_, terms)| &terms.times) {
+            if let Some(place) = stamps.get_mut(*position as usize) {
+                place.get_or_insert(stamp);
+            }
+        }
+        stamps.into_iter().flatten().cloned().collect()
+    }
+
+    /// The [links](RequestTerms::links) of all messages in the request of a proxied call.
+    pub(in crate::run) fn request_links(&self, step: StepIndex) -> Vec<u128> {
+        let mut links = Vec::new();
+        for (_, terms) in Vec::from_iter(self.bases(step)).into_iter().rev() {
+            links.truncate(terms.shared as usize);
+            links.extend(&terms.links);
+        }
+        links
+    }
+
+    /// The input of a proxied call; `None` if it is a payload that is not in memory.
+    pub(in crate::run) fn stored_request(&self, step: StepIndex) -> Option<StoredRequest> {
+        let input = self.payload(&self.recorded_call(step)?.input)?;
+        serde_json::from_str(input.as_str()).ok()
+    }
+
+    /// The request of a proxied call with all of its pieces; `None` if a payload is not in memory.
+    pub(in crate::run) fn whole_request(&self, step: StepIndex) -> Option<StoredRequest> {
+        // All are read before one is missed, so that one load brings them.
+        let chain = Vec::from_iter(self.bases(step).map(|(step, _)| self.stored_request(step)));
+        let mut whole = StoredRequest::default();
+        for stored in chain.into_iter().rev() {
+            let mut stored = stored?;
+            let shared = stored.continues.take().map_or(0, |(_, shared)| shared);
+            whole.messages.truncate(shared as usize);
+            whole.messages.append(&mut stored.messages);
+            whole.times.remove(&0);
+            _ = whole.times.split_off(&shared.saturating_add(1));
+            whole.times.extend(std::mem::take(&mut stored.times));
+            (stored.messages, stored.times) = (whole.messages, whole.times);
+            whole = stored;
+        }
+        if let Some(id) = whole.head_of.take() {
+            let mut owner = self.stored_request(self.proxied_call(step, &id)?)?;
+            whole.head = owner.head;
+            whole.times.extend(owner.times.remove_entry(&0));
+        }
+        whole.set_times(self.request_times(step));
+        Some(whole)
+    }
+}

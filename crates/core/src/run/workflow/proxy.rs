@@ -1,0 +1,280 @@
+//! Decides the requests that a function sends through the model proxy.
+//!
+//! ```text
+//!   request ──> key and fence ──> match ─┬─ a call has or gets its answer ──> that one             matching
+//!                                        └─ none ──> budgets ─┬─ fits ──────> step_started         request, reserve
+//!                                                             ├─ may fit ───> waits in memory
+//!                                                             └─ does not ──> proxy_closed         fence
+//! ```
+//!
+//! As with entries, each part is applied before the next is decided, and none of the decisions waits for a payload.
+
+mod difference;
+mod fence;
+mod matching;
+mod request;
+mod reserve;
+mod settle;
+mod unrecorded;
+
+use std::sync::Arc;
+
+use crate::event::{Event, Fact, ProxySession};
+use crate::ids::StepIndex;
+use crate::limits::{self, Limits};
+use crate::proxy::{
+    Opening, ProxiedCall, ProxyAnswer, ProxyInput, Refusal, RequestDigest, fingerprint,
+};
+use crate::run::state::proxy::Claims;
+use crate::run::{Decision, Phase, Run, Turn};
+use crate::time::Timestamp;
+use matching::{Found, Keys};
+
+/// A turn while it decides about the proxy of one function.
+pub(super) struct Serving<'t> {
+    pub(super) run: &'t mut Run,
+    pub(super) workflow: StepIndex,
+    pub(super) code: StepIndex,
+    pub(super) now: Timestamp,
+    pub(super) limits: &'t Limits,
+    pub(super) decision: &'t mut Decision,
+    pub(super) turn: &'t mut Turn,
+}
+
+const ENDED: ProxyAnswer = ProxyAnswer::Refused(Refusal::Ended);
+
+fn key_of(key_sha256: &str) -> u128 {
+    fingerprint(key_sha256.to_ascii_lowercase().as_bytes())
+}
+
+fn invalid(problem: impl Into<Arc<str>>) -> ProxyAnswer {
+    ProxyAnswer::Refused(Refusal::Invalid(problem.into()))
+}
+
+impl Run {
+    /// Answers a request, or lets it wait behind the others of its function.
+    pub(in crate::run) fn take_proxied(
+        &mut self,
+        input: &ProxyInput,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        let ahead = self.live.requests.waiting.get(&input.step);
+        let ahead = ahead.map_or(0, |waiting| waiting.len());
+        let serving = self.serving(input.step, now, limits, decision, turn);
+        let answer = serving.map_or(Some(ENDED), |mut serving| serving.serve(input, ahead == 0));
+        let too_many = || {
+            (ahead >= limits::PROXY_WAITING).then_some(ProxyAnswer::Refused(Refusal::Unavailable))
+        };
+        match answer.or_else(too_many) {
+            Some(answer) => turn.proxied.push((input.ticket, answer)),
+            None => {
+                let waiting = self.live.requests.waiting.entry(input.step).or_default();
+                waiting.push_back(input.clone());
+            }
+        }
+    }
+
+    /// Answers the waiting requests of each function in their order, up to the first that has to wait on.
+    pub(in crate::run) fn serve_waiting(
+        &mut self,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        for (code, mut waiting) in std::mem::take(&mut self.live.requests.waiting) {
+            while let Some(input) = waiting.front() {
+                let serving = self.serving(code, now, limits, decision, turn);
+                let answer = serving.map_or(Some(ENDED), |mut serving| serving.serve(input, true));
+                let Some(answer) = answer else { break };
+                turn.proxied.push((input.ticket, answer));
+                waiting.pop_front();
+            }
+            if !waiting.is_empty() {
+                self.live.requests.waiting.insert(code, waiting);
+            }
+        }
+    }
+
+    /// Ends a turn: forgets what runs of functions have used that are over.
+    pub(in crate::run) fn end_claims(&mut self, turn: &mut Turn) {
+        turn.eager |= !turn.proxied.is_empty();
+        if !self.live.requests.claims.is_empty() {
+            let mut claims = std::mem::take(&mut self.live.requests.claims);
+            claims.retain(|workflow, claims| self.occasion(*workflow, None).0 == claims.opened);
+            self.live.requests.claims = claims;
+        }
+    }
+
+    fn serving<'t>(
+        &'t mut self,
+        code: StepIndex,
+        now: Timestamp,
+        limits: &'t Limits,
+        decision: &'t mut Decision,
+        turn: &'t mut Turn,
+    ) -> Option<Serving<'t>> {
+        let is_code = self.step(code).is_some() && self.is_code(code);
+        let workflow = self.parent_of(code).filter(|_| is_code)?;
+        self.live.payloads.forget_reads();
+        Some(Serving {
+            run: self,
+            workflow,
+            code,
+            now,
+            limits,
+            decision,
+            turn,
+        })
+    }
+}
+
+impl Serving<'_> {
+    fn apply(&mut self, fact: impl Into<Fact>) {
+        self.decision.note(fact);
+        self.commit();
+    }
+
+    fn commit(&mut self) {
+        self.run
+            .commit(self.decision, self.now, self.limits, self.turn);
+    }
+
+    /// Records the key of a new run of the function. It begins with no call used.
+    pub(super) fn open(&mut self, opening: &Opening) {
+        let key = key_of(&opening.key_sha256);
+        let proxy = self.run.proxy(self.workflow);
+        let current = proxy.and_then(|proxy| proxy.session.as_ref());
+        if current.is_some_and(|(_, session)| session.key == key)
+            || proxy.is_some_and(|proxy| proxy.is_closed || proxy.ended_keys.contains(&key))
+        {
+            return;
+        }
+        let is_needed = proxy.is_some_and(|proxy| !proxy.requests.is_empty());
+        let session = ProxySession {
+            key,
+            started_ms: opening.started_ms,
+            clock_offset_ms: opening.now_ms.saturating_sub(self.now.0 / 1_000),
+            utc_offset_s: opening.utc_offset_s,
+            exact: opening.exact,
+            refusal: opening.refusal.clone(),
+        };
+        self.apply(
+            self.run
+                .about(self.code, Event::ProxyOpened(Arc::new(session))),
+        );
+        let claims = Claims {
+            opened: self.run.seq,
+            is_complete: true,
+            is_needed,
+            ..Claims::default()
+        };
+        self.run.live.requests.claims.insert(self.workflow, claims);
+    }
+
+    /// The answer to a request; `None` if it has to wait. Only one that `is_first` in line may start a call.
+    fn serve(&mut self, input: &ProxyInput, is_first: bool) -> Option<ProxyAnswer> {
+        let session = match self.admit(input) {
+            Ok(session) => session,
+            Err(answer) => return Some(answer),
+        };
+        let Some(digest) = input.digest.as_deref() else {
+            return Some(ProxyAnswer::Allowed);
+        };
+        let keys = Keys::of(input, digest, &session, self.now);
+        match self.find(input, &keys, session.exact) {
+            Found::Call(step) => Some(self.answer(step)),
+            // The function runs again, with a key whose requests this actor sees from the first.
+            Found::PerhapsUsed => Some(self.fence(input)),
+            Found::Nothing => self.call(input, digest, &keys, is_first),
+        }
+    }
+
+    /// The session of a request that may be answered.
+    fn admit(&mut self, input: &ProxyInput) -> Result<Arc<ProxySession>, ProxyAnswer> {
+        let is_over = self.run.over_reason(self.code, input.attempt).is_some();
+        if is_over || self.run.phase == Phase::Cancelling {
+            return Err(ENDED);
+        }
+        let (key, proxy) = (key_of(&input.key_sha256), self.run.proxy(self.workflow));
+        let is_closed = proxy.is_some_and(|proxy| proxy.is_closed);
+        let session = match proxy.and_then(|proxy| proxy.session.as_ref()) {
+            Some((_, session)) if session.key == key => session.clone(),
+            _ if is_closed || proxy.is_some_and(|proxy| proxy.ended_keys.contains(&key)) => {
+                return Err(ENDED);
+            }
+            _ => return Err(ProxyAnswer::UnknownKey),
+        };
+        if is_closed || self.run.part_of(self.code).is_stopped {
+            return Err(self.fence(input));
+        }
+        if let Some(refusal) = &session.refusal {
+            return Err(ProxyAnswer::Refused(Refusal::Denied(refusal.clone())));
+        }
+        match &input.parent {
+            Some(id) if self.callers(input).is_empty() => Err(invalid(format!(
+                "the address names the step \"{id:.96}\", which this workflow does not have"
+            ))),
+            _ => Ok(session),
+        }
+    }
+
+    /// The local calls in which a request is made, from the inside out.
+    fn callers(&self, input: &ProxyInput) -> Vec<StepIndex> {
+        let record = self.run.record(self.workflow);
+        let parent = input.parent.as_ref().and_then(|id| record?.find(id));
+        let parent = parent.map(|(step, _)| step);
+        let parent = parent.filter(|step| self.run.is_local(*step)).into_iter();
+        parent
+            .flat_map(|step| std::iter::once(step).chain(self.run.callers(step)))
+            .collect()
+    }
+
+    /// A request that no call can answer starts one, if the run and its budgets allow that.
+    fn call(
+        &mut self,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        keys: &Keys,
+        is_first: bool,
+    ) -> Option<ProxyAnswer> {
+        // A pause can outlast the patience of any client, but is no reason to make the outcome of a step unknown.
+        let is_once = |step: StepIndex| self.is_running_once(step);
+        if self.run.is_paused() && !self.callers(input).into_iter().any(is_once) {
+            return Some(self.fence(input));
+        } else if !is_first || !self.run.has_place(self.limits, self.turn) {
+            return None;
+        }
+        let allowance = self.allowance(input, digest)?;
+        let step = match self.step_for(input, digest, keys) {
+            Ok(step) => step,
+            Err(answer) => return Some(answer),
+        };
+        Some(match allowance {
+            Ok(allowance) if self.run.hold(step).is_none() => {
+                self.start(step, input, allowance);
+                self.claim(input, keys, step);
+                self.answer(step)
+            }
+            allowance => self.refuse(step, input, allowance.err()),
+        })
+    }
+
+    fn answer(&self, step: StepIndex) -> ProxyAnswer {
+        let Some(address) = self.run.address(step) else {
+            return ENDED;
+        };
+        let call = ProxiedCall {
+            step,
+            attempt: self.run.last_attempt(step),
+            address,
+        };
+        match self.run.recorded_answer(step).cloned() {
+            Some(answer) => ProxyAnswer::Recorded { call, answer },
+            None => ProxyAnswer::Running(call),
+        }
+    }
+}

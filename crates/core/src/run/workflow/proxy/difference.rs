@@ -1,0 +1,109 @@
+//! Says how a request differs from the recorded one that it may stand for. A changed request gets a new answer, whose tool
+//! calls the guard then holds, so this is usually the reason why a function has left its record.
+
+use super::Serving;
+use super::matching::Keys;
+use super::request::head_hash;
+use crate::ids::StepIndex;
+use crate::limits::{PROXY_CANDIDATES, SHOWN_DIFFERENCE_BYTES};
+use crate::proxy::{Piece, ProxyInput, RequestDigest};
+use crate::run::values::requests::with_times;
+
+impl Serving<'_> {
+    /// Notes the difference for the new call `step`, if it is the first in this run of the function that passes a
+    /// recorded one by.
+    pub(super) fn note_difference(
+        &mut self,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        keys: &Keys,
+        step: StepIndex,
+    ) {
+        let claims = self.run.live.requests.claims.get(&self.workflow);
+        let claims = claims.filter(|claims| claims.is_complete && claims.difference.is_none());
+        let Some(own) = claims.and_then(|claims| claims.callers.get(&input.parent)) else {
+            return;
+        };
+        let shared = |recorded: &StepIndex| {
+            let links = self.run.request_links(*recorded);
+            links
+                .iter()
+                .zip(&keys.links)
+                .take_while(|(a, b)| a == b)
+                .count()
+        };
+        let candidates = own
+            .unused
+            .iter()
+            .take(PROXY_CANDIDATES)
+            .map(|step| (*step, shared(step)));
+        let nearest = candidates.min_by_key(|(_, shared)| std::cmp::Reverse(*shared));
+        let difference = nearest.map(|(recorded, shared)| {
+            let (new, old) = (self.run.name_of(step), self.run.name_of(recorded));
+            let place = self.place_of_difference(digest, recorded, shared);
+            format!("the request {new} differs from the recorded {old} {place}")
+        });
+        // The recorded text is shown only if it is in memory.
+        self.run.live.payloads.forget_reads();
+        if let Some(claims) = self.run.live.requests.claims.get_mut(&self.workflow) {
+            claims.difference = difference;
+        }
+    }
+
+    fn place_of_difference(
+        &self,
+        digest: &RequestDigest,
+        recorded: StepIndex,
+        shared: usize,
+    ) -> String {
+        let request = self
+            .run
+            .proxy(self.workflow)
+            .and_then(|proxy| proxy.requests.get(&recorded));
+        let whole = self.run.whole_request(recorded).unwrap_or_default();
+        let old = |at: usize| {
+            at.checked_sub(1)
+                .map_or(whole.head.as_ref(), |at| whole.messages.get(at))
+        };
+        let pieces = || {
+            std::iter::once(&digest.head)
+                .chain(&digest.messages)
+                .enumerate()
+        };
+        let is_head = request.is_some_and(|request| request.terms.head != head_hash(digest));
+        let changed = pieces().nth(if is_head { 0 } else { shared + 1 });
+        let with_other_time =
+            || pieces().find(|(at, new)| old(*at).is_some_and(|old| *old != new.json));
+        let Some((at, new)) = changed.or_else(with_other_time) else {
+            return "in its model, its length or a time".to_owned();
+        };
+        let place = match at {
+            0 => "in its system prompt, tools or settings".to_owned(),
+            number => format!("in message {number}"),
+        };
+        let times = u32::try_from(at).ok().and_then(|at| whole.times.get(&at));
+        let times = times
+            .filter(|_| changed.is_some())
+            .map_or(&[][..], Vec::as_slice);
+        match old(at) {
+            Some(old) => format!("{place}: {}", excerpts(old.as_str(), times, new)),
+            None => place,
+        }
+    }
+}
+
+/// Both texts around their first difference, apart from these times of the old one.
+fn excerpts(old: &str, times: &[std::sync::Arc<str>], new: &Piece) -> String {
+    let new_times = Vec::from_iter(new.times.iter().map(|time| time.text.clone()));
+    let (old, new) = (with_times(old, times, &new_times), new.json.as_str());
+    let same = old
+        .bytes()
+        .zip(new.bytes())
+        .take_while(|(a, b)| a == b)
+        .count();
+    let [was, is] = [&*old, new].map(|text| {
+        let from = text.floor_char_boundary(same.saturating_sub(SHOWN_DIFFERENCE_BYTES));
+        &text[from..text.floor_char_boundary(same + SHOWN_DIFFERENCE_BYTES)]
+    });
+    format!("it has `{is}` in place of `{was}`")
+}

@@ -1,0 +1,243 @@
+//! Finds the recorded call for a request. It takes an unused one of the same caller:
+//!
+//! 1. the oldest that is equal;
+//! 2. else the oldest that differs only in times, each of which was "now" in its own run of the function.
+//!
+//! A request that the client sends again gets the call of its first try instead.
+
+use std::collections::BTreeSet;
+
+use super::Serving;
+use crate::event::{ProxySession, RequestTerms, Stamp};
+use crate::ids::StepIndex;
+use crate::limits::{PROXY_CANDIDATES, PROXY_CLOCK_SLACK_MS};
+use crate::proxy::{Piece, ProxyInput, RequestDigest, WrittenTime, fingerprint, joined};
+use crate::run::Run;
+use crate::run::state::proxy::{CallerClaims, Claims, Proxy};
+use crate::time::Timestamp;
+
+/// The hashes and times of a new request, as [`RequestTerms`] describes them.
+pub(super) struct Keys {
+    pub(super) exact: u128,
+    pub(super) masked: u128,
+    pub(super) clocked: Option<u128>,
+    /// One for each message.
+    pub(super) links: Vec<u128>,
+    pub(super) times: Vec<Stamp>,
+    /// The hash of the client's id for it.
+    pub(super) id: Option<u128>,
+}
+
+/// What the record has for a request.
+pub(super) enum Found {
+    Call(StepIndex),
+    /// A call fits, but another actor may have given it to an earlier request of this run of the function.
+    PerhapsUsed,
+    Nothing,
+}
+
+fn text_hash(text: Option<&str>) -> u128 {
+    text.map_or(0, |text| fingerprint(text.as_bytes()))
+}
+
+impl Keys {
+    pub(super) fn of(
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        session: &ProxySession,
+        now: Timestamp,
+    ) -> Self {
+        let place = [
+            input.parent.as_deref(),
+            Some(&*digest.route),
+            Some(&*digest.model),
+            digest.previous_response.as_deref(),
+        ];
+        let place = place.into_iter().map(text_hash).fold(0, joined);
+        let pieces = || std::iter::once(&digest.head).chain(&digest.messages);
+        let link = |before: &mut u128, message: &Piece| {
+            *before = joined(*before, message.masked);
+            Some(*before)
+        };
+        let route = text_hash(Some(&digest.route));
+        let links = Vec::from_iter(digest.messages.iter().scan(route, link));
+        let last = links.last().copied().unwrap_or_default();
+        let masked = joined(joined(place, digest.head.masked), last);
+        let stamp = |time: &WrittenTime| Stamp {
+            text: time.text.clone(),
+            is_now: is_now(time, session, now),
+        };
+        let times = Vec::from_iter(pieces().flat_map(|piece| &piece.times).map(stamp));
+        let data = |stamp: &Stamp| text_hash((!stamp.is_now).then_some(&*stamp.text));
+        let has_clock = times.iter().any(|stamp| stamp.is_now);
+        Self {
+            exact: pieces().map(|piece| piece.exact).fold(place, joined),
+            masked,
+            clocked: has_clock.then(|| times.iter().map(data).fold(masked, joined)),
+            links,
+            times,
+            id: input.request_id.as_deref().map(|id| text_hash(Some(id))),
+        }
+    }
+}
+
+/// Whether a time lies between the start of the function and this request, by the worker's clock.
+fn is_now(time: &WrittenTime, session: &ProxySession, now: Timestamp) -> bool {
+    let latest = (now.0 / 1_000).saturating_add(session.clock_offset_ms);
+    let latest = latest.saturating_add(PROXY_CLOCK_SLACK_MS);
+    let overlaps =
+        |from: i64| from <= latest && from.saturating_add(time.width_ms) >= session.started_ms;
+    let zone = i64::from(session.utc_offset_s) * 1_000;
+    overlaps(time.from_ms) || !time.has_zone && overlaps(time.from_ms.saturating_sub(zone))
+}
+
+/// The hashes under which an unused call is found. One without a clock can only be equal.
+fn hashes(terms: &RequestTerms) -> impl Iterator<Item = u128> {
+    let loose = terms.clocked.map(|clocked| [clocked, terms.masked]);
+    std::iter::once(terms.exact).chain(loose.into_iter().flatten())
+}
+
+/// The calls under a hash, oldest first.
+pub(super) fn under(
+    calls: &BTreeSet<(u128, StepIndex)>,
+    hash: u128,
+) -> impl DoubleEndedIterator<Item = StepIndex> {
+    let found = calls.range((hash, StepIndex(0))..=(hash, StepIndex(u32::MAX)));
+    found.map(|(_, step)| *step)
+}
+
+impl CallerClaims {
+    /// As far as the events tell: calls that were started on this occasion are used, and all others are not.
+    fn from_events(run: &Run, workflow: StepIndex, input: &ProxyInput) -> Self {
+        let mut claims = Self {
+            occasion: run.occasion(workflow, input.parent.as_deref()),
+            ..Self::default()
+        };
+        let Some(proxy) = run.proxy(workflow) else {
+            return claims;
+        };
+        let steps = proxy.by_caller.get(&input.parent).into_iter().flatten();
+        for (step, request) in steps.filter_map(|step| Some((*step, proxy.requests.get(step)?))) {
+            if request.asked == claims.occasion {
+                claims.note(request.id, request.terms.exact, step);
+            } else if run.can_answer(step) {
+                claims.unused.insert(step);
+                let entries = hashes(&request.terms).map(|hash| (hash, step));
+                claims.by_hash.extend(entries);
+            }
+        }
+        claims
+    }
+
+    fn note(&mut self, id: Option<u128>, exact: u128, step: StepIndex) {
+        self.by_id.extend(id.map(|id| (id, step)));
+        self.latest.insert(exact, step);
+    }
+
+    fn remove(&mut self, proxy: &Proxy, step: StepIndex) {
+        if let Some(request) = proxy
+            .requests
+            .get(&step)
+            .filter(|_| self.unused.remove(&step))
+        {
+            for hash in hashes(&request.terms) {
+                self.by_hash.remove(&(hash, step));
+            }
+        }
+    }
+
+    /// The call of the first try of a request that is sent again.
+    fn first_try(&self, proxy: &Proxy, input: &ProxyInput, keys: &Keys) -> Option<StepIndex> {
+        let by_id = keys.id.and_then(|id| self.by_id.get(&id));
+        // Of several equal requests, the one that has failed is the one that comes again.
+        let has_failed_here = |step: StepIndex| {
+            let request = proxy.requests.get(&step);
+            request.is_some_and(|request| request.asked == self.occasion)
+        };
+        let latest = || {
+            let mut failed = under(&proxy.unanswered, keys.exact).take(PROXY_CANDIDATES);
+            let is_repeat = input.is_retry && !failed.any(has_failed_here);
+            self.latest.get(&keys.exact).filter(|_| is_repeat)
+        };
+        by_id.or_else(latest).copied()
+    }
+
+    /// The unused call that fits.
+    fn fitting(&self, run: &Run, keys: &Keys, is_exact: bool) -> Option<StepIndex> {
+        let oldest = |hash| under(&self.by_hash, hash).next();
+        let fits = |step: &StepIndex| {
+            let recorded = run.request_times(*step);
+            let agree = |(a, b): (&Stamp, &Stamp)| a.text == b.text || a.is_now && b.is_now;
+            recorded.len() == keys.times.len() && recorded.iter().zip(&keys.times).all(agree)
+        };
+        oldest(keys.exact).or_else(|| {
+            let clocked = keys.clocked.filter(|_| !is_exact)?;
+            // A time that both have in common may have been "now" for only one of them.
+            let mut others = under(&self.by_hash, keys.masked).take(PROXY_CANDIDATES);
+            oldest(clocked).or_else(|| others.find(fits))
+        })
+    }
+}
+
+impl Serving<'_> {
+    /// Lets `act` use the claims of the request's caller.
+    fn with_claims<T>(
+        &mut self,
+        input: &ProxyInput,
+        act: impl FnOnce(&Run, &mut CallerClaims, bool) -> T,
+    ) -> T {
+        let occasion = self.run.occasion(self.workflow, input.parent.as_deref());
+        let known = self.run.live.requests.claims.remove(&self.workflow);
+        let known = known.filter(|claims| claims.opened == occasion.0);
+        let mut all = known.unwrap_or_else(|| Claims {
+            opened: occasion.0,
+            ..Claims::default()
+        });
+        let own = all.callers.entry(input.parent.clone()).or_default();
+        if own.occasion != occasion {
+            *own = CallerClaims::from_events(self.run, self.workflow, input);
+            all.is_needed |= all.is_complete && !own.unused.is_empty();
+        }
+        let result = act(self.run, own, all.is_complete);
+        self.run.live.requests.claims.insert(self.workflow, all);
+        result
+    }
+
+    /// Finds the call for a request, and notes that it is used.
+    pub(super) fn find(&mut self, input: &ProxyInput, keys: &Keys, is_exact: bool) -> Found {
+        let workflow = self.workflow;
+        self.with_claims(input, |run, claims, is_complete| {
+            let Some(proxy) = run.proxy(workflow) else {
+                return Found::Nothing;
+            };
+            let mut found = claims.first_try(proxy, input, keys);
+            // A call that was running may have failed since.
+            let step = loop {
+                if let Some(step) = found.filter(|step| run.can_answer(*step)) {
+                    break step;
+                }
+                found = claims.fitting(run, keys, is_exact);
+                match found {
+                    Some(step) if !is_complete && run.can_answer(step) => {
+                        return Found::PerhapsUsed;
+                    }
+                    Some(step) => claims.remove(proxy, step),
+                    None => return Found::Nothing,
+                }
+            };
+            claims.note(keys.id, keys.exact, step);
+            Found::Call(step)
+        })
+    }
+
+    /// Notes that a request has started this call.
+    pub(super) fn claim(&mut self, input: &ProxyInput, keys: &Keys, step: StepIndex) {
+        let workflow = self.workflow;
+        self.with_claims(input, |run, claims, _| {
+            if let Some(proxy) = run.proxy(workflow) {
+                claims.remove(proxy, step);
+            }
+            claims.note(keys.id, keys.exact, step);
+        });
+    }
+}

@@ -1,0 +1,181 @@
+//! The step for a request that no call can answer: an equal one without an answer, or a new one that stores what no
+//! earlier call has.
+
+use std::sync::Arc;
+
+use super::matching::{Keys, under};
+use super::{ENDED, Serving, invalid};
+use crate::event::{CallKind, Event, Guard, RecordedCall, RequestTerms};
+use crate::ids::{StepIndex, ToolName};
+use crate::json::Json;
+use crate::limits::WORKFLOW_LEVELS;
+use crate::model::LLM;
+use crate::plan::Plan;
+use crate::proxy::{Piece, ProxyAnswer, ProxyInput, RequestDigest, joined};
+use crate::run::state::proxy::Proxy;
+use crate::run::state::workflows::Stage;
+use crate::run::values::payloads::over_payload;
+use crate::run::values::requests::StoredRequest;
+
+/// The form of all proxied calls.
+const FORM: &str = r#"{"steps":[{"id":"model","tool":"llm","on_error":"continue"}]}"#;
+/// The word for them in their addresses.
+const WORD: &str = "model";
+
+/// The hash under which the head of a request is shared. Routes have different forms, and share nothing.
+pub(super) fn head_hash(digest: &RequestDigest) -> u128 {
+    joined(
+        crate::proxy::fingerprint(digest.route.as_bytes()),
+        digest.head.masked,
+    )
+}
+
+/// The call that has most of these messages, and how many.
+pub(super) fn base_of(proxy: &Proxy, links: &[u128]) -> Option<(StepIndex, u32)> {
+    let mut numbered = links.iter().enumerate().rev();
+    let (last, step) = numbered.find_map(|(at, link)| Some((at, proxy.links.get(link)?)))?;
+    Some((*step, u32::try_from(last + 1).ok()?))
+}
+
+/// The call whose response a request continues at the provider, and the tokens of that conversation.
+pub(super) fn continued(proxy: &Proxy, digest: &RequestDigest) -> Option<(StepIndex, u64)> {
+    let id = digest.previous_response.as_deref()?;
+    proxy.responses.get(id).copied()
+}
+
+impl Serving<'_> {
+    /// The step that makes a request. It may start, unless it is held for a budget.
+    pub(super) fn step_for(
+        &mut self,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        keys: &Keys,
+    ) -> Result<StepIndex, ProxyAnswer> {
+        let proxy = self.run.proxy(self.workflow).ok_or(ENDED)?;
+        let equal = under(&proxy.unanswered, keys.exact).next();
+        let (step, terms) = match equal {
+            Some(step) => {
+                let stage = self.run.call_state(step).map(|call| call.stage);
+                if matches!(stage, Some(Stage::Ended | Stage::Dormant)) {
+                    let after = self.run.seq;
+                    self.apply(self.run.about(step, Event::CallRepeated { after }));
+                }
+                (step, None)
+            }
+            None => {
+                let (stored, terms) = self.stored(proxy, digest, keys);
+                let unrecorded = self.unrecorded(proxy, digest, keys);
+                let step = self.add(input, stored.to_json())?;
+                self.note_difference(input, digest, keys, step);
+                self.list_unrecorded(unrecorded);
+                self.forget_tool_calls(digest, keys);
+                (step, Some(Arc::new(terms)))
+            }
+        };
+        let id = keys.id;
+        self.apply(self.run.about(step, Event::RequestReceived { id, terms }));
+        Ok(step)
+    }
+
+    fn stored(
+        &self,
+        proxy: &Proxy,
+        digest: &RequestDigest,
+        keys: &Keys,
+    ) -> (StoredRequest, RequestTerms) {
+        let id_of = |step: StepIndex| Some(self.run.recorded_call(step)?.id.clone());
+        let (head, base) = (head_hash(digest), base_of(proxy, &keys.links));
+        let head_of = proxy.heads.get(&head).copied().and_then(id_of);
+        let shared = base.map_or(0, |(_, shared)| shared);
+        let own_head = Some(&digest.head).filter(|_| head_of.is_none());
+        let own_messages = (1..).zip(&digest.messages).skip(shared as usize);
+        let own = own_head.map(|head| (0, head)).into_iter();
+        let texts = |piece: &Piece| piece.times.iter().map(|time| time.text.clone()).collect();
+        let times = own
+            .chain(own_messages.clone())
+            .filter(|(_, piece)| !piece.times.is_empty());
+        let before = base.map(|(step, _)| self.run.request_times(step));
+        let before = before.unwrap_or_default();
+        let changed = (0u32..).zip(keys.times.iter().cloned());
+        let changed = changed.filter(|(at, stamp)| before.get(*at as usize) != Some(stamp));
+        let terms = RequestTerms {
+            exact: keys.exact,
+            masked: keys.masked,
+            clocked: keys.clocked,
+            head,
+            has_head: own_head.is_some(),
+            base: base.and_then(|(step, _)| id_of(step)),
+            shared,
+            links: keys.links.iter().skip(shared as usize).copied().collect(),
+            time_count: u32::try_from(keys.times.len()).unwrap_or(u32::MAX),
+            times: changed.collect(),
+        };
+        let stored = StoredRequest {
+            route: digest.route.clone(),
+            model: digest.model.clone(),
+            previous: continued(proxy, digest).and_then(|(step, _)| id_of(step)),
+            head: own_head.map(|head| head.json.clone()),
+            head_of,
+            continues: terms.base.clone().map(|id| (id, shared)),
+            messages: own_messages.map(|(_, piece)| piece.json.clone()).collect(),
+            times: times.map(|(at, piece)| (at, texts(piece))).collect(),
+        };
+        (stored, terms)
+    }
+
+    /// Adds a call to the record. One that passes a limit of the run fails the workflow.
+    fn add(&mut self, request: &ProxyInput, input: Json) -> Result<StepIndex, ProxyAnswer> {
+        let callers = self.callers(request);
+        if callers.len() >= WORKFLOW_LEVELS {
+            return Err(invalid(format!(
+                "the request would nest steps deeper than {WORKFLOW_LEVELS} levels; make it in a step further out"
+            )));
+        } else if let Some(error) = over_payload("the request", &input, self.limits) {
+            return Err(invalid(error.message));
+        }
+        let too_many = self.run.check_steps(1, self.limits).err();
+        if let Some(error) = too_many.or_else(|| self.run.over_run(&input, self.limits)) {
+            self.apply(self.run.failure(self.code, error));
+            return Err(ENDED);
+        }
+        let form = self.form().ok_or(ENDED)?;
+        let parent = callers
+            .first()
+            .and_then(|step| self.run.recorded_call(*step));
+        let words = parent.map_or(WORD.to_owned(), |parent| format!("{}.{WORD}", parent.step));
+        let record = self.run.record(self.workflow).ok_or(ENDED)?;
+        let number = record.numbers.get(&*words).map_or(1, |highest| highest + 1);
+        let name: Arc<str> = format!("{words}.{number}").into();
+        let call = RecordedCall {
+            id: name.clone(),
+            parent: request.parent.clone(),
+            kind: CallKind::Model,
+            target: ToolName::new(LLM),
+            name: None,
+            step: name,
+            form,
+            guard: Guard::Ignored,
+            input,
+            undo: None,
+            replaces: None,
+            // The model may read any error so far. If a retry repeated that call, all later answers would be paid again.
+            after: self.run.seq,
+        };
+        let step = StepIndex::from_position(self.run.steps.len());
+        self.apply(
+            self.run
+                .about(self.workflow, Event::CallAdded(Arc::new(call))),
+        );
+        Ok(step)
+    }
+
+    /// The number of the form of proxied calls, which is added if it is new.
+    fn form(&mut self) -> Option<u32> {
+        let form = Json::from_trusted(FORM);
+        if self.run.plan.as_ref()?.form_number(&form).is_none() {
+            self.run.live.attached = Some(Arc::new(Plan::load(&form).ok()?));
+            self.apply(Event::FormAdded { form: form.clone() });
+        }
+        self.run.plan.as_ref()?.form_number(&form)
+    }
+}

@@ -1,0 +1,165 @@
+//! The end of an attempt of a proxied call: its cost, and whether its response is kept.
+//!
+//! | response | the step | an equal request later |
+//! |---|---|---|
+//! | an answer | completes | gets it |
+//! | an error that is about the request | fails, with the response as the data of its error | gets it |
+//! | an answer that a budget has cut off | fails, and the function is fenced | starts the next attempt |
+//! | any other, or none | fails | starts the next attempt |
+
+use crate::budget::{BudgetKind, OnExhausted};
+use crate::event::{ErrorDetail, Event, Settlement};
+use crate::ids::StepIndex;
+use crate::limits::{self, Limits};
+use crate::model::{ModelFailure, StopReason};
+use crate::proxy::{Forwarded, StoredAnswer};
+use crate::run::machine::report::{bounded, unanswered};
+use crate::run::{Decision, Input, Outcome, Phase, Run, StepStatus, Turn};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+impl Run {
+    /// Settles a proxied call. Returns the outcome that is left to decide as for any other call.
+    pub(in crate::run) fn settle_proxied(
+        &self,
+        step: StepIndex,
+        outcome: Outcome,
+        duration_us: u64,
+        decision: &mut Decision,
+    ) -> Option<Outcome> {
+        let failed = |failure: &ModelFailure| {
+            let end = Settlement {
+                is_billed: failure.is_billed,
+                ..Settlement::default()
+            };
+            (Some(end), Err((failure.error.clone(), None)))
+        };
+        let (end, result) = match outcome {
+            Outcome::Forwarded(forwarded) => self.read_response(step, &forwarded),
+            Outcome::Unanswered(failure) => failed(&failure),
+            Outcome::Refused(error) | Outcome::Withdrawn(error) => {
+                (Some(Settlement::default()), Err((error, None)))
+            }
+            // Without a settlement these cost their reservation.
+            Outcome::Failed(error) | Outcome::Raised(error, _) => (None, Err((error, None))),
+            other if self.phase == Phase::Cancelling => return Some(other),
+            _ => (None, Err((unanswered(), None))),
+        };
+        let is_over_label = matches!((&end, &result), (Some(end), Err((error, _)))
+            if !end.is_billed && error.kind == ErrorKind::Budget);
+        if let Some(mut end) = end {
+            end.failure = result.as_ref().err().map(|(error, _)| error.kind);
+            decision.note(self.about(step, Event::ModelSettled(Box::new(end))));
+        }
+        let (error, detail) = match result {
+            Ok(answer) => return Some(answer),
+            Err((error, _)) if self.phase == Phase::Cancelling => {
+                return Some(Outcome::Failed(error));
+            }
+            Err((error, detail)) => (bounded(error), detail),
+        };
+        if is_over_label {
+            decision.note(self.exhaustion(step, None, BudgetKind::Usd, OnExhausted::Fail));
+        }
+        let raised = detail.map(|detail| self.about(step, Event::ErrorRaised(Box::new(detail))));
+        decision.events.extend(raised);
+        decision.note(self.about(step, Event::StepFailed { error, duration_us }));
+        None
+    }
+
+    fn read_response(
+        &self,
+        step: StepIndex,
+        Forwarded { answer, result }: &Forwarded,
+    ) -> (Option<Settlement>, Result<Outcome, Failure>) {
+        let completion = match result {
+            Ok(completion) => completion,
+            Err(failure) => {
+                let end = Settlement {
+                    is_billed: failure.is_billed,
+                    ..Settlement::default()
+                };
+                return (
+                    Some(end),
+                    Err((failure.error.clone(), refusal(answer, failure))),
+                );
+            }
+        };
+        let request = self.facts.models.request(step);
+        let spec = self.live.catalog.get().zip(request);
+        let spec = spec.and_then(|(catalog, request)| catalog.models().specs.get(&request.model));
+        let end = Settlement::of_answer(completion, spec.and_then(|spec| spec.price));
+        let is_shortened = request.is_some_and(|request| request.is_shortened);
+        if is_shortened && completion.stop == StopReason::Length {
+            let problem = "the answer is longer than the budget had room for";
+            return (
+                Some(end),
+                Err((ToolError::new(ErrorKind::Budget, problem), None)),
+            );
+        }
+        (Some(end), Ok(Outcome::Completed(answer.to_json())))
+    }
+
+    /// The proxied call that an input reports on. What only the live actor keeps of its answer is noted.
+    pub(in crate::run) fn note_proxied_report(&mut self, input: &Input) -> Option<StepIndex> {
+        let Input::StepReported { step, outcome, .. } = input else {
+            return None;
+        };
+        if !self.is_proxied(*step) {
+            return None;
+        }
+        if let Outcome::Forwarded(forwarded) = outcome
+            && let Ok(answer) = &forwarded.result
+            && !answer.reply.calls.is_empty()
+        {
+            let calls = answer.reply.calls.clone();
+            self.live.requests.tool_calls.insert(*step, calls);
+        }
+        Some(*step)
+    }
+
+    /// Fences the function if a budget has just failed this call. Its next attempt meets that budget before a request.
+    pub(in crate::run) fn fence_after(
+        &mut self,
+        step: StepIndex,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+        turn: &mut Turn,
+    ) {
+        let state = self
+            .step(step)
+            .filter(|state| state.status == StepStatus::Failed);
+        let error = state.and_then(|state| state.error.as_ref());
+        let is_meant = error.is_some_and(|error| error.kind == ErrorKind::Budget)
+            && self
+                .proxy_around(step)
+                .is_some_and(|proxy| proxy.session.is_some());
+        let Some(code) = self.record_around(step).and_then(|record| record.code) else {
+            return;
+        };
+        if is_meant {
+            let callers = Vec::from_iter(self.callers(step));
+            if let Some(mut serving) = self.serving(code, now, limits, decision, turn) {
+                serving.close(&callers);
+                serving.end_closed(false);
+            }
+        }
+    }
+}
+
+/// Why a call has no answer, with the response if that is given again.
+type Failure = (ToolError, Option<ErrorDetail>);
+
+/// What is kept of a provider's error. One that says that the account has no money is not about the request, whatever its
+/// status.
+fn refusal(answer: &StoredAnswer, failure: &ModelFailure) -> Option<ErrorDetail> {
+    let is_kept = answer.status >= 400
+        && StoredAnswer::is_recorded(answer.status)
+        && failure.error.kind != ErrorKind::OutOfMoney
+        && answer.body.len() <= limits::MODEL_ERROR_BYTES;
+    is_kept.then(|| ErrorDetail {
+        r#type: Some(format!("HTTP {}", answer.status).into()),
+        data: Some(answer.to_json()),
+    })
+}

@@ -1,0 +1,196 @@
+//! Finds the tools that a framework runs without a step. They run again in each attempt, and no guard knows of them.
+//!
+//! Only results behind an answer of this workflow count, so a stored chat is left alone. A result is accounted for by:
+//!
+//! * a step with the name of its tool, whatever the namespace and the spelling;
+//! * another step since that answer that was given one of its arguments, or that has none either;
+//! * a conversation with a model that has begun since that answer: the tool is an agent;
+//! * the framework itself: a hand-off, after which the tool is not offered any more, or the check of a final answer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::Serving;
+use super::matching::Keys;
+use super::request::{base_of, continued, head_hash};
+use crate::event::Event;
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::{PROXY_TOOL_WINDOW, TARGET_BYTES, UNRECORDED_TOOLS};
+use crate::proxy::RequestDigest;
+use crate::run::state::proxy::{Proxy, plain_name};
+
+/// How the plain names begin of the tools with which frameworks hand over, or take a final answer.
+const OF_FRAMEWORKS: [&str; 5] = [
+    "transferto",
+    "transferbackto",
+    "finalresult",
+    "finalanswer",
+    "structuredoutput",
+];
+
+/// The call whose answer a request continues, and the position of the first message that is new.
+fn earlier_turn(proxy: &Proxy, digest: &RequestDigest, keys: &Keys) -> Option<(StepIndex, usize)> {
+    let at_provider = continued(proxy, digest).map(|(step, _)| (step, 0));
+    at_provider
+        .or_else(|| base_of(proxy, &keys.links).map(|(step, shared)| (step, shared as usize)))
+}
+
+/// The strings and numbers in a value.
+fn scalars(value: &Value, found: &mut BTreeSet<String>) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| scalars(item, found)),
+        Value::Object(members) => members.values().for_each(|member| scalars(member, found)),
+        Value::String(text) => _ = found.insert(text.clone()),
+        Value::Number(number) => _ = found.insert(number.to_string()),
+        Value::Bool(_) | Value::Null => {}
+    }
+}
+
+/// Whether a step with this input may have been called for a tool with these arguments.
+fn may_serve(input: &Json, arguments: &Json) -> bool {
+    let [given, asked] = [input, arguments].map(|json| {
+        let mut found = BTreeSet::new();
+        scalars(&json.to_value(), &mut found);
+        found
+    });
+    input.reference().is_some() || asked.is_empty() || !given.is_disjoint(&asked)
+}
+
+impl Serving<'_> {
+    /// The tools with a new result in this request that nothing accounts for.
+    pub(super) fn unrecorded(
+        &self,
+        proxy: &Proxy,
+        digest: &RequestDigest,
+        keys: &Keys,
+    ) -> Vec<Arc<str>> {
+        let Some((earlier, first_new)) = earlier_turn(proxy, digest, keys) else {
+            return Vec::new();
+        };
+        let mut results = self.new_results(digest, earlier, first_new);
+        let asked = BTreeSet::from_iter(results.iter().map(|(name, _)| plain_name(name)));
+        let before = proxy
+            .requests
+            .get(&earlier)
+            .map(|request| request.terms.head);
+        results.retain(|(name, _)| {
+            let plain = plain_name(name);
+            let is_handed_over = before != Some(head_hash(digest))
+                && !digest.head.json.as_str().contains(&format!("\"{name}\""));
+            !proxy.step_names.contains(&plain)
+                && !self.run.facts.workflows.unrecorded.contains(name)
+                && !OF_FRAMEWORKS.iter().any(|start| plain.starts_with(start))
+                && !is_handed_over
+        });
+        let Some(record) = self
+            .run
+            .record(self.workflow)
+            .filter(|_| !results.is_empty())
+        else {
+            return Vec::new();
+        };
+        for (count, step) in record
+            .calls
+            .range(earlier..)
+            .skip(1)
+            .map(|(step, _)| *step)
+            .enumerate()
+        {
+            if count >= PROXY_TOOL_WINDOW {
+                return Vec::new();
+            }
+            let served = match (proxy.requests.get(&step), self.run.recorded_call(step)) {
+                (Some(request), _) if request.terms.base.is_some() && !request.terms.has_head => {
+                    None
+                }
+                (Some(_), _) => results
+                    .iter()
+                    .position(|(_, arguments)| self.may_be_asked(step, arguments)),
+                (None, Some(call)) if !asked.contains(&plain_name(call.target.as_str())) => results
+                    .iter()
+                    .position(|(_, arguments)| may_serve(&call.input, arguments)),
+                (None, _) => None,
+            };
+            if let Some(position) = served {
+                results.remove(position);
+            }
+        }
+        results.into_iter().map(|(name, _)| name).collect()
+    }
+
+    /// Whether a conversation that begins with this call may be that of a tool with these arguments: it quotes one.
+    fn may_be_asked(&self, step: StepIndex, arguments: &Json) -> bool {
+        let mut asked = BTreeSet::new();
+        scalars(&arguments.to_value(), &mut asked);
+        let Some(input) = self.run.recorded_call(step).map(|call| &call.input) else {
+            return false;
+        };
+        let is_quoted = |text: &String| {
+            let written = Value::from(text.as_str()).to_string();
+            input.as_str().contains(&written[1..written.len() - 1])
+        };
+        input.reference().is_some() || asked.is_empty() || asked.iter().any(is_quoted)
+    }
+
+    /// The name and the arguments of each tool with a result from this message on.
+    fn new_results(
+        &self,
+        digest: &RequestDigest,
+        earlier: StepIndex,
+        first: usize,
+    ) -> Vec<(Arc<str>, Json)> {
+        let results = digest
+            .tool_results
+            .iter()
+            .filter(|result| result.message >= first);
+        if results.clone().any(|result| result.name.is_empty()) {
+            let calls = self
+                .run
+                .live
+                .requests
+                .tool_calls
+                .get(&earlier)
+                .into_iter()
+                .flatten();
+            let named = calls.map(|call| {
+                (
+                    call.name.as_str().into(),
+                    Json::from_trusted(call.arguments.as_str()),
+                )
+            });
+            return named.collect();
+        }
+        // A framework that refuses the arguments has not run the tool.
+        let results = results.filter(|result| !result.is_error);
+        results
+            .map(|result| (result.name.clone(), result.arguments.clone()))
+            .collect()
+    }
+
+    pub(super) fn forget_tool_calls(&mut self, digest: &RequestDigest, keys: &Keys) {
+        let proxy = self.run.proxy(self.workflow);
+        if let Some((earlier, _)) = proxy.and_then(|proxy| earlier_turn(proxy, digest, keys)) {
+            self.run.live.requests.tool_calls.remove(&earlier);
+        }
+    }
+
+    /// Adds names to the run's `unrecorded_tools`, as far as they are new and it has room.
+    pub(in crate::run::workflow) fn list_unrecorded(&mut self, names: Vec<Arc<str>>) {
+        let listed = &self.run.facts.workflows.unrecorded;
+        let short = |name: Arc<str>| Arc::from(&name[..name.floor_char_boundary(TARGET_BYTES)]);
+        let new = names.into_iter().map(short);
+        let new = BTreeSet::from_iter(
+            new.filter(|name: &Arc<str>| !name.is_empty() && !listed.contains(name)),
+        );
+        let names = Vec::from_iter(
+            new.into_iter()
+                .take(UNRECORDED_TOOLS.saturating_sub(listed.len())),
+        );
+        if !names.is_empty() {
+            self.apply(self.run.about(self.code, Event::ToolsUnrecorded { names }));
+        }
+    }
+}
