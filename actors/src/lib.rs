@@ -33,6 +33,7 @@ pub mod metrics;
 pub mod models;
 pub mod planner;
 pub mod probe;
+pub mod proxy;
 pub mod runs;
 pub mod runtime;
 pub mod schedules;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use crane_actors::models::{LabelBudget, Model, ModelHeaders, ModelOptions, ModelSettings};
 use crane_core::model::{ModelSpec, Price};
 use crane_core::money::Usd;
+use crane_models::proxy::ProviderWires;
 use crane_models::{Additions, HttpModel, Provider, Timeouts, Wire};
 
 use super::reader::{Reader, Section};
@@ -50,6 +51,7 @@ impl ModelsConfig {
         });
         ModelOptions {
             planner: None,
+            wires: Some(Arc::new(ProviderWires)),
             models: models.collect(),
             default: self.default.clone(),
             labels: self.labels.clone(),

@@ -2,6 +2,7 @@
 
 mod bad;
 mod clusters;
+mod models;
 mod tokens;
 
 use std::path::Path;

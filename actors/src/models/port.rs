@@ -7,9 +7,12 @@ use std::time::Duration;
 
 use crane_core::model::{Completion, ModelFailure, ModelRequest, ModelSpec};
 use crane_core::money::Usd;
+use crane_core::tool::ToolError;
 use crane_core::trace::TraceContext;
 use crane_core::{Timestamp, limits};
 use futures_util::future::BoxFuture;
+
+use crate::proxy::{ParsedRequest, ProxyResponse, Wires};
 
 /// Receives the text of an answer in pieces, as they arrive.
 pub type OnText<'a> = &'a mut (dyn FnMut(&str) + Send);
@@ -38,6 +41,23 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         context: ModelContext<'a>,
         on_text: OnText<'a>,
     ) -> BoxFuture<'a, Result<Completion, ModelFailure>>;
+
+    /// Sends a request of the model proxy, with the limit of each answer lowered to `max_output`. It returns at the
+    /// head of the response, whatever its status, and fails only if none has come. The future may be dropped at any
+    /// await.
+    fn forward<'a>(
+        &'a self,
+        _request: &'a ParsedRequest,
+        _max_output: Option<u64>,
+        _context: ModelContext<'a>,
+    ) -> BoxFuture<'a, Result<Box<dyn ProxyResponse + 'a>, ModelFailure>> {
+        Box::pin(async {
+            Err(ModelFailure {
+                error: ToolError::permanent("this model does not serve the model proxy"),
+                is_billed: false,
+            })
+        })
+    }
 }
 
 /// Where a model is.
@@ -115,6 +135,8 @@ pub struct ModelOptions {
     pub default: Vec<Arc<str>>,
     /// The models that make plans of prompts, if any do.
     pub planner: Option<crate::planner::ModelPlanner>,
+    /// The formats of the providers, without which the model proxy serves nothing.
+    pub wires: Option<Arc<dyn Wires>>,
     /// Budgets by the name of their label.
     pub labels: BTreeMap<String, LabelBudget>,
 }

@@ -1,11 +1,13 @@
-//! Sends one request and reads its response. It never repeats a request and follows no redirect, so the key
-//! goes to the configured URL only.
+//! Sends one request and reads its response. It follows no redirect, so the key goes to the configured URL only.
+
+mod forward;
 
 use std::error::Error;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crane_actors::models::{Model, ModelContext, ModelLocation, OnText};
+use crane_actors::proxy::{ParsedRequest, ProxyResponse};
 use crane_core::limits;
 use crane_core::model::{Completion, ModelFailure, ModelRequest};
 use crane_core::tool::ErrorKind;
@@ -17,7 +19,7 @@ use url::Url;
 
 use crate::additions::Additions;
 use crate::decoder::Decoder;
-use crate::differences::{Form, Lessons};
+use crate::differences::{Form, Lesson, Lessons};
 use crate::failure::{self, billed, broken, free};
 use crate::provider::{Provider, Wire};
 use crate::wire::files;
@@ -193,20 +195,32 @@ impl HttpModel {
         form: &Form,
         context: ModelContext<'_>,
     ) -> ModelFailure {
-        let mut body = Vec::new();
-        while body.len() < limits::MODEL_ERROR_BYTES
-            && let Ok(Some(bytes)) = self.receive(response.chunk(), true).await
-        {
-            body.extend_from_slice(&bytes);
-        }
+        let body = self.error_body(&mut response).await;
         let (status, body) = (response.status().as_u16(), String::from_utf8_lossy(&body));
         let failure = failure::of_response(status, response.headers(), &body, context.now);
         if matches!(
             (status, failure.error.kind),
             (400 | 404 | 422 | 500, ErrorKind::Permanent)
         ) && let Some(lesson) = form.lesson(&self.provider, request, &body)
-            && self.learned().learn(lesson)
         {
+            self.learn(lesson);
+        }
+        failure
+    }
+
+    /// The body of a response that is not a success, as far as it is worth reading.
+    async fn error_body(&self, response: &mut Response) -> Vec<u8> {
+        let mut body = Vec::new();
+        while body.len() < limits::MODEL_ERROR_BYTES
+            && let Ok(Some(bytes)) = self.receive(response.chunk(), true).await
+        {
+            body.extend_from_slice(&bytes);
+        }
+        body
+    }
+
+    fn learn(&self, lesson: Lesson) {
+        if self.learned().learn(lesson) {
             let (model, change) = (&self.provider.model, lesson.name());
             tracing::info!(
                 model,
@@ -214,7 +228,6 @@ impl HttpModel {
                 "provider has refused a request and gets another form of it"
             );
         }
-        failure
     }
 }
 
@@ -235,6 +248,15 @@ impl Model for HttpModel {
 
     fn lessons(&self) -> u64 {
         self.learned().count
+    }
+
+    fn forward<'a>(
+        &'a self,
+        request: &'a ParsedRequest,
+        max_output: Option<u64>,
+        context: ModelContext<'a>,
+    ) -> BoxFuture<'a, Result<Box<dyn ProxyResponse + 'a>, ModelFailure>> {
+        Box::pin(self.relay(request, max_output, context))
     }
 
     fn complete<'a>(

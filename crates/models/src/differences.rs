@@ -18,7 +18,7 @@ use crane_core::model::{FileContent, ModelRequest};
 use serde_json::Value;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::provider::Provider;
+use crate::provider::{Provider, Wire};
 use crate::wire::{files, settings};
 use known::{Change, KNOWN, Scope};
 
@@ -78,6 +78,14 @@ impl Lessons {
         true
     }
 
+    /// The form in which the model gets any request.
+    pub(crate) fn general_form(&self) -> Form {
+        let general = self.kept.iter().filter(|kept| kept.only_for.is_none());
+        let mut rows = Vec::from_iter(general.map(|kept| kept.row));
+        rows.sort_unstable();
+        Form(rows)
+    }
+
     /// The form in which the model gets this request.
     pub(crate) fn form(&self, request: &ModelRequest) -> Form {
         if self.kept.is_empty() {
@@ -114,6 +122,31 @@ impl Form {
         body
     }
 
+    /// These members of a body in this form.
+    pub(crate) fn changed(&self, members: &Value) -> Value {
+        let mut members = members.clone();
+        for row in &self.0 {
+            if let Change::Body(change) = KNOWN[*row].change {
+                change(&mut members);
+            }
+        }
+        members
+    }
+
+    /// What follows from a refusal of a request to which Crane has only added these members, in this form.
+    pub(crate) fn lesson_about(
+        &self,
+        wire: Wire,
+        members: &Value,
+        refusal: &str,
+    ) -> Option<Lesson> {
+        let row = self.row(wire, refusal, |form| form.changed(members))?;
+        Some(Lesson {
+            row,
+            only_for: None,
+        })
+    }
+
     /// What follows from the body of the response that has refused the request in this form.
     pub(crate) fn lesson(
         &self,
@@ -121,6 +154,12 @@ impl Form {
         request: &ModelRequest,
         refusal: &str,
     ) -> Option<Lesson> {
+        let row = self.row(provider.wire, refusal, |form| form.body(provider, request))?;
+        Some(Lesson::new(row, request))
+    }
+
+    /// The first row that has the words of a refusal, and changes what is `sent`.
+    fn row(&self, wire: Wire, refusal: &str, sent: impl Fn(&Self) -> Value) -> Option<usize> {
         let mut said = String::new();
         match crane_core::json::parse(refusal) {
             Ok(json) => own_words(&json, &mut said),
@@ -130,13 +169,11 @@ impl Form {
         let has_one = |phrases: &&[&str]| phrases.iter().any(|phrase| said.contains(phrase));
         let helps = |row: usize| {
             let changed = Self([&self.0[..], &[row]].concat());
-            !self.0.contains(&row)
-                && changed.body(provider, request) != self.body(provider, request)
+            !self.0.contains(&row) && sent(&changed) != sent(self)
         };
-        let row = KNOWN.iter().enumerate().position(|(row, known)| {
-            known.wires.contains(&provider.wire) && known.signs.iter().all(has_one) && helps(row)
-        })?;
-        Some(Lesson::new(row, request))
+        KNOWN.iter().enumerate().position(|(row, known)| {
+            known.wires.contains(&wire) && known.signs.iter().all(has_one) && helps(row)
+        })
     }
 }
 

@@ -6,8 +6,10 @@
 //!                                     └── a refusal ── differences ──> the form of later requests
 //! ```
 //!
-//! Architecture Invariant: only `client` does I/O, and it sends one request for a call. The same conversation
-//! gives the same bytes until the provider refuses them, so that its prompt cache is hit.
+//! The [`proxy`] passes on requests that other programs have written.
+//!
+//! Architecture Invariant: only `client` does I/O, and a provider works on one request for a call. The same
+//! conversation gives the same bytes until the provider refuses them, so that its prompt cache is hit.
 
 mod additions;
 mod client;
@@ -16,6 +18,7 @@ mod differences;
 mod failure;
 mod parts;
 mod provider;
+pub mod proxy;
 mod schema;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

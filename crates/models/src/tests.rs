@@ -2,7 +2,10 @@
 
 mod answers;
 mod differences;
+mod digests;
+mod files;
 mod formats;
+mod forwarding;
 
 use std::time::Duration;
 

@@ -42,3 +42,7 @@ pub const SECRET_COMMAND_TIME: Duration = Duration::from_secs(30);
 pub const SECRET_COMMAND_PAUSE: Duration = Duration::from_secs(5);
 /// Most bytes that it may print.
 pub const SECRET_COMMAND_BYTES: usize = 64 << 10;
+/// Tokens that are reserved for a conversation, a prompt or a cache that a proxied request only names.
+pub const UNSEEN_INPUT_TOKENS: usize = 32_768;
+/// The same for each item of an earlier response that it only names.
+pub const UNSEEN_ITEM_TOKENS: usize = 1_024;

@@ -1,9 +1,12 @@
 //! Reads the request of any wire into the neutral form.
 
-use crane_core::model::{CallResult, Message, ModelRequest, Opaque, Reply, ToolCall, ToolOffer};
+use crane_core::model::{
+    Attachment, CallResult, ContentPart, Message, ModelRequest, Opaque, Reply, ToolCall, ToolOffer,
+};
 use serde_json::{Value, json};
 
 use crate::Wire;
+use crate::proxy::media::Media;
 use crate::schema::INSTRUCTION;
 use crate::wire::draft::{count, list, string, text_of};
 
@@ -31,7 +34,15 @@ pub(super) fn request(wire: Wire, body: &Value) -> ModelRequest {
         Wire::Anthropic => parsed.anthropic(body),
         Wire::Gemini => parsed.gemini(body),
     }
+    let temperature = body.get("temperature");
+    parsed.0.temperature =
+        (temperature.unwrap_or(&body["generationConfig"]["temperature"])).as_f64();
     parsed.0
+}
+
+fn files(content: &Value) -> impl Iterator<Item = Attachment> {
+    let files = list(content).iter().filter_map(Media::of);
+    files.map(|file| file.attachment())
 }
 
 #[derive(Default)]
@@ -115,7 +126,7 @@ impl Parsed {
                         &block["content"],
                         block["is_error"] == true,
                     ),
-                    _ => self.text(string(&message["role"]), &block["text"]),
+                    _ => self.part(string(&message["role"]), block),
                 }
             }
         }
@@ -152,8 +163,11 @@ impl Parsed {
                         error.unwrap_or(&result["response"]["output"]),
                         error.is_some(),
                     );
+                    if let Some(Message::Tool(last)) = self.0.messages.last_mut() {
+                        last.files = files(&result["parts"]).collect();
+                    }
                 } else if part["thought"] != true {
-                    self.text(string(&content["role"]), &part["text"]);
+                    self.part(string(&content["role"]), part);
                 }
                 self.sign(&part["thoughtSignature"]);
             }
@@ -205,9 +219,34 @@ impl Parsed {
 
     fn text(&mut self, role: &str, content: &Value) {
         match role {
+            "user" if files(content).next().is_some() => {
+                self.0.messages.push(Message::Parts(Vec::new()));
+                list(content).iter().for_each(|part| self.part(role, part));
+            }
             "user" => self.0.messages.push(Message::User(text_of(content))),
             _ => self.reply(|reply| reply.text.push_str(&text_of(content))),
         }
+    }
+
+    /// Reads one part. A file joins the text before it and all that follows in one message.
+    fn part(&mut self, role: &str, part: &Value) {
+        let (file, messages) = (Media::of(part), &mut self.0.messages);
+        let joins = |last: &mut Message| match last {
+            Message::Parts(_) => role == "user",
+            Message::User(_) => file.is_some(),
+            Message::Assistant(_) | Message::Tool(_) => false,
+        };
+        let mut parts = match messages.pop_if(joins) {
+            Some(Message::Parts(parts)) => parts,
+            Some(Message::User(text)) => vec![ContentPart::Text(text)],
+            _ if file.is_some() => Vec::new(),
+            _ => return self.text(role, &part["text"]),
+        };
+        parts.push(match file {
+            Some(file) => ContentPart::File(file.attachment()),
+            None => ContentPart::Text(text_of(&part["text"])),
+        });
+        messages.push(Message::Parts(parts));
     }
 
     fn call(&mut self, id: &Value, name: &Value, arguments: &str) {
@@ -245,7 +284,7 @@ impl Parsed {
             });
         let name = call.map(|call| call.name.clone()).unwrap_or_default();
         self.0.messages.push(Message::Tool(CallResult {
-            files: Vec::new(),
+            files: files(content).collect(),
             id: text_of(id),
             name,
             text: text_of(content),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use crane_core::model::{CallResult, Message, ModelRequest, StopReason, TokenUsage};
+use crane_core::model::{CallResult, ContentPart, Message, ModelRequest, StopReason, TokenUsage};
 use serde_json::Value;
 use tokio::sync::watch;
 
@@ -38,7 +38,7 @@ impl Asked {
             .count()
     }
 
-    /// The last message of the user.
+    /// The last message of the user; of one with files its first text.
     pub fn prompt(&self) -> &str {
         let last = self
             .request
@@ -47,7 +47,11 @@ impl Asked {
             .rev()
             .find_map(|message| match message {
                 Message::User(text) => Some(text.as_str()),
-                Message::Parts(_) | Message::Assistant(_) | Message::Tool(_) => None,
+                Message::Parts(parts) => parts.iter().find_map(|part| match part {
+                    ContentPart::Text(text) => Some(text.as_str()),
+                    ContentPart::File(_) => None,
+                }),
+                Message::Assistant(_) | Message::Tool(_) => None,
             });
         last.unwrap_or_default()
     }

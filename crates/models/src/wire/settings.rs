@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::provider::Wire;
 
 /// The smallest budget for thinking that Anthropic takes, in tokens.
-pub(crate) const LEAST_THINKING: u64 = 1_024;
+const LEAST_THINKING: u64 = 1_024;
 
 /// Adds the settings that the request has to its body.
 pub(crate) fn add(wire: Wire, request: &ModelRequest, body: &mut Value) {

@@ -1,0 +1,185 @@
+//! Forwards a request of the model proxy, and reads the response as its caller asks for more.
+
+use std::collections::VecDeque;
+
+use crane_actors::models::ModelContext;
+use crane_actors::proxy::{Headers, ParsedRequest, Piece, ProxyResponse};
+use crane_core::model::{Completion, ModelFailure};
+use crane_core::tool::ErrorKind;
+use crane_core::{Timestamp, limits};
+use futures_util::future::BoxFuture;
+use reqwest::Response;
+use tokio::time::timeout;
+
+use super::HttpModel;
+use crate::failure::{self, check_size, free};
+use crate::proxy::answer::Answer;
+use crate::proxy::edits::{Edits, asks_for_usage};
+use crate::proxy::route::{RESPONSE_HEADERS, Route, passes};
+
+/// A response with the status of a success.
+struct Success<'a> {
+    model: &'a HttpModel,
+    response: Response,
+    answer: Answer,
+    ready: VecDeque<Piece>,
+    received: usize,
+    has_ended: bool,
+}
+
+/// Any other response, read to its end.
+struct Refusal {
+    response: Response,
+    /// `None` once it was passed on.
+    body: Option<Vec<u8>>,
+    failure: ModelFailure,
+}
+
+impl HttpModel {
+    pub(super) async fn relay<'a>(
+        &'a self,
+        parsed: &'a ParsedRequest,
+        max_output: Option<u64>,
+        context: ModelContext<'a>,
+    ) -> Result<Box<dyn ProxyResponse + 'a>, ModelFailure> {
+        let (request, body) = (&parsed.request, &parsed.json);
+        let route = Route::required(&request.path).and_then(|route| {
+            let wire = self.provider.wire;
+            let is_served = route.wire.family() == wire.family();
+            let problem = || format!("the wire {} does not serve this route", wire.as_str());
+            is_served.then_some(route).ok_or_else(problem)
+        });
+        let route = route.map_err(|problem| free(ErrorKind::Permanent, problem))?;
+        let mut passed = request.headers.clone();
+        passed.retain(|(name, _)| passes(name));
+        passed.push(("content-type".to_owned(), "application/json".to_owned()));
+        let edits = Edits::new(&route, body, &self.provider, max_output);
+        let mut resends = 0;
+        loop {
+            let form = self.learned().general_form();
+            let post = self.post(route.url(&self.provider, &request.query), &passed, context)?;
+            let sent = post.body(edits.write(body, &form.changed(&edits.added)));
+            let response = self.receive(sent.send(), false).await?;
+            if response.status().is_success() {
+                let mut answer = Answer::new(&route);
+                answer.hides_usage = body["stream"] == true && !asks_for_usage(body);
+                return Ok(Box::new(Success {
+                    model: self,
+                    response,
+                    answer,
+                    ready: VecDeque::new(),
+                    received: 0,
+                    has_ended: false,
+                }));
+            }
+            let refusal = self.read_refusal(response, context.now).await;
+            // The caller cannot mend what Crane has added, and must not get that refusal for its record.
+            let said = String::from_utf8_lossy(refusal.body.as_deref().unwrap_or_default());
+            let is_invalid = matches!(refusal.response.status().as_u16(), 400 | 422);
+            match form.lesson_about(route.wire, &edits.added, &said) {
+                Some(lesson) if is_invalid && resends < limits::MODEL_RESENDS => self.learn(lesson),
+                _ => return Ok(Box::new(refusal)),
+            }
+            resends += 1;
+        }
+    }
+
+    async fn read_refusal(&self, mut response: Response, now: Timestamp) -> Refusal {
+        let body = self.error_body(&mut response).await;
+        let (status, text) = (response.status().as_u16(), String::from_utf8_lossy(&body));
+        Refusal {
+            failure: failure::of_response(status, response.headers(), &text, now),
+            response,
+            body: Some(body),
+        }
+    }
+}
+
+impl Success<'_> {
+    /// Waits for more of the body.
+    async fn receive(&mut self) -> Result<(), ModelFailure> {
+        let (is_whole, next) = (self.answer.is_whole(), self.response.chunk());
+        let received = match self.answer.is_over() {
+            true => {
+                Ok((timeout(limits::MODEL_LINGER, next).await.ok()).and_then(|next| next.ok()?))
+            }
+            false => self.model.receive(next, is_whole).await,
+        };
+        match received {
+            Ok(Some(bytes)) => {
+                self.received += bytes.len();
+                check_size(self.received, limits::MODEL_RESPONSE_BYTES, "bytes")?;
+                self.ready.extend(self.answer.push(&bytes));
+            }
+            Ok(None) => {
+                self.ready.extend(self.answer.rest());
+                self.has_ended = true;
+            }
+            // A whole answer is paid for, so it counts also if the connection breaks behind it.
+            Err(_) if is_whole => {
+                let rest = self.answer.rest();
+                // Half an event would make the client fail at each replay.
+                self.ready
+                    .extend(rest.filter(|rest| rest.bytes.trim_ascii() == b"]"));
+                self.has_ended = true;
+            }
+            Err(failure) => return Err(failure),
+        }
+        Ok(())
+    }
+}
+
+impl ProxyResponse for Success<'_> {
+    fn status(&self) -> u16 {
+        self.response.status().as_u16()
+    }
+
+    fn headers(&self) -> Headers {
+        passing(&self.response)
+    }
+
+    fn next(&mut self) -> BoxFuture<'_, Result<Option<Piece>, ModelFailure>> {
+        Box::pin(async {
+            while self.ready.is_empty() && !self.has_ended {
+                self.receive().await?;
+            }
+            Ok(self.ready.pop_front())
+        })
+    }
+
+    fn finish(self: Box<Self>) -> Result<Completion, ModelFailure> {
+        self.answer.finish()
+    }
+}
+
+impl ProxyResponse for Refusal {
+    fn status(&self) -> u16 {
+        self.response.status().as_u16()
+    }
+
+    fn headers(&self) -> Headers {
+        passing(&self.response)
+    }
+
+    fn next(&mut self) -> BoxFuture<'_, Result<Option<Piece>, ModelFailure>> {
+        Box::pin(async {
+            Ok(self.body.take().map(|body| Piece {
+                bytes: body.into(),
+                is_last: true,
+                ..Piece::default()
+            }))
+        })
+    }
+
+    fn finish(self: Box<Self>) -> Result<Completion, ModelFailure> {
+        Err(self.failure)
+    }
+}
+
+fn passing(response: &Response) -> Headers {
+    let headers = RESPONSE_HEADERS.into_iter().filter_map(|name| {
+        let value = response.headers().get(name)?.to_str().ok()?;
+        Some((name.to_owned(), value.to_owned()))
+    });
+    headers.collect()
+}

@@ -1,0 +1,83 @@
+//! All that the model proxy knows about the wires. Nothing is translated: a request goes to a provider of its own
+//! wire, and the caller gets that provider's bytes.
+//!
+//! ```text
+//!   request ── route ── canonical, times ──> digest, by which the run matches and reserves
+//!      └── edits ──> client::forward ──> frames ── answer ──> pieces for the caller, and the usage
+//!   stored request, answer ── blocks ──> conversation
+//! ```
+
+pub(crate) mod answer;
+mod blocks;
+mod canonical;
+mod conversation;
+mod digest;
+pub(crate) mod edits;
+mod frames;
+pub(crate) mod media;
+mod packing;
+pub(crate) mod route;
+mod spelling;
+mod times;
+
+use crane_actors::proxy::{ParsedRequest, ProxyRequest, Wires};
+use crane_core::model::Conversation;
+use crane_core::proxy::{Exchange, StoredAnswer};
+use serde_json::Value;
+
+use route::{Kind, Route};
+pub use route::{error_body, error_event, family, is_route, passes, passing_query};
+
+/// The wires of the providers, for the runtime.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ProviderWires;
+
+impl Wires for ProviderWires {
+    fn parse(&self, request: ProxyRequest) -> Result<ParsedRequest, String> {
+        let route = Route::required(&request.path)?;
+        let json = read_body(&request.body)?;
+        let named = route.model.or(json["model"].as_str());
+        let model = named
+            .filter(|name| (1..=crane_core::limits::MODEL_NAME_BYTES).contains(&name.len()))
+            .ok_or("missing or invalid model; name the model or the entry of [models] in a string")?
+            .to_owned();
+        let digest = match route.kind {
+            Kind::TokenCount => None,
+            Kind::Answer | Kind::Embeddings => Some(digest::of(&route, &request, &model, &json)?),
+        };
+        Ok(ParsedRequest {
+            request,
+            json,
+            model,
+            digest,
+        })
+    }
+
+    fn pack(&self, status: u16, content_type: &str, body: &[u8]) -> StoredAnswer {
+        packing::pack(status, content_type, body)
+    }
+
+    fn unpack(&self, answer: &StoredAnswer) -> Option<Vec<u8>> {
+        packing::unpack(answer)
+    }
+
+    fn conversation(&self, exchanges: &[Exchange]) -> Conversation {
+        conversation::of(exchanges)
+    }
+}
+
+fn read_body(body: &[u8]) -> Result<Value, String> {
+    let text = str::from_utf8(body)
+        .map_err(|_| "the body is not text in UTF-8; send JSON without compression")?;
+    let json: Value = crane_core::json::parse(text)
+        .map_err(|error| format!("the body is not valid JSON: {error}"))?;
+    if !json.is_object() {
+        let kind = crane_core::json::kind(&json);
+        return Err(format!("the body must be a JSON object, got {kind}"));
+    }
+    // The provider would go on working, and charging, after the response that settles the call.
+    if !matches!(json["background"], Value::Null | Value::Bool(false)) {
+        return Err("background is not supported; leave it out, since Crane finishes a request even if its caller goes away".to_owned());
+    }
+    Ok(json)
+}

@@ -1,0 +1,282 @@
+//! Reads an answer from the bytes that pass through the proxy: its text, its end and its usage.
+//!
+//! The caller's own client interprets these bytes, so less is an error here than in the decoder: an answer that the
+//! provider has brought to an end is one, whatever the reason.
+
+use crane_actors::proxy::{Fragment, Piece};
+use crane_core::model::{Completion, ModelFailure, StopReason, TokenUsage};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+use super::frames::{Content, Frames};
+use super::route::{Kind, Route};
+use crate::failure::{self, broken};
+use crate::parts::join;
+use crate::provider::Wire;
+use crate::wire::draft::{Draft, count, list, string};
+
+/// The answer to one request while it arrives.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    wire: Wire,
+    kind: Kind,
+    /// Whether only Crane has asked for the usage.
+    pub(crate) hides_usage: bool,
+    frames: Frames,
+    draft: Draft,
+    has_events: bool,
+    /// Whether there are other choices than the first, which is the one that is read.
+    has_others: bool,
+    failure: Option<ModelFailure>,
+}
+
+/// All that counts in a response with embeddings, whose numbers are not worth parsing.
+#[derive(Deserialize)]
+struct Embeddings {
+    data: Option<IgnoredAny>,
+    #[serde(default)]
+    model: Value,
+    #[serde(default)]
+    usage: Value,
+    error: Option<Value>,
+}
+
+impl Answer {
+    pub(crate) fn new(route: &Route<'_>) -> Self {
+        Self {
+            wire: route.wire,
+            kind: route.kind,
+            hides_usage: false,
+            frames: match route.kind {
+                Kind::Answer => Frames::default(),
+                Kind::Embeddings | Kind::TokenCount => Frames::whole(),
+            },
+            draft: Draft::default(),
+            has_events: false,
+            has_others: false,
+            failure: None,
+        }
+    }
+
+    /// Whether nothing but the usage can be missing.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.is_over() || (self.draft.stop.is_some() && !self.has_others)
+    }
+
+    /// Whether the last event has come.
+    pub(crate) fn is_over(&self) -> bool {
+        self.draft.is_over || self.failure.is_some()
+    }
+
+    /// Takes the next bytes, and returns the pieces that they complete.
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<Piece> {
+        let frames = self.frames.push(bytes).into_iter();
+        frames.filter_map(|frame| self.piece(frame)).collect()
+    }
+
+    /// The last piece, at the end of the body.
+    pub(crate) fn rest(&mut self) -> Option<Piece> {
+        let frame = self.frames.rest()?;
+        Some(Piece {
+            is_last: true,
+            ..self.piece(frame)?
+        })
+    }
+
+    fn piece(&mut self, frame: Vec<u8>) -> Option<Piece> {
+        let mut piece = Piece::default();
+        let content = match self.kind {
+            Kind::Answer => Content::of(&frame),
+            Kind::Embeddings => {
+                self.read_embeddings(&frame);
+                Content::Nothing
+            }
+            Kind::TokenCount => {
+                self.draft.stop = Some(StopReason::End);
+                Content::Nothing
+            }
+        };
+        match content {
+            Content::Json(event) if !self.is_over() => {
+                let shown = self.draft.text.len();
+                self.failure = self.read(&event).err();
+                // A client that has not asked for this event expects a choice in each.
+                let is_only_usage =
+                    list(&event["choices"]).is_empty() && event["usage"].is_object();
+                if self.hides_usage && is_only_usage && self.failure.is_none() {
+                    return None;
+                }
+                piece.text = self.draft.text[shown..].to_owned();
+                piece.fragment = fragment(self.wire, &event);
+                piece.is_last = self.ends_a_call(&event) || has_reason_to_stop(&event);
+            }
+            Content::Done => {
+                if self.has_events && self.wire == Wire::OpenAi {
+                    self.draft.stop.get_or_insert_default();
+                }
+                self.draft.is_over = true;
+            }
+            Content::Json(_) | Content::Nothing => {}
+        }
+        piece.is_last |= self.draft.stop.is_some() || self.is_over();
+        piece.bytes = frame.into();
+        Some(piece)
+    }
+
+    fn read(&mut self, event: &Value) -> Result<(), ModelFailure> {
+        if !event["error"].is_null() {
+            return Err(failure::of_event(&event["error"]));
+        }
+        self.has_events = true;
+        let read = self.wire.format().read;
+        let first = (event["choices"].get(0)).or_else(|| event["candidates"].get(0));
+        if first.is_some_and(|choice| count(&choice["index"]) > 0) {
+            self.has_others = true;
+            let usage = json!({"usage": event["usage"], "usageMetadata": event["usageMetadata"]});
+            return read(&mut self.draft, &usage);
+        }
+        match (read(&mut self.draft, event), self.wire) {
+            // These wires fail only for their reasons to stop.
+            (Err(_), Wire::Anthropic | Wire::Gemini) => self.draft.stop = Some(StopReason::End),
+            (result, _) => result?,
+        }
+        self.draft.check_size()
+    }
+
+    fn read_embeddings(&mut self, body: &[u8]) {
+        let Ok(read) = serde_json::from_slice::<Embeddings>(body) else {
+            return;
+        };
+        let input = count(&read.usage["prompt_tokens"]).max(count(&read.usage["total_tokens"]));
+        self.draft.identify(&Value::Null, &read.model);
+        self.draft.usage = Some(TokenUsage {
+            input,
+            ..TokenUsage::default()
+        });
+        self.draft.stop = read.data.map(|_| StopReason::End);
+        self.failure = read.error.as_ref().map(failure::of_event);
+    }
+
+    /// Whether the event completes a call of a tool. Some clients start the tool at once, and no tool may run for
+    /// an answer that can still be lost.
+    fn ends_a_call(&self, event: &Value) -> bool {
+        let last = self
+            .draft
+            .items
+            .values()
+            .next_back()
+            .unwrap_or(&Value::Null);
+        match self.wire {
+            Wire::OpenAi => {
+                let pieces = list(&event["choices"][0]["delta"]["tool_calls"]);
+                let arguments = string(&last["arguments"]).trim_end();
+                pieces.len() > 1
+                    || (!pieces.is_empty()
+                        && arguments.ends_with('}')
+                        && serde_json::from_str::<IgnoredAny>(arguments).is_ok())
+            }
+            Wire::OpenAiResponses => {
+                string(&event["type"]).ends_with(".done")
+                    && matches!(string(&last["type"]), "function_call" | "custom_tool_call")
+            }
+            Wire::Anthropic => event["type"] == "content_block_stop" && last["type"] == "tool_use",
+            Wire::Gemini => list(&event["candidates"][0]["content"]["parts"])
+                .iter()
+                .any(|part| part["functionCall"].is_object()),
+        }
+    }
+
+    /// What the body has meant.
+    pub(crate) fn finish(self) -> Result<Completion, ModelFailure> {
+        if let Some(failure) = self.failure {
+            return Err(failure);
+        }
+        let stop = self.draft.stop.ok_or_else(|| match self.has_events {
+            true => broken("the response ended before the answer was complete"),
+            false => broken("the response contains no answer; check its wire and url"),
+        })?;
+        let parts = (self.wire.format().parts)(&self.draft);
+        let mut reply = join(parts, String::new());
+        reply.opaque = None;
+        let ids = (self.draft.items.values()).filter_map(|item| call_id(self.wire, item));
+        for (call, id) in reply.calls.iter_mut().zip(ids) {
+            id.clone_into(&mut call.id);
+        }
+        Ok(Completion {
+            reply,
+            stop,
+            // Servers that do not count report zeros, and a budget must not take such a call for free.
+            usage: self.draft.usage.filter(|usage| usage.total() > 0),
+            receipt: self.draft.receipt,
+        })
+    }
+}
+
+/// Whether the event ends any of the choices, also another than the first.
+fn has_reason_to_stop(event: &Value) -> bool {
+    let choices = list(&event["choices"])
+        .iter()
+        .map(|choice| &choice["finish_reason"]);
+    let candidates = list(&event["candidates"])
+        .iter()
+        .map(|one| &one["finishReason"]);
+    (choices.chain(candidates))
+        .any(|reason| !matches!(string(reason), "" | "FINISH_REASON_UNSPECIFIED"))
+}
+
+/// The provider's id of an item that is a call; empty if it has given none.
+fn call_id(wire: Wire, item: &Value) -> Option<&str> {
+    let (is_call, id) = match wire {
+        Wire::OpenAi => (true, &item["id"]),
+        Wire::OpenAiResponses => (item["type"] == "function_call", &item["call_id"]),
+        Wire::Anthropic => (item["type"] == "tool_use", &item["id"]),
+        Wire::Gemini => (
+            item.get("functionCall").is_some(),
+            &item["functionCall"]["id"],
+        ),
+    };
+    is_call.then(|| string(id))
+}
+
+/// The string of an event that a client joins with those of others.
+fn fragment(wire: Wire, event: &Value) -> Option<Fragment> {
+    let choice = &event["choices"][0];
+    let candidate = &event["candidates"][0];
+    let (pointers, outer, inner): (&[&str], u64, u64) = match wire {
+        Wire::OpenAi => (
+            &[
+                "/choices/0/delta/content",
+                "/choices/0/delta/tool_calls/0/function/arguments",
+                "/choices/0/delta/reasoning_content",
+                "/choices/0/delta/reasoning",
+                "/choices/0/delta/refusal",
+            ],
+            count(&choice["index"]),
+            count(&choice["delta"]["tool_calls"][0]["index"]),
+        ),
+        Wire::OpenAiResponses => (
+            &["/delta"],
+            count(&event["output_index"]),
+            count(&event["content_index"]).max(count(&event["summary_index"])),
+        ),
+        Wire::Anthropic => (
+            &["/delta/text", "/delta/partial_json", "/delta/thinking"],
+            count(&event["index"]),
+            0,
+        ),
+        Wire::Gemini => (
+            &["/candidates/0/content/parts/0/text"],
+            count(&candidate["index"]),
+            (candidate["content"]["parts"][0]["thought"] == true).into(),
+        ),
+    };
+    pointers.iter().find_map(|pointer| {
+        let text = event.pointer(pointer)?.as_str()?;
+        (!text.is_empty()).then(|| Fragment {
+            pointer: (*pointer).to_owned(),
+            index: (outer << 32) | inner,
+            text: text.to_owned(),
+        })
+    })
+}

@@ -1,0 +1,213 @@
+//! The form of a request in which two that ask the same are equal, and its text.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use crane_core::json::Json;
+use crane_core::proxy::{Piece, WrittenTime, fingerprint};
+use serde_json::{Map, Value};
+
+use super::blocks::{self, Author, Block, items, messages_name, parts_name};
+use super::spelling::name_in;
+use super::times;
+use crate::provider::Wire;
+
+/// The members of a request that the model never reads.
+const IGNORED: [&str; 4] = ["metadata", "user", "safety_identifier", "prompt_cache_key"];
+/// Where a request names an earlier response, which is another one in each turn: to continue it, or for the
+/// statistics of the cache.
+const EARLIER: [(&str, &str); 4] = [
+    ("", "previous_response_id"),
+    ("/thread", "previous_message_id"),
+    ("/diagnostics", "previous_message_id"),
+    ("/prompt_cache_options", "comparison_response_id"),
+];
+/// The marks for the provider's cache, which clients move to the newest message in each turn.
+const MARKS: [&str; 2] = ["cache_control", "prompt_cache_breakpoint"];
+/// The members whose parts may have such marks.
+const MARKED: [&str; 4] = ["system", "tools", "content", "output"];
+
+/// A request in two parts.
+#[derive(Debug)]
+pub(super) struct Canonical {
+    /// All but the messages. It keeps those of the system that come first, under their usual name.
+    pub(super) head: Value,
+    pub(super) messages: Vec<Value>,
+}
+
+impl Canonical {
+    /// The request whose messages are in the member `name`, with adjacent messages of results sorted.
+    pub(super) fn of(wire: Wire, body: &Value, name: &str) -> Self {
+        let is_kept =
+            |(key, _): &(&String, &Value)| *key != name && !IGNORED.contains(&key.as_str());
+        let members = body.as_object().into_iter().flatten().filter(is_kept);
+        let mut head: Value = members
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
+        for (holder, key) in EARLIER {
+            if let Some(Value::Object(members)) = head.pointer_mut(holder) {
+                members.shift_remove(key);
+            }
+        }
+        unmark(&mut head);
+        if name != messages_name(wire) {
+            let messages = vec![body[name].clone()];
+            return Self { head, messages };
+        }
+        let mut messages = items(&body[name]).to_vec();
+        messages.iter_mut().for_each(unmark);
+        sort_results(&mut messages, blocks::whole);
+        let is_system = |message: &&Value| blocks::author(message) == Author::System;
+        let leading = messages.iter().take_while(is_system).count();
+        if leading > 0 {
+            head[name] = messages.drain(..leading).collect();
+        }
+        Self { head, messages }
+    }
+
+    /// Sorts the adjacent results inside of each message.
+    pub(super) fn sort_parts(&mut self, wire: Wire) {
+        let mut ids = HashMap::new();
+        for message in &mut self.messages {
+            if let Some(Value::Array(parts)) = message.get_mut(parts_name(wire)) {
+                if wire == Wire::Gemini {
+                    parts.iter_mut().for_each(|part| renumber(part, &mut ids));
+                }
+                sort_results(parts, blocks::part);
+            }
+        }
+    }
+}
+
+/// Removes the marks for the cache, but no member of that name in arguments, results or schemas. A single text
+/// becomes a string, since clients turn a string into a part to mark it.
+fn unmark(value: &mut Value) {
+    let Value::Object(members) = value else {
+        return;
+    };
+    members.retain(|key, _| !MARKS.contains(&key.as_str()));
+    for key in MARKED {
+        let Some(Value::Array(parts)) = members.get_mut(key) else {
+            continue;
+        };
+        parts.iter_mut().for_each(unmark);
+        if let [only] = parts.as_mut_slice()
+            && only.as_object().map(Map::len) == Some(2)
+            && (only["type"] == "text" || only["type"] == "input_text")
+            && only["text"].is_string()
+        {
+            let text = only["text"].take();
+            members.insert(key.to_owned(), text);
+        }
+    }
+}
+
+/// Sorts each row of results by their ids: parallel tools end in any order. Without ids, the order has a meaning.
+fn sort_results(values: &mut [Value], read: fn(&Value) -> Option<Block<'_>>) {
+    let id = |value: &Value| match read(value) {
+        Some(Block::Result(result)) if !result.id.is_empty() => Some(result.id.to_owned()),
+        _ => None,
+    };
+    for row in values.chunk_by_mut(|first, next| id(first).is_some() && id(next).is_some()) {
+        row.sort_by_cached_key(id);
+    }
+}
+
+/// Numbers the ids of calls and results in their order. Gemini often gives none, and clients then draw random ones.
+fn renumber(part: &mut Value, ids: &mut HashMap<String, usize>) {
+    for kind in ["functionCall", "functionResponse"] {
+        let name = name_in(part, kind);
+        if let Some(Value::String(id)) = part.get_mut(name).and_then(|inner| inner.get_mut("id"))
+            && !id.is_empty()
+        {
+            let next = ids.len() + 1;
+            *id = format!("call_{:06}", ids.entry(std::mem::take(id)).or_insert(next));
+        }
+    }
+}
+
+/// The text of a value with sorted keys, and its hashes. If it `has_clock`, the clock rule applies to all of it but
+/// the results of tools.
+pub(super) fn piece(value: &Value, has_clock: bool) -> Piece {
+    let mut writer = Writer::default();
+    writer.value(value, has_clock);
+    let (text, mut masked, mut copied) = (writer.text, Vec::new(), 0);
+    for (place, _) in &writer.times {
+        masked.extend_from_slice(&text[copied..place.start]);
+        // No JSON has this byte.
+        masked.push(0);
+        copied = place.end;
+    }
+    let exact = fingerprint(&text);
+    Piece {
+        exact,
+        masked: match writer.times.is_empty() {
+            true => exact,
+            false => fingerprint(&[&masked, &text[copied..]].concat()),
+        },
+        times: writer.times.into_iter().map(|(_, time)| time).collect(),
+        json: String::from_utf8(text).map_or_else(|_| Json::null(), Json::from_string),
+    }
+}
+
+#[derive(Default)]
+struct Writer {
+    text: Vec<u8>,
+    /// With their places in that text.
+    times: Vec<(Range<usize>, WrittenTime)>,
+}
+
+impl Writer {
+    fn value(&mut self, value: &Value, has_clock: bool) {
+        match value {
+            Value::String(text) => self.string(text, has_clock),
+            Value::Array(items) => {
+                self.text.push(b'[');
+                for (place, item) in items.iter().enumerate() {
+                    self.text.extend((place > 0).then_some(b','));
+                    self.value(item, has_clock);
+                }
+                self.text.push(b']');
+            }
+            Value::Object(members) => {
+                let has_clock = has_clock && !matches!(blocks::part(value), Some(Block::Result(_)));
+                let mut sorted = Vec::from_iter(members);
+                sorted.sort_unstable_by_key(|(key, _)| *key);
+                self.text.push(b'{');
+                for (place, (key, member)) in sorted.into_iter().enumerate() {
+                    self.text.extend((place > 0).then_some(b','));
+                    self.string(key, false);
+                    self.text.push(b':');
+                    self.value(member, has_clock);
+                }
+                self.text.push(b'}');
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) => {
+                self.text.extend_from_slice(value.to_string().as_bytes());
+            }
+        }
+    }
+
+    fn string(&mut self, text: &str, has_clock: bool) {
+        self.text.push(b'"');
+        let mut written = 0;
+        for (place, time) in has_clock.then(|| times::find(text)).into_iter().flatten() {
+            self.escaped(&text[written..place.start]);
+            let start = self.text.len();
+            self.text.extend_from_slice(time.text.as_bytes());
+            self.times.push((start..self.text.len(), time));
+            written = place.end;
+        }
+        self.escaped(&text[written..]);
+        self.text.push(b'"');
+    }
+
+    /// Writes the inside of a string.
+    fn escaped(&mut self, text: &str) {
+        let start = self.text.len();
+        // Nothing fails in writing a string to memory.
+        let _ = serde_json::to_writer(&mut self.text, text);
+        self.text.pop();
+        self.text.remove(start);
+    }
+}

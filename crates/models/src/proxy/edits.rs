@@ -1,0 +1,150 @@
+//! The changes to a request after it was matched: the usage of a stream, the limit of the answer, and the provider's
+//! name for the model in place of the name of its entry.
+
+use serde::Serializer as _;
+use serde_json::{Map, Value, json};
+
+use super::route::{Kind, Route};
+use super::spelling::{member, name_in};
+use crate::provider::{Provider, Wire};
+
+/// The members that Crane sets in a request.
+#[derive(Debug)]
+pub(crate) struct Edits {
+    /// An object of those that the caller has not written. They take the form that the provider has taught.
+    pub(crate) added: Value,
+    /// Those that replace the caller's.
+    replaced: Map<String, Value>,
+}
+
+impl Edits {
+    /// The edits with which each answer has at most `limit` tokens, and reports them.
+    pub(crate) fn new(
+        route: &Route<'_>,
+        body: &Value,
+        provider: &Provider,
+        limit: Option<u64>,
+    ) -> Self {
+        let mut edits = Self {
+            added: json!({}),
+            replaced: Map::new(),
+        };
+        if route.model.is_none() && !provider.takes_any_model() {
+            edits.set(body, "model", provider.model.as_str().into());
+        }
+        if route.kind != Kind::Answer {
+            return edits;
+        }
+        if route.wire == Wire::OpenAi && body["stream"] == true && !asks_for_usage(body) {
+            let options = with(&body["stream_options"], "include_usage", true.into());
+            edits.set(body, "stream_options", options);
+        }
+        let is_lower = |limit: &u64| own_limit(route.wire, body).is_none_or(|own| *limit < own);
+        if let Some(limit) = limit.filter(is_lower) {
+            edits.limit(route.wire, body, provider, limit);
+        }
+        edits
+    }
+
+    fn set(&mut self, body: &Value, name: &str, value: Value) {
+        match body[name].is_null() {
+            true => self.added[name] = value,
+            false => drop(self.replaced.insert(name.to_owned(), value)),
+        }
+    }
+
+    fn limit(&mut self, wire: Wire, body: &Value, provider: &Provider, limit: u64) {
+        match wire {
+            Wire::OpenAi => {
+                let names = ["max_tokens", "max_completion_tokens"];
+                let usual = names[usize::from(provider.is_openai())];
+                let is_unset = names.iter().all(|name| body[name].is_null());
+                for name in names {
+                    if !body[name].is_null() || (is_unset && name == usual) {
+                        self.set(body, name, limit.into());
+                    }
+                }
+            }
+            Wire::OpenAiResponses => self.set(body, "max_output_tokens", limit.into()),
+            Wire::Anthropic => self.set(body, "max_tokens", limit.into()),
+            Wire::Gemini => {
+                let name = name_in(body, "generationConfig");
+                let config = &body[name];
+                let limited = with(config, name_in(config, "maxOutputTokens"), limit.into());
+                self.set(body, name, limited);
+            }
+        }
+    }
+
+    /// The bytes of the request. They are written anew even without edits, so that the provider reads exactly what
+    /// Crane has read, also where the caller has repeated a member.
+    pub(crate) fn write(&self, body: &Value, added: &Value) -> Vec<u8> {
+        let is_kept = |(name, _): &(&String, &Value)| {
+            added.get(name).is_none() && !self.replaced.contains_key(*name)
+        };
+        let own = body.as_object().into_iter().flatten().filter(is_kept);
+        let added = added.as_object().into_iter().flatten();
+        let mut bytes = Vec::new();
+        // Nothing fails in writing values to memory.
+        let _ = serde_json::Serializer::new(&mut bytes)
+            .collect_map(own.chain(&self.replaced).chain(added));
+        bytes
+    }
+}
+
+/// A copy of an object, or a new one in place of anything else, with this member.
+fn with(object: &Value, name: &str, value: Value) -> Value {
+    let mut members = object.as_object().cloned().unwrap_or_default();
+    members.insert(name.to_owned(), value);
+    members.into()
+}
+
+/// Whether the caller expects the usage at the end of a stream of Chat Completions.
+pub(crate) fn asks_for_usage(body: &Value) -> bool {
+    body["stream_options"]["include_usage"] == true
+}
+
+/// The caller's limit of each answer, in tokens; the higher one if it has written two.
+pub(crate) fn own_limit(wire: Wire, body: &Value) -> Option<u64> {
+    let limit = match wire {
+        Wire::OpenAi => whole(&body["max_tokens"]).max(whole(&body["max_completion_tokens"])),
+        Wire::OpenAiResponses => whole(&body["max_output_tokens"]),
+        Wire::Anthropic => whole(&body["max_tokens"]),
+        Wire::Gemini => whole(member(member(body, "generationConfig"), "maxOutputTokens")),
+    };
+    // Some servers take 0 or -1 for no limit.
+    limit.filter(|limit| *limit > 0)
+}
+
+/// The tokens that the caller grants the model for thinking; they count toward the limit.
+pub(crate) fn thinking(wire: Wire, body: &Value) -> u64 {
+    let budget = match wire {
+        Wire::OpenAi | Wire::OpenAiResponses => return 0,
+        Wire::Anthropic => &body["thinking"]["budget_tokens"],
+        Wire::Gemini => {
+            let config = member(member(body, "generationConfig"), "thinkingConfig");
+            member(config, "thinkingBudget")
+        }
+    };
+    whole(budget).unwrap_or(0)
+}
+
+/// How many answers the model writes, each up to the limit.
+pub(crate) fn answers(wire: Wire, body: &Value) -> u64 {
+    let answers = match wire {
+        Wire::OpenAi => whole(&body["n"]).max(whole(&body["best_of"])),
+        Wire::OpenAiResponses | Wire::Anthropic => None,
+        Wire::Gemini => whole(member(member(body, "generationConfig"), "candidateCount")),
+    };
+    answers.unwrap_or(1).max(1)
+}
+
+/// A count in any form that some provider takes: 2, 2.0 or "2".
+fn whole(value: &Value) -> Option<u64> {
+    let number = || {
+        value
+            .as_f64()
+            .or_else(|| value.as_str()?.trim().parse().ok())
+    };
+    value.as_u64().or_else(|| Some(number()?.ceil() as u64))
+}
