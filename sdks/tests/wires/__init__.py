@@ -1,0 +1,1 @@
+"""What `llm` and `agent` send to providers. `.ci/frameworks` runs these tests, since some need the official SDKs."""
