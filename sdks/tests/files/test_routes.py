@@ -97,7 +97,11 @@ def test_a_name_stays_text_in_the_headers(api: Api):
 def test_a_range_is_returned(api: Api):
     content = bytes(range(256)) * 4096
     file, size = api.store(content), len(content)
-    for asked, part in [("786000-787000", slice(786000, 787001)), ("5-", slice(5, size)), ("-3", slice(size - 3, size))]:
+    for asked, part in [
+        ("786000-787000", slice(786000, 787001)),
+        ("5-", slice(5, size)),
+        ("-3", slice(size - 3, size)),
+    ]:
         reply = api.download(file, {"range": f"bytes={asked}"})
         assert (reply.status, reply.body) == (206, content[part])
         assert reply.headers["content-range"] == f"bytes {part.start}-{part.stop - 1}/{size}"
