@@ -5,7 +5,7 @@
 use axum::body::Body;
 use axum::extract::MatchedPath;
 use axum::http::{HeaderMap, Request, header};
-use crane_api_types::{BASE, ErrorType};
+use crane_api_types::{BASE, ErrorType, Role};
 
 use super::doors::Doors;
 use super::error::ApiError;
@@ -52,8 +52,10 @@ impl Access {
             None => admit(&self.tokens, request.headers())
                 .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?,
         };
-        if let Need::Role(role) = need {
-            roles::permit(caller, role)?;
+        match need {
+            Need::RoleOrWork(_) if caller.role == Role::Work => {}
+            Need::Role(role) | Need::RoleOrWork(role) => roles::permit(caller, role)?,
+            Need::Nothing | Need::Token => {}
         }
         Ok(Some(caller.clone()))
     }

@@ -59,9 +59,6 @@ async fn post_file(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    if caller.role != Role::Work {
-        roles::permit(&caller, Role::Submit)?;
-    }
     let (parts, mut body) = request.into_parts();
     let [name, task] = query::values(parts.uri.query(), ["name", "task"])?;
     let name = valid_name(name)?;

@@ -198,7 +198,7 @@ fn roles_of(need: Need) -> Option<Vec<&'static str>> {
     match need {
         Need::Nothing => None,
         Need::Token => Some(Vec::new()),
-        Need::Role(role) => Some(vec![role.as_str()]),
+        Need::Role(role) | Need::RoleOrWork(role) => Some(vec![role.as_str()]),
     }
 }
 

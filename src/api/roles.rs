@@ -25,6 +25,8 @@ pub(super) enum Need {
     Token,
     /// A token with this role, or with one that includes it.
     Role(Role),
+    /// The same, or a token with the role `work`, which the handler may limit.
+    RoleOrWork(Role),
 }
 
 const READ: Need = Need::Role(Role::Read);
@@ -42,9 +44,9 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("GET", "/answer/{token}", Need::Nothing),
     ("POST", "/answer/{token}", Need::Nothing),
     ("GET", "/me", Need::Token),
-    // Workers use them too, so their handlers check the role.
-    ("POST", "/files", Need::Token),
-    ("GET", "/files/{id}", Need::Token),
+    ("POST", "/files", Need::RoleOrWork(Role::Submit)),
+    // Its handler limits the role `work` to the files of its tasks.
+    ("GET", "/files/{id}", Need::RoleOrWork(Role::Read)),
     ("POST", "/runs", SUBMIT),
     ("POST", "/runs/{id}/fork", SUBMIT),
     // One that approves needs more: its handler checks that.

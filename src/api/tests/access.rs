@@ -9,6 +9,7 @@ use crate::token::{Caller, TokenHash};
 const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/runs", Role::Submit),
     ("post", "/runs/{id}/fork", Role::Submit),
+    ("post", "/files", Role::Submit),
     ("post", "/runs/bulk", Role::Operate),
     ("delete", "/runs/{id}", Role::Operate),
     ("post", "/runs/{id}/pause", Role::Operate),
@@ -121,7 +122,9 @@ async fn each_operation_needs_its_role() {
             let needed = needed(method, route);
             for role in Role::ALL {
                 let answer = ask(&bench, role, method, &path).await;
-                let Some(needed) = needed.filter(|needed| !allows(role, *needed)) else {
+                let uploads = role == Role::Work && route.ends_with("/files");
+                let Some(needed) = needed.filter(|needed| !allows(role, *needed) && !uploads)
+                else {
                     let status = answer.status.as_u16();
                     assert!(![401, 403].contains(&status), "{role:?} {method} {path}");
                     continue;

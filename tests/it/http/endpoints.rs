@@ -171,6 +171,8 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ),
     ("DELETE", "/workers/{session}", "/workers/s", "", 204),
     ("DELETE", "/tools/{name}", "/tools/own", "", 204),
+    ("POST", "/files", "/files?name=a.json", "{}", 201),
+    ("GET", "/files/{id}", "/files/FILE", "", 200),
     ("GET", "/health", "/health", "", 200),
     ("GET", "/health/live", "/health/live", "", 200),
     ("GET", "/health/ready", "/health/ready", "", 200),
@@ -239,7 +241,10 @@ fn every_operation_of_the_document_answers_as_it_should() {
         .post("/work", &json!({ "tools": ["own"], "wait": "20s" }))
         .json();
     let task = taken["tasks"][0]["task"].as_str().unwrap();
+    let file = serving.post("/files", &json!({})).json();
+    let file = file["$file"]["id"].as_str().unwrap();
     for (method, _, path, body, status) in ALL {
+        let path = path.replace("FILE", file);
         let path = path.replace("ID", failed).replace("LIVE", &live);
         let path = path.replace("OPEN", open).replace("TASK", task);
         let headers = match body.is_empty() {
