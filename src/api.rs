@@ -43,6 +43,7 @@ mod openapi;
 mod operate;
 mod outgoing;
 mod plans;
+mod proxy;
 mod query;
 mod replication;
 mod request_id;
@@ -90,6 +91,7 @@ pub fn router(api: Api) -> Router {
         .merge(language_models::routes())
         .merge(tools::routes())
         .merge(work::routes())
+        .merge(proxy::routes())
         .merge(openapi::routes())
         .merge(docs::routes())
         .merge(metrics::root_routes())

@@ -36,7 +36,7 @@ impl Activity {
     pub(crate) fn new(store: Arc<dyn RunStore>, clock: Clock) -> Self {
         Self {
             changes: ChangeLog::default(),
-            stats: StatsLog::default(),
+            stats: StatsLog::new(clock.now()),
             audit: AuditLog::new(store, clock),
         }
     }

@@ -11,10 +11,12 @@
 
 mod call;
 pub(crate) mod entry;
+mod forward;
 pub(crate) mod ledger;
 pub(crate) mod port;
 
 pub(crate) use call::{Calling, ModelCalled, call};
+pub(crate) use forward::forward;
 pub use port::{
     LabelBudget, Model, ModelContext, ModelHeaders, ModelLocation, ModelOptions, ModelSettings,
     OnText,

@@ -1,5 +1,48 @@
 //! The model proxy at the owner of a run: requests in a provider's own format become model calls of a workflow.
+//!
+//! ```text
+//!   request ── parse, choose the model ──> run actor ─┬─ recorded ──────────────────────────> LiveResponse
+//!                                                     ├─ running ───────────────────────────>   │    ^
+//!                                                     └─ new ── sync ── step actor ── provider ─│────┘
+//!   readers, at this node or another <──────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! A call belongs to its step actor and not to a client, so it outlives the worker that has asked.
+//!
+//! Architecture Invariant: no reader gets the end of a response before the end of its step is durable.
 
+pub(crate) mod calls;
+mod choice;
+mod desk;
+mod hiding;
+mod live;
+mod messages;
 mod port;
+mod readers;
+pub(crate) mod relay;
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+pub use live::{Chunk, LiveResponse, ResponseHead};
+pub use messages::{AnsweredBy, ProxyCall, ProxySender, Refusal, RefusalKind};
 pub use port::{Fragment, Headers, ParsedRequest, Piece, ProxyRequest, ProxyResponse, Wires};
+
+/// What a node keeps for the proxy.
+#[derive(Debug)]
+pub(crate) struct Proxy {
+    pub(crate) wires: Option<Arc<dyn Wires>>,
+    readers: Arc<readers::RemoteReaders>,
+    /// Counts the requests that were sent to runs.
+    tickets: AtomicU64,
+}
+
+impl Proxy {
+    pub(crate) fn new(wires: Option<Arc<dyn Wires>>) -> Self {
+        Self {
+            wires,
+            readers: readers::RemoteReaders::new(),
+            tickets: AtomicU64::new(0),
+        }
+    }
+}

@@ -8,7 +8,9 @@ use crane_core::{Run, ShardId};
 use tokio::sync::oneshot;
 
 use crate::error::ChangeError;
+use crate::proxy::calls::{Asking, Decided};
 use crate::submit::SubmitError;
+use crate::workers::board::text::TextPlace;
 use crate::workers::token::TaskId;
 
 /// An input and who waits for its verdict.
@@ -50,6 +52,12 @@ pub(crate) enum Reply {
     Entry(TaskId, oneshot::Sender<Answer>),
     /// The same once it is.
     Answer(TaskId, oneshot::Sender<Answer>, Box<Answer>),
+    /// The same function, which streams text for the local call with this id.
+    Place(TaskId, Arc<str>, oneshot::Sender<Option<TextPlace>>),
+    /// A client of the model proxy, whose request the run has not got yet.
+    Proxy(Box<Asking>),
+    /// The same once the run has answered.
+    Proxied(oneshot::Sender<Decided>, Box<Decided>),
 }
 
 impl Reply {
@@ -61,14 +69,16 @@ impl Reply {
             Self::Entry(_, sender) | Self::Answer(_, sender, _) => {
                 drop(sender.send(Answer::later()))
             }
-            Self::None | Self::Accepted(_) => {}
+            Self::Proxy(asking) => asking.send_elsewhere(),
+            Self::None | Self::Accepted(_) | Self::Place(..) | Self::Proxied(..) => {}
         }
     }
 
     /// Answers that this node does not own the shard any more. The caller may have gone.
     pub(crate) fn turn_away(self, shard: ShardId) {
         match self {
-            Self::None => {}
+            Self::None | Self::Place(..) | Self::Proxied(..) => {}
+            Self::Proxy(asking) => asking.send_elsewhere(),
             Self::Verdict(_) | Self::Durable(_) | Self::Entry(..) | Self::Answer(..) => {
                 self.refuse(ChangeError::NotOwner(shard))
             }

@@ -28,6 +28,7 @@ mod functions;
 mod loading;
 mod memory;
 mod pending_ack;
+mod proxy;
 mod steps;
 mod tasks;
 
@@ -47,6 +48,7 @@ use crate::alarms::Alarm;
 use crate::background::background;
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
+use crate::proxy::calls::ProxyCalls;
 use crate::queued::{Queued, Reply};
 use crate::services::{ActorGuard, Services};
 use crate::shards::{ShardMsg, Shards};
@@ -188,6 +190,8 @@ pub(crate) struct RunState {
     open_orders: usize,
     /// Only a run with large values has a share in the node's memory.
     memory: Option<Box<memory::RunMemory>>,
+    /// Only a run that has got requests of the model proxy has these.
+    proxy: Option<Box<ProxyCalls>>,
     /// Whether [`RunMsg::MemoryTurn`] will come.
     has_memory_alarm: bool,
 }
@@ -297,6 +301,7 @@ impl Actor for RunActor {
             is_lingering: false,
             open_orders: 0,
             memory: None,
+            proxy: None,
             has_memory_alarm: false,
         }))
     }

@@ -29,6 +29,7 @@ use crate::places::Places;
 use crate::planner::cache::PromptCache;
 use crate::planner::{ModelPlanner, Planner};
 use crate::plans::{ParsedPlan, PlanCache};
+use crate::proxy::Proxy;
 use crate::quarantine::Quarantine;
 use crate::runs::{Hint, Runs};
 use crate::secrets::Secrets;
@@ -70,6 +71,7 @@ pub(crate) struct Services {
     pub(crate) sleeping: SleepingCalls,
     /// Tasks for workers, and their sessions.
     pub(crate) board: SharedBoard,
+    pub(crate) proxy: Proxy,
     /// One permit for each run that has an actor.
     pub(crate) slots: Arc<Semaphore>,
     /// Accepted runs that wait for a slot.
@@ -133,6 +135,7 @@ impl Services {
             metrics: RuntimeMetrics::new(),
             sleeping: SleepingCalls::default(),
             board: SharedBoard::default(),
+            proxy: Proxy::new(options.models.wires),
             queues: LocalQueues::default(),
             schedules_changed: Notify::new(),
             terms: ShardTerms::default(),

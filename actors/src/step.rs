@@ -265,6 +265,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
             proxied: None,
         }),
         large: None,
+        proxied: None,
         needs_durable_permit: false,
         started_at: None,
         accepted: None,

@@ -29,6 +29,8 @@ pub(crate) struct AttemptText {
     pub(crate) id: TextId,
     pub(crate) step: Address,
     pub(crate) attempt: Attempt,
+    /// The number of its first piece, if a worker streams it: the next owner of a run has only the later pieces.
+    pub(crate) first: u64,
     text: Mutex<String>,
 }
 
@@ -78,7 +80,19 @@ impl Texts {
         step: Address,
         attempt: Attempt,
     ) -> TextWriter {
+        self.writer_from(id, step, attempt, 0)
+    }
+
+    /// The same for a text that begins with the piece of this number.
+    pub(crate) fn writer_from(
+        self: &Arc<Self>,
+        id: TextId,
+        step: Address,
+        attempt: Attempt,
+        first: u64,
+    ) -> TextWriter {
         let text = Arc::new(AttemptText {
+            first,
             id,
             step,
             attempt,

@@ -24,6 +24,7 @@ pub(crate) mod intake;
 pub mod messages;
 pub(crate) mod results;
 pub(crate) mod sweeper;
+mod text;
 pub(crate) mod token;
 pub(crate) mod trial;
 pub mod workflow;

@@ -108,7 +108,8 @@ async fn post_backup(
     State(api): State<Api>,
     request: Request,
 ) -> Result<(StatusCode, Json<Backup>), ApiError> {
-    let NewBackup { path } = body::read_options(request, BODY_BYTES).await?;
+    let NewBackup { path } =
+        body::read_options(request, body::BodyLimit::fixed(BODY_BYTES)).await?;
     if path.is_empty() {
         return Err(invalid("path", "is missing"));
     }

@@ -26,16 +26,46 @@ use crate::plan_file::{self, Grammar};
 pub(super) const JSON: &str = "application/json";
 /// The media type of YAML (RFC 9512).
 pub(super) const YAML: &str = "application/yaml";
+const REQUEST_BYTES: &str = "limits.request_bytes";
+
+/// The most bytes of a body, and the setting that they come from. A plain number is `limits.request_bytes`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BodyLimit {
+    bytes: usize,
+    setting: Option<&'static str>,
+}
+
+impl BodyLimit {
+    /// One that follows `limits.payload_bytes`.
+    pub(super) fn of_payload(bytes: usize) -> Self {
+        let setting = Some("limits.payload_bytes");
+        Self { bytes, setting }
+    }
+
+    /// One that no setting changes.
+    pub(super) fn fixed(bytes: usize) -> Self {
+        let setting = None;
+        Self { bytes, setting }
+    }
+}
+
+impl From<usize> for BodyLimit {
+    fn from(bytes: usize) -> Self {
+        let setting = Some(REQUEST_BYTES);
+        Self { bytes, setting }
+    }
+}
 
 /// Reads a body of at most `limit` bytes in one of `grammars`.
 pub(super) async fn read(
     headers: &HeaderMap,
     body: Body,
     grammars: &[Grammar],
-    limit: usize,
+    limit: impl Into<BodyLimit>,
 ) -> Result<(Grammar, Value), ApiError> {
+    let limit: BodyLimit = limit.into();
     let (grammar, bytes) = read_unparsed(headers, body, grammars, limit).await?;
-    Ok((grammar, parse(grammar, &bytes, limit)?))
+    Ok((grammar, parse(grammar, &bytes, limit.bytes)?))
 }
 
 /// The same without parsing it.
@@ -43,14 +73,18 @@ pub(super) async fn read_unparsed(
     headers: &HeaderMap,
     body: Body,
     grammars: &[Grammar],
-    limit: usize,
+    limit: impl Into<BodyLimit>,
 ) -> Result<(Grammar, Bytes), ApiError> {
     let grammar = grammar(headers, grammars)?;
     Ok((grammar, collect(headers, body, limit).await?))
 }
 
 /// Reads a body in JSON of at most `limit` bytes; `None` if it is empty.
-pub(super) async fn read_json(request: Request, limit: usize) -> Result<Option<Value>, ApiError> {
+pub(super) async fn read_json(
+    request: Request,
+    limit: impl Into<BodyLimit>,
+) -> Result<Option<Value>, ApiError> {
+    let limit: BodyLimit = limit.into();
     let (parts, body) = request.into_parts();
     if body.is_end_stream() {
         return Ok(None);
@@ -59,14 +93,14 @@ pub(super) async fn read_json(request: Request, limit: usize) -> Result<Option<V
     let bytes = collect(&parts.headers, body, limit).await?;
     match bytes.is_empty() {
         true => Ok(None),
-        false => parse(grammar, &bytes, limit).map(Some),
+        false => parse(grammar, &bytes, limit.bytes).map(Some),
     }
 }
 
 /// The same as options; an empty body and `null` have none.
 pub(super) async fn read_options<T: DeserializeOwned + Default>(
     request: Request,
-    limit: usize,
+    limit: impl Into<BodyLimit>,
 ) -> Result<T, ApiError> {
     let document = read_json(request, limit).await?;
     let Some(document) = document.filter(|document| !document.is_null()) else {
@@ -89,7 +123,7 @@ pub(super) async fn read_options<T: DeserializeOwned + Default>(
 /// Reads a body in JSON without building its value; `None` if it is empty.
 pub(super) async fn read_text(
     request: Request,
-    limit: usize,
+    limit: impl Into<BodyLimit>,
 ) -> Result<Option<crane_core::Json>, ApiError> {
     let (parts, body) = request.into_parts();
     if body.is_end_stream() {
@@ -105,12 +139,13 @@ pub(super) async fn read_text(
 pub(super) async fn collect(
     headers: &HeaderMap,
     mut body: Body,
-    limit: usize,
+    limit: impl Into<BodyLimit>,
 ) -> Result<Bytes, ApiError> {
+    let limit: BodyLimit = limit.into();
     let announced = headers
         .get(CONTENT_LENGTH)
         .and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
-    if announced.is_some_and(|length| length > limit) {
+    if announced.is_some_and(|length| length > limit.bytes) {
         return Err(too_large(limit));
     }
     let mut first = Bytes::new();
@@ -121,7 +156,7 @@ pub(super) async fn collect(
             continue;
         };
         let length = more.as_ref().map_or(first.len(), BytesMut::len) + data.len();
-        if length > limit {
+        if length > limit.bytes {
             return Err(too_large(limit));
         }
         // Most bodies come in one piece, which is then taken as it is.
@@ -201,12 +236,19 @@ fn bad(detail: impl Into<String>) -> ApiError {
     ApiError::new(ErrorType::BadRequest, detail)
 }
 
-fn too_large(limit: usize) -> ApiError {
+fn too_large(BodyLimit { bytes, setting }: BodyLimit) -> ApiError {
+    let advice = match setting {
+        Some(REQUEST_BYTES) => {
+            format!("; raise {REQUEST_BYTES}, or upload large content with POST /files")
+        }
+        Some(setting) => format!("; raise {setting}"),
+        None => String::new(),
+    };
     ApiError::new(
         ErrorType::PayloadTooLarge,
-        format!("the body is larger than {limit} bytes, the limit of a request"),
+        format!("the body is larger than {bytes} bytes, the limit of a request{advice}"),
     )
-    .with(json!({ "limit": limit }))
+    .with(json!({ "limit": bytes }))
 }
 
 fn unsupported(detail: &str, grammars: &[Grammar]) -> ApiError {

@@ -1,4 +1,5 @@
 //! Responses are compressed for clients that accept gzip. Event streams are not: each event has to leave at once.
+//! Nor is anything that the model proxy passes on.
 
 use axum::extract::Request;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_DISPOSITION};
@@ -25,6 +26,9 @@ fn is_no_file(_: StatusCode, _: Version, headers: &HeaderMap, _: &Extensions) ->
 
 /// Ignores that a client refuses plain responses. The layer would report 406 after the request has had its effect.
 pub(super) fn accept_plain(mut request: Request) -> Request {
+    if super::proxy::address(request.uri().path()).is_some() {
+        request.headers_mut().remove(ACCEPT_ENCODING);
+    }
     let given = request.headers().get_all(ACCEPT_ENCODING);
     if given.iter().any(|value| value.as_bytes().contains(&b';')) {
         let mut encodings = given

@@ -2,14 +2,17 @@
 
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use crane_api_types::ErrorType;
+use crane_api_types::{BASE, ErrorType};
 use serde_json::json;
 
 use super::error::{ApiError, shorten};
 
 /// There is no such route.
 pub(super) async fn not_found(uri: Uri) -> ApiError {
-    let path = shorten(uri.path());
+    let path = match super::proxy::address(uri.path()) {
+        Some(_) => format!("{BASE}/proxy/***"),
+        None => shorten(uri.path()),
+    };
     ApiError::new(
         ErrorType::NotFound,
         format!("there is no {path}; the routes are in /api/v1/openapi.json"),

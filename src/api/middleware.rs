@@ -34,6 +34,7 @@ use super::links;
 use super::measure::{self, RouteMetrics};
 use super::memory;
 use super::outgoing;
+use super::proxy;
 use super::query::Parameters;
 use super::request_id;
 use super::time_limit::InTime;
@@ -79,10 +80,16 @@ impl Middleware {
                 parameters: match path.as_str() {
                     // Mail services and chats add parameters of their own to links.
                     links::ROUTE => Parameters::default(),
+                    // So do the clients of providers; the proxy drops those that it does not know.
+                    proxy::DOCUMENTED => Parameters::default(),
                     _ => Parameters::of(item),
                 },
             };
-            (path.clone(), Arc::new(route))
+            let matched = match path.as_str() {
+                proxy::DOCUMENTED => proxy::ROUTE,
+                other => other,
+            };
+            (matched.to_owned(), Arc::new(route))
         });
         Self(Arc::new(Rules {
             access: Access::new(config),
@@ -107,6 +114,10 @@ impl Rules {
 
     /// How long a request may take: one that waits for its run, a plan or tasks has that wait on top.
     fn allowed(&self, request: &Request) -> Duration {
+        if proxy::address(request.uri().path()).is_some() {
+            // It waits for its model like any step, and has the timeout of that model.
+            return limits::LONGEST_DURATION;
+        }
         let query = request.uri().query();
         let path = request.uri().path().strip_prefix(crane_api_types::BASE);
         let is_work = path.is_some_and(|path| path == "/work" || path.starts_with("/work/"));

@@ -43,7 +43,13 @@ async fn put_log_level(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<LogLevel>, ApiError> {
-    let (_, document) = body::read(&headers, body, &[Grammar::Json], BODY_BYTES).await?;
+    let (_, document) = body::read(
+        &headers,
+        body,
+        &[Grammar::Json],
+        body::BodyLimit::fixed(BODY_BYTES),
+    )
+    .await?;
     let filter = filter_of(&document).map_err(|(path, message)| invalid(path, message))?;
     telemetry::set_filter(filter).map_err(|error| match &error {
         telemetry::Error::Filter { reason, .. } => invalid("filter", reason.as_str()),

@@ -40,7 +40,8 @@ async fn post_member(
     State(api): State<Api>,
     request: Request,
 ) -> Result<Json<ChangedMember>, ApiError> {
-    let NewMember { address } = body::read_options(request, BODY_BYTES).await?;
+    let NewMember { address } =
+        body::read_options(request, body::BodyLimit::fixed(BODY_BYTES)).await?;
     let parts = address.rsplit_once(':');
     let is_host = |host: &str| !host.is_empty() && !host.contains('/');
     if !parts.is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok()) {

@@ -68,6 +68,9 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/models/{name}/reset", OPERATE),
     ("POST", "/work", WORK),
     ("POST", "/work/calls", WORK),
+    ("POST", "/work/text", WORK),
+    ("GET", "/proxy", WORK),
+    ("POST", "/proxy/{token}/{parent}/{*route}", Need::Nothing),
     // Its handler limits the role `work` to the sessions of its token.
     ("DELETE", "/workers/{session}", WORK),
     // It has the secrets of the task in clear.

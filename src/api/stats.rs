@@ -131,6 +131,7 @@ fn view(range: StatsRange, report: &StatsReport, nodes: Vec<String>) -> Stats {
         window_seconds: (range.points * range.step).unsigned_abs(),
         step_seconds: range.step.unsigned_abs(),
         nodes,
+        since: (report.since > range.start).then_some(Timestamp(report.since * MICROS)),
         points: points.collect(),
         tools: tools.collect(),
     }

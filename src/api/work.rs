@@ -3,6 +3,7 @@
 mod calls;
 mod declare;
 mod request;
+mod text;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +23,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::audit::Auditor;
+use super::body::BodyLimit;
 use super::error::{ApiError, shorten};
 use super::openapi::under_base;
 use super::state::Api;
@@ -34,6 +36,7 @@ use crate::token::Caller;
 pub(super) fn routes() -> OpenApiRouter<Api> {
     declare::routes()
         .merge(calls::routes())
+        .merge(text::routes())
         .routes(under_base(routes!(post_work)))
         .routes(under_base(routes!(get_input)))
         .routes(under_base(routes!(put_output)))
@@ -115,7 +118,8 @@ async fn put_output(
     let lease = lease
         .unwrap_or(limits::SHORTEST_LEASE)
         .min(limits::TASK_LEASE);
-    let output: Option<Json> = body::read_text(request, api.limits.payload_bytes).await?;
+    let output: Option<Json> =
+        body::read_text(request, BodyLimit::of_payload(api.limits.payload_bytes)).await?;
     let output = output.ok_or_else(|| {
         ApiError::new(
             ErrorType::BadRequest,
@@ -260,6 +264,11 @@ fn task(given: GivenTask) -> Task {
             labels: function.labels,
         }),
         called_by: given.called_by.map(|workflow| workflow.to_string()),
+        labels: given.labels,
+        accepts: match given.takes_details {
+            true => vec!["details".to_owned(), "text".to_owned()],
+            false => Vec::new(),
+        },
     }
 }
 

@@ -155,6 +155,9 @@ pub struct StatsReport {
     pub points: BTreeMap<i64, Totals>,
     /// Of all periods together.
     pub tools: BTreeMap<ToolName, CallStats>,
+    /// The latest start of its nodes: what that node did before is missing.
+    #[serde(default)]
+    pub since: i64,
 }
 
 impl StatsReport {
@@ -164,14 +167,22 @@ impl StatsReport {
             self.points.entry(*point).or_default().add(totals);
         }
         self.tools.add(&other.tools);
+        self.since = self.since.max(other.since);
     }
 }
 
 /// The figures of a node since its start, for a day at most.
 #[derive(Debug, Default)]
-pub struct StatsLog(Mutex<(Series<Totals, 1, 60>, Series<ByTool, 60, 3_600>)>);
+pub struct StatsLog(
+    Mutex<(Series<Totals, 1, 60>, Series<ByTool, 60, 3_600>)>,
+    i64,
+);
 
 impl StatsLog {
+    pub(super) fn new(start: Timestamp) -> Self {
+        Self(Mutex::default(), start.0 / 1_000_000)
+    }
+
     pub(super) fn note(&self, run: &Run, records: &[Record], at: Timestamp) {
         let now = at.0 / 1_000_000;
         let (totals, tools) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -201,7 +212,10 @@ impl StatsLog {
     /// The figures of these periods.
     pub fn report(&self, range: StatsRange) -> StatsReport {
         let (totals, tools) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut report = StatsReport::default();
+        let mut report = StatsReport {
+            since: self.1,
+            ..StatsReport::default()
+        };
         for (start, slot) in totals.since(range.start) {
             // The clock of the node that asks may be behind.
             let point = ((start - range.start).max(0) / range.step.max(1)).min(range.points - 1);

@@ -18,6 +18,9 @@ pub struct TextCursor(BTreeMap<u64, TextOffset>);
 struct TextOffset {
     bytes: usize,
     chars: usize,
+    /// The first piece of the text that `bytes` counts in.
+    #[serde(default)]
+    first: u64,
 }
 
 /// The part of a reader that follows text.
@@ -120,6 +123,9 @@ impl TextReader {
         let started = *self.running.get(&step)?;
         let source = texts.find(self.run, step, started..=seen)?;
         let offset = self.cursor.0.entry(started.0).or_default();
+        if std::mem::replace(&mut offset.first, source.first) != source.first {
+            offset.bytes = 0;
+        }
         let (text, from) = (source.after(offset.bytes)?, offset.chars);
         offset.bytes += text.len();
         offset.chars += text.chars().count();

@@ -121,7 +121,7 @@ async fn admit_and_send(
 }
 
 /// Reports to the gate how a request has ended. Returns its time.
-fn report(
+pub(super) fn report(
     permit: CallPermit,
     call: &ModelCall,
     result: &Result<Completion, ModelFailure>,
@@ -140,7 +140,7 @@ fn report(
 
 /// Waits for a permit, and only then reserves from the budgets of labels: a crash in the queue leaves no reservation.
 /// A call that does not fit into them holds no permit and uses up no rate.
-async fn admit_and_reserve(
+pub(super) async fn admit_and_reserve(
     services: &Services,
     term: Option<&ShardTerm>,
     entry: &ModelEntry,
@@ -244,7 +244,7 @@ async fn send(
 }
 
 /// The error with the name of its model, short enough for an event and for the row of a breaker.
-fn named(model: &str, error: &ToolError) -> ToolError {
+pub(super) fn named(model: &str, error: &ToolError) -> ToolError {
     let message = &error.message[..error.message.floor_char_boundary(limits::ERROR_BYTES / 4)];
     ToolError {
         message: format!("model {model}: {message}").into(),

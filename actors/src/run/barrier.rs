@@ -100,6 +100,9 @@ impl RunState {
         let mut waiting = None;
         while let Some(batch) = self.saving.pop_front_if(|batch| batch.seq <= seq) {
             self.follow_tasks(&batch.records);
+            if let Some(calls) = &mut self.proxy {
+                calls.follow(&batch.records);
+            }
             self.publish(batch.records);
             waiting = batch.waiting;
         }

@@ -77,6 +77,7 @@ impl RunState {
     fn take_turn(&mut self) -> Vec<Effect> {
         let count = self.queue.len().min(limits::TURN_INPUTS);
         self.admit_entries(count);
+        self.keep_requests(count);
         let tracked = self.track(count);
         let now = self.services.clock.now();
         self.refresh_tools();
@@ -99,7 +100,8 @@ impl RunState {
             // Brings the next turn, together with all that arrives until this one is on disk.
             self.queue.push_back(Queued::silent(Input::TimerFired));
         }
-        let replies = self.sort_out(tracked, verdicts, std::mem::take(&mut turn.answers));
+        let mut replies = self.sort_out(tracked, verdicts, std::mem::take(&mut turn.answers));
+        turn.eager |= self.follow_requests(&mut turn, &mut replies);
         self.hold(turn.records);
         self.spans.extend(turn.spans);
         let needs_disk = turn.effects.iter().any(|effect| {
@@ -244,7 +246,10 @@ impl RunState {
                 | Reply::Verdict(_)
                 | Reply::Durable(_)
                 | Reply::Entry(..)
-                | Reply::Answer(..) => None,
+                | Reply::Answer(..)
+                | Reply::Place(..)
+                | Reply::Proxy(_)
+                | Reply::Proxied(..) => None,
             });
         if let Some(sender) = created {
             let refusal = match error {
@@ -267,8 +272,10 @@ impl RunState {
     pub(super) fn answer(&self, replies: Replies) {
         for (reply, verdict) in replies {
             match reply {
-                Reply::None | Reply::Entry(..) => {}
+                Reply::None | Reply::Entry(..) | Reply::Proxy(_) => {}
+                Reply::Proxied(sender, decided) => drop(sender.send(*decided)),
                 Reply::Answer(id, sender, answer) => self.answer_entry(id, *answer, sender),
+                Reply::Place(id, call, sender) => drop(sender.send(self.text_place(id, &call))),
                 Reply::Durable(sender) => drop(sender.send(verdict.map_err(ChangeError::Rejected))),
                 // The caller may have gone; that cancels nothing.
                 Reply::Verdict(sender) => {
@@ -390,6 +397,7 @@ impl RunState {
         self.planning = None;
         self.quarantined = None;
         self.memory = None;
+        self.proxy = None;
         self.me.actor().stop(None);
     }
 

@@ -93,6 +93,10 @@ impl RunState {
         };
         Some(Box::new(Work {
             large,
+            proxied: self
+                .proxy
+                .as_mut()
+                .and_then(|calls| calls.work((step, attempt))),
             term: Some(self.term.clone()),
             tool,
             run: self.run.id,

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::RunState;
 use crate::queued::{Queued, Reply};
+use crate::workers::board::text::TextPlace;
 use crate::workers::token::TaskId;
 
 impl RunState {
@@ -32,8 +33,7 @@ impl RunState {
                 continue;
             };
             let session = sent.lease.session.as_ref();
-            let held =
-                session.and_then(|session| board.admit((id, &sent.entry.task), session, now));
+            let held = session.and_then(|session| board.admit((id, &sent.entry), session, now));
             let is_running = self.run.step(id.step).is_some_and(|state| {
                 state.attempt == id.attempt && state.status == StepStatus::Running
             });
@@ -54,9 +54,20 @@ impl RunState {
     /// Sends an answer whose events are durable. It has all news of its function.
     pub(super) fn answer_entry(&self, id: TaskId, answer: Answer, sender: oneshot::Sender<Answer>) {
         // A worker that has stopped waiting repeats its entry.
-        if sender.send(answer).is_ok() {
-            self.services.board.lock().set_news(id, false);
-        }
+        let mut board = self.services.board.lock();
+        board.answered(id, sender.send(answer).is_ok());
+    }
+
+    /// Where the text of a running local call belongs.
+    pub(super) fn text_place(&self, id: TaskId, call: &str) -> Option<TextPlace> {
+        let is_over = self.run.over_reason(id.step, id.attempt).is_some();
+        let step = self.run.running_local(id.step, call).filter(|_| !is_over)?;
+        Some(TextPlace {
+            step,
+            address: self.run.address(step)?,
+            attempt: self.run.step(step)?.attempt,
+            at: self.run.seq,
+        })
     }
 
     /// Wakes the workers of functions whose records have durable changes.

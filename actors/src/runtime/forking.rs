@@ -241,7 +241,7 @@ impl<'a> Source<'a> {
             *edits = input;
         }
         request.plan = plan
-            .cloned()
+            .map(|plan| self.named(plan))
             .or_else(|| accepted.plan.as_ref().map(Json::to_value));
         request.prompt = accepted
             .prompt
@@ -255,6 +255,19 @@ impl<'a> Source<'a> {
             .chain(request.labels)
             .collect();
         Ok(request)
+    }
+
+    /// The plan of a fork, with the name of the source's plan unless it has its own. The text of a stored plan need not
+    /// have the name that it is stored under.
+    fn named(&self, plan: &Value) -> Value {
+        let mut plan = plan.clone();
+        if let Some(name) = self.run.plan.as_ref().and_then(|old| old.name.as_deref())
+            && let Value::Object(fields) = &mut plan
+            && fields.get("name").is_none_or(Value::is_null)
+        {
+            fields.insert("name".to_owned(), name.into());
+        }
+        plan
     }
 
     /// Refuses a fork that would cancel its source, and so undo steps that it keeps.

@@ -80,6 +80,11 @@ impl Runtime {
         })
     }
 
+    /// The formats of the providers, if the node has a model proxy.
+    pub fn wires(&self) -> Option<&dyn crate::proxy::Wires> {
+        self.services.proxy.wires.as_deref()
+    }
+
     /// Closes the breaker of a model and ends its pause; `None` for an unknown model.
     pub fn reset_model(&self, name: &str) -> Option<ModelView> {
         let (gate, now) = (self.services.tools.model(name)?.gate.clone(), self.now());

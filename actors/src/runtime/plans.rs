@@ -141,6 +141,30 @@ impl Runtime {
         self.resolve(plan, None).await
     }
 
+    /// The same for the steps `{"plan": NAME}` that stand for a call of a workflow. Their secrets are checked as for a
+    /// new run, since the configuration may have changed since the plans were stored.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn called_plans(&self, plan: &Value) -> Result<UsedPlans, ReadError> {
+        let used = match self.used_plans(plan).await? {
+            Ok(used) => used,
+            refused => return Ok(refused),
+        };
+        let mut plan = plan::with_plans(plan.clone(), used.clone());
+        let steps = plan["steps"].as_array_mut().into_iter().flatten();
+        for (place, step) in steps.enumerate() {
+            step["id"] = format!("call{place}").into();
+        }
+        let secrets = &self.services.secrets;
+        let compiled = self.services.load_plan(&Json::from_value(&plan));
+        let wrong = compiled.map(|plan| plan.check_secrets(|name, tool| secrets.check(name, tool)));
+        Ok(match wrong.filter(|wrong| !wrong.is_empty()) {
+            Some(wrong) => Err(crate::plans::summary(&wrong)),
+            None => Ok(used),
+        })
+    }
+
     /// The same for a plan that is about to be stored under a name: those that it uses may use it.
     async fn resolve(&self, plan: &Value, name: Option<&str>) -> Result<UsedPlans, ReadError> {
         let mut resolver = PlanResolver::new(plan);

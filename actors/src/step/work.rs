@@ -12,6 +12,7 @@ use crane_core::{Json, RunId, Timestamp, limits};
 use super::AttemptId;
 use crate::large_input::{self, LargeInput};
 use crate::models::{self, Calling};
+use crate::proxy::calls::ProxyWork;
 use crate::services::Services;
 use crate::term::ShardTerm;
 use crate::tool::{self, Followers, Origin};
@@ -36,6 +37,8 @@ pub(crate) struct Work {
     pub(crate) start: Box<StartStep>,
     /// The input if it is large; `start` has its reference then.
     pub(crate) large: Option<Box<LargeInput>>,
+    /// The request and its readers, if it is a call of the model proxy.
+    pub(crate) proxied: Option<Box<ProxyWork>>,
     /// Whether the call, if it has to wait, begins only when the end of its wait is durable.
     pub(crate) needs_durable_permit: bool,
     /// When the first attempt of the step started.
@@ -150,18 +153,36 @@ impl Work {
         };
         let mut text = self.followers.text(&origin);
         let term = self.term.as_deref();
-        let called = models::call(services, term, call, how, &mut |piece| text.push(piece)).await;
-        let waited = self.scheduled.elapsed().saturating_sub(called.took);
+        let on_text = &mut |piece: &str| text.push(piece);
+        let (outcome, took) = match &self.proxied {
+            Some(work) => {
+                Box::pin(models::forward(
+                    services,
+                    term,
+                    (call, &**work),
+                    how,
+                    on_text,
+                ))
+                .await
+            }
+            None if self.start.proxied.is_some() => {
+                return Report::not_called(Outcome::Interrupted);
+            }
+            None => {
+                let called = models::call(services, term, call, how, on_text).await;
+                let outcome = match (called.result, called.put_off) {
+                    (Ok(completion), _) => Outcome::Answered(Arc::new(completion)),
+                    (Err(failure), Some(put_off)) => put_off.outcome(failure.error),
+                    (Err(failure), None) => Outcome::Unanswered(failure),
+                };
+                (outcome, called.took)
+            }
+        };
+        let waited = self.scheduled.elapsed().saturating_sub(took);
         services.metrics.schedule_to_start.record(waited);
         Report {
-            outcome: match called.result {
-                Ok(completion) => Outcome::Answered(Arc::new(completion)),
-                Err(failure) => match called.put_off {
-                    Some(put_off) => put_off.outcome(failure.error),
-                    None => Outcome::Unanswered(failure),
-                },
-            },
-            duration_us: u64::try_from(called.took.as_micros()).unwrap_or(u64::MAX),
+            outcome,
+            duration_us: u64::try_from(took.as_micros()).unwrap_or(u64::MAX),
             taken_until: None,
         }
     }

@@ -14,6 +14,7 @@ mod function;
 mod lines;
 mod session;
 pub(crate) mod task;
+pub(crate) mod text;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};

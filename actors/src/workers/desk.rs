@@ -69,7 +69,7 @@ impl Desk {
             .sessions(self.0.services.clock.now())
     }
 
-    pub(super) async fn seal(&self) -> Result<TaskSeal, Error> {
+    pub(crate) async fn seal(&self) -> Result<TaskSeal, Error> {
         let services = &self.0.services;
         services
             .links

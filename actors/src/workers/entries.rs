@@ -17,6 +17,7 @@ use super::desk::Desk;
 use super::messages::{Entries, SessionId};
 use super::token::TaskId;
 use super::{catalog, hiding};
+use crate::error::ReadError;
 use crate::queued::{Queued, Reply};
 use crate::schedules::state::is_name;
 use crate::shards::ShardMsg;
@@ -105,6 +106,12 @@ impl Desk {
             }
         }
         let Some(error) = failure else { return answer };
+        self.note_unreadable(id, &error);
+        Answer::later()
+    }
+
+    /// Logs that a value of a record cannot be read, and fails the run if the store has lost it.
+    pub(crate) fn note_unreadable(&self, id: TaskId, error: &ReadError) {
         tracing::warn!(run_id = %id.run, %error, "the record of a workflow cannot be read");
         if error.is_damage() {
             let poison = Queued::silent(Input::Poison(crate::payloads::DAMAGED.into()));
@@ -112,7 +119,6 @@ impl Desk {
                 .shards
                 .send(id.run.shard(), ShardMsg::Deliver(id.run, poison));
         }
-        Answer::later()
     }
 }
 

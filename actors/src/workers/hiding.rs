@@ -38,12 +38,20 @@ pub(super) fn error_text(secrets: &Secrets, sent: Option<Arc<str>>) -> Option<Ar
     Some(secrets.mask_text(sent?.to_string()).into())
 }
 
+/// The lines that a failed attempt has logged.
+pub(super) fn error_log(secrets: &Secrets, sent: &[Arc<str>]) -> Vec<Arc<str>> {
+    let hide = |line: &Arc<str>| secrets.mask_text(line.to_string()).into();
+    sent.iter().map(hide).collect()
+}
+
 /// Returns whether a reader would get another output than the one that was sent.
 fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<RaisedError>) -> bool {
     if let Some(error) = error {
         error.message = error_text(secrets, error.message.take());
         error.r#type = error_text(secrets, error.r#type.take());
         error.data = error_data(secrets, error.data.take());
+        error.traceback = error_text(secrets, error.traceback.take());
+        error.log = error_log(secrets, &error.log);
     }
     let Some(sent) = output.take() else {
         return false;

@@ -230,6 +230,7 @@ fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task
             .as_ref()
             .and_then(|accepted| accepted.worker_group.clone()),
         is_function,
+        running_at: run.seq,
         timeout,
         is_once,
         start_within: definition.start_within,
@@ -286,6 +287,8 @@ fn content_of(run: &Run, start: &StartStep) -> TaskContent {
     // A large input does not stay in memory while its task waits.
     let stored = run.step(start.step).and_then(|state| state.input.as_ref());
     let large = stored.filter(|input| input.size() > limits::TASK_INPUT_BYTES);
+    let accepted = run.accepted.as_ref();
+    let labels = accepted.map(|run| run.labels.clone()).unwrap_or_default();
     TaskContent {
         key: origin.idempotency_key(),
         step: origin.step,
@@ -298,13 +301,10 @@ fn content_of(run: &Run, start: &StartStep) -> TaskContent {
         fits: Vec::new(),
         function: run.is_code(start.step).then(|| GivenFunction {
             is_recorded: run.has_record(start.step),
-            labels: run
-                .accepted
-                .as_ref()
-                .map(|accepted| accepted.labels.clone())
-                .unwrap_or_default(),
+            labels: labels.clone(),
         }),
         called_by: run.called_by(start.step),
+        labels,
     }
 }
 

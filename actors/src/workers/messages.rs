@@ -164,6 +164,34 @@ pub struct GivenTask {
     /// The workflow that has called the tool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub called_by: Option<Address>,
+    /// The labels of the run.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
+    /// Whether the owner of its run takes tracebacks and text; earlier versions do not.
+    #[serde(default)]
+    pub takes_details: bool,
+}
+
+/// Text of one worker's tasks.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TaskTexts {
+    /// The session that holds them.
+    pub session: Option<SessionId>,
+    /// The pieces, in order.
+    pub texts: Vec<TaskText>,
+}
+
+/// A piece of the text of a task.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TaskText {
+    /// The task.
+    pub task: TaskToken,
+    /// The local call whose text it is.
+    pub call: Option<Arc<str>>,
+    /// Its number; later pieces of the same text have higher ones.
+    pub n: u64,
+    /// The piece.
+    pub text: String,
 }
 
 /// What the task of a function has in addition.
@@ -241,6 +269,12 @@ pub enum TaskEnd {
         /// What that workflow needs to build the exception again.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         data: Option<Json>,
+        /// Where it has failed, for people.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        traceback: Option<Arc<str>>,
+        /// The last lines that it has logged.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        log: Vec<Arc<str>>,
     },
     /// It gives the task back.
     Release,

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crane_core::event::ErrorDetail;
+use crane_core::event::{ErrorDetail, ErrorTrace};
 use crane_core::run::Outcome;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Cause, Json, RunId, ToolName, limits};
@@ -146,6 +146,8 @@ impl Sweeper {
                 retry_after,
                 class,
                 data,
+                traceback,
+                log,
             } => {
                 let (secrets, error) = (
                     &self.services.secrets,
@@ -155,13 +157,18 @@ impl Sweeper {
                     retry_after,
                     ..error
                 });
-                match ErrorDetail::new(
+                let outcome = match ErrorDetail::new(
                     hiding::error_text(secrets, class),
                     hiding::error_data(secrets, data),
                 ) {
                     Some(detail) => Outcome::Raised(error, Box::new(detail)),
                     None => Outcome::Failed(error),
-                }
+                };
+                let (traceback, log) = (
+                    hiding::error_text(secrets, traceback),
+                    hiding::error_log(secrets, &log),
+                );
+                outcome.traced(ErrorTrace::new(traceback.as_deref(), &log))
             }
         }
     }

@@ -197,6 +197,7 @@ impl Sweeper {
         let delivered = self.deliver(id, |board| {
             let duration_us = board.change(id, |task| {
                 task.is_ending = true;
+                task.texts.close();
                 task.duration_us(now)
             });
             let TaskId { step, attempt, .. } = id;

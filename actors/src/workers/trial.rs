@@ -60,6 +60,7 @@ pub(crate) async fn try_out(
         fits: Vec::new(),
         function: None,
         called_by: None,
+        labels: crane_core::event::Labels::new(),
     };
     let id = TaskId {
         run,

@@ -13,6 +13,10 @@ pub struct Stats {
     pub step_seconds: u64,
     /// The nodes whose figures are included.
     pub nodes: Vec<String>,
+    /// When the last of them started, if that is within the window: its earlier figures are missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub since: Option<Timestamp>,
     /// Oldest first, without gaps; the last is in progress.
     pub points: Vec<StatsPoint>,
     /// The tools that were called in the window, by name.

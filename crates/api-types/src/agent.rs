@@ -12,6 +12,9 @@ pub struct Message {
     /// Its text; of a tool the output or the error, cut to 64 KiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
+    /// Its files: each is a `$file` value, or the `name` and `type` of other content with its `bytes` or `url`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<Value>,
     /// The tools that the model calls.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<MessageCall>,
@@ -84,4 +87,7 @@ pub struct Spent {
     pub tool_calls: u64,
     /// A duration such as `1250ms`, without the time in which only people were awaited.
     pub time: String,
+    /// Whether the amounts include the reservation of a call whose usage is not known.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub estimated: bool,
 }

@@ -52,6 +52,12 @@ pub struct WorkflowEntry {
     /// The function has returned or raised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<WorkflowEnd>,
+    /// Opens the model proxy for this run of the function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<crate::ProxyOpening>,
+    /// Host and path of requests that look like model calls and have gone to no configured provider.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unrecorded: Vec<String>,
 }
 
 /// How an attempt of a local call has ended: with an output or with an error.
@@ -94,6 +100,12 @@ pub struct CallError {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     pub data: Option<Json>,
+    /// Where it has failed, for people. Send it and `log` only if the task accepts `details`; 16 KiB of both are kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traceback: Option<String>,
+    /// The last lines that it has logged, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log: Vec<String>,
 }
 
 /// `transient` and `timeout`: the retry policy applies. `permanent`: it does not.
@@ -206,6 +218,9 @@ pub struct EntryAnswer {
     /// Local calls that would start if they were sent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ready: Vec<String>,
+    /// The tools whose results a model has read although no step has recorded them, if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unrecorded_tools: Vec<String>,
 }
 
 /// `ok`: all was stored. `diverges`: no call and no end was stored, since the run would be held. `replay`: run the

@@ -32,6 +32,7 @@ mod model;
 mod names;
 mod operate;
 mod plan;
+mod proxy;
 mod replication;
 mod run;
 mod schedule;
@@ -70,6 +71,7 @@ pub use metrics::{ExecutionSummary, MetricsSummary, PlannerSummary, RunsSummary,
 pub use model::{LanguageModel, ModelPrice, ModelPrompt, ModelTokens, ModelTrial};
 pub use operate::{Draining, LogLevel};
 pub use plan::{StoredPlan, StoredPlanSummary};
+pub use proxy::{ProxyOpening, ProxyProvider, ProxyProviders};
 pub use replication::{ChangedMember, NewMember, Replica, Replication};
 pub use run::{
     ExecutedStep, NewRun, PartCounts, PlannedStep, Run, RunPlan, RunSummary, StepCounts,
@@ -86,8 +88,8 @@ pub use undo::UndoCounts;
 pub use wait::OpenWait;
 pub use waiting::{DecisionComment, Waiting};
 pub use work::{
-    ProgressReport, Task, TaskError, TaskErrorKind, TaskNotice, TaskResult, VersionedTool,
-    WorkRequest, WorkResponse, WorkTool, WorkerSession,
+    ProgressReport, Task, TaskError, TaskErrorKind, TaskNotice, TaskResult, TextPiece, TextRequest,
+    VersionedTool, WorkRequest, WorkResponse, WorkTool, WorkerSession,
 };
 pub use workflow::{Divergence, DivergentCall, WorkflowSettings, WorkflowTask};
 

@@ -117,6 +117,10 @@ pub struct Run {
     /// The addresses of guarded calls that a workflow has recorded and its last attempt has not made, if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unmatched_calls: Vec<String>,
+    /// The tools whose results a model has read although no step has recorded them, and the addresses of model calls
+    /// that have missed the proxy, if there are any. They run again in each attempt.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unrecorded_tools: Vec<String>,
     /// The record that a person has checked these calls, if there is one and it was not withdrawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcomes_checked: Option<crate::OutcomeCheck>,
@@ -277,6 +281,9 @@ pub struct ExecutedStep {
     pub output: Option<Json>,
     /// Why it failed.
     pub error: Option<String>,
+    /// The kind of that error, such as `timeout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_kind: Option<String>,
     /// The number of its last attempt.
     #[schema(value_type = u32)]
     pub attempts: Attempt,
@@ -322,6 +329,9 @@ pub struct ExecutedStep {
     /// Why the answer ends: `end`, `length` or `refusal`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop: Option<String>,
+    /// Whether it continues a conversation whose earlier turns are gone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub history_lost: bool,
     /// Why the function of a workflow is held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergence: Option<crate::Divergence>,

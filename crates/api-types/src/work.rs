@@ -1,5 +1,7 @@
 //! What workers send and receive.
 
+use std::collections::BTreeMap;
+
 use crane_core::{Json, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -105,6 +107,12 @@ pub struct TaskError {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     pub data: Option<Json>,
+    /// Where it has failed, for people. Send it and `log` only if the task accepts `details`; 16 KiB of both are kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traceback: Option<String>,
+    /// The last lines that it has logged, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log: Vec<String>,
 }
 
 /// `transient`: the step's retry policy applies. `permanent`: the step fails.
@@ -126,6 +134,33 @@ pub struct ProgressReport {
     /// Any JSON; more than 64 KiB are dropped.
     #[schema(value_type = Value)]
     pub data: Json,
+}
+
+/// Text that running tasks stream.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TextRequest {
+    /// The session that holds the tasks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session: Option<String>,
+    /// The pieces, in order.
+    pub texts: Vec<TextPiece>,
+}
+
+/// A piece of the text of a task, or of a local call.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TextPiece {
+    /// The task.
+    pub task: String,
+    /// The id of the local call whose text it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<String>,
+    /// Counts the pieces of that text from 1. One that is not above the last is dropped as a repeat.
+    #[schema(minimum = 1)]
+    pub n: u64,
+    /// The piece.
+    pub text: String,
 }
 
 /// The answer to a worker.
@@ -182,6 +217,12 @@ pub struct Task {
     /// The address of the workflow that has called the tool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub called_by: Option<String>,
+    /// The labels of the run, if it has any.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// What the worker may send for it: `details` (`traceback` and `log` in an error) and `text` (`POST /work/text`).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepts: Vec<String>,
 }
 
 /// A task that does not count any more.

@@ -34,6 +34,10 @@ impl Dispatch for Dispatcher {
                 let door = door.clone();
                 return Box::pin(async move { door.respond(&message.body).await });
             }
+            Some((door, _)) if message.kind == wire::PROXY => {
+                let door = door.clone();
+                return Box::pin(async move { door.respond_to_proxy(message.body).await });
+            }
             Some((_, reports)) if message.kind == wire::REPORT => {
                 let reports = reports.clone();
                 return Box::pin(async move { reports.respond(&message.body).await });

@@ -11,7 +11,9 @@
 pub(crate) mod calls;
 mod declarations;
 mod entries;
+mod proxy;
 mod results;
+mod texts;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -30,6 +32,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::error::{ErrorKind, RouteError};
 use crate::routing::Routing;
 use calls::WorkCall;
+pub use proxy::ProxyReader;
 
 /// Carries out the requests of workers. Cheap to clone.
 #[derive(Clone, Debug)]

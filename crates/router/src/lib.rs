@@ -44,7 +44,7 @@ mod wire;
 
 pub use cluster_view::{ClusterView, Peer, Place};
 pub use dispatch::Dispatcher;
-pub use door::{Door, Worked};
+pub use door::{Door, ProxyReader, Worked};
 pub use error::{ErrorKind, RouteError};
 pub use inspection::Inspection;
 pub use protocol::{ListedRun, Outline, RunPage, RunValue, StepQuery, Stop, Wait};

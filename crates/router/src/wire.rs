@@ -25,6 +25,8 @@ pub(crate) const WORK: u16 = 48;
 pub(crate) const REPORT: u16 = 49;
 /// The kind of the requests that a node is to send to another one.
 const RELAY: u16 = 50;
+/// The kind of the calls that a door makes for the model proxy; they have a form of their own.
+pub(crate) const PROXY: u16 = crane_cluster::gateway::envelope::WAITS | 60;
 
 /// The only version so far.
 const VERSION: u8 = 1;

@@ -163,11 +163,12 @@ impl SpanSource {
                 if let Some(location) = location {
                     attributes.provider(location);
                 }
-                attributes.gen_ai(
-                    "chat",
-                    "gen_ai.request.model",
-                    location.map_or(&**name, |location| &location.model),
-                )
+                let model = match location.map(|location| location.model.as_str()) {
+                    // Such an entry takes any model of its provider.
+                    Some("*") => receipt.model.as_deref(),
+                    configured => configured,
+                };
+                attributes.gen_ai("chat", "gen_ai.request.model", model.unwrap_or(name))
             }
         }
     }

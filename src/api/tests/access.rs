@@ -36,6 +36,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("delete", "/tools/{name}", Role::Admin),
     ("post", "/work", Role::Work),
     ("post", "/work/calls", Role::Work),
+    ("post", "/work/text", Role::Work),
     ("delete", "/workers/{session}", Role::Work),
     ("put", "/work/{task}/output", Role::Work),
     ("put", "/admin/log-level", Role::Admin),
@@ -50,6 +51,9 @@ fn needed(method: &str, path: &str) -> Option<Role> {
     let path = path.strip_prefix(BASE).unwrap_or(path);
     if path.starts_with("/health") || ["/docs", "/me", "/answer/{token}"].contains(&path) {
         return None;
+    }
+    if path.starts_with("/proxy") {
+        return (path == "/proxy").then_some(Role::Work);
     }
     if path == "/admin/backups" {
         return Some(Role::Admin);
@@ -112,6 +116,8 @@ async fn each_operation_needs_its_role() {
             "{token}",
             "{task}",
             "{session}",
+            "{parent}",
+            "{route}",
         ];
         let path = parameters
             .iter()

@@ -4,6 +4,7 @@
 mod answers;
 mod checks;
 mod forks;
+mod proxy;
 mod watching;
 mod workflows;
 
@@ -33,7 +34,10 @@ async fn runtime(store: &Arc<MemoryStore>, config: &Config) -> Runtime {
         wrote: Arc::new(|_| {}),
     };
     let options = options(store.clone(), config, Owning::Leased(leased));
-    Runtime::start(options).await.unwrap()
+    let secrets = crane_actors::secrets::Secrets::new(config.secrets.clone());
+    Runtime::start(Options { secrets, ..options })
+        .await
+        .unwrap()
 }
 
 impl Pair {
@@ -44,12 +48,15 @@ impl Pair {
 
     /// `a` owns the shards that `is_at_a` selects, and `b` the others.
     pub(super) async fn with(is_at_a: fn(ShardId) -> bool) -> Self {
+        Self::configured(&Config::default(), is_at_a).await
+    }
+
+    async fn configured(config: &Config, is_at_a: fn(ShardId) -> bool) -> Self {
         let network = Network::default();
         let store = Arc::new(MemoryStore::new());
-        let config = Config::default();
         let mut benches = Vec::new();
         for name in ["a", "b"] {
-            let runtime = runtime(&store, &config).await;
+            let runtime = runtime(&store, config).await;
             let router = network.shared(name, &runtime);
             let api = Api::new(Parts {
                 node: Node::of(runtime, router, store.clone()),

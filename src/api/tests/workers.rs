@@ -1,6 +1,7 @@
 //! The protocol of workers on one node, in paused time.
 
 mod declaring;
+mod details;
 mod leases;
 mod memory;
 mod tasks;

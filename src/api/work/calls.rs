@@ -10,6 +10,7 @@ use axum::response::Response;
 use crane_actors::memory::is_large;
 use crane_actors::workers::messages::Entries;
 use crane_api_types::{EntriesRequest, EntriesResponse, ErrorType};
+use crane_core::model::LLM;
 use crane_core::workflow::{Answer, Call, Callee, Entry};
 use crane_core::{Json, limits};
 use serde::{Deserialize, Serialize};
@@ -58,7 +59,7 @@ async fn post_calls(
     request: Request,
 ) -> Result<Response, ApiError> {
     let (parts, sent) = request.into_parts();
-    let limit = api.limits.payload_bytes + limits::ENTRY_ROOM_BYTES;
+    let limit = body::BodyLimit::of_payload(api.limits.payload_bytes + limits::ENTRY_ROOM_BYTES);
     let (_, bytes) = body::read_unparsed(&parts.headers, sent, &[Grammar::Json], limit).await?;
     let wait = match is_large(bytes.len()) {
         true => limits::LARGE_ENTRY_WAIT,
@@ -69,6 +70,9 @@ async fn post_calls(
         mut entries,
     } = parse(&{ bytes })?;
     check(&caller, &session, &entries)?;
+    for opening in entries.iter_mut().filter_map(|entry| entry.proxy.as_mut()) {
+        opening.refusal = (!caller.may_call(LLM)).then(|| not_callable(LLM));
+    }
     let mut plans = UsedPlans::new();
     for call in entries.iter_mut().flat_map(|entry| &mut entry.calls) {
         (call.plans, call.refusal) = (None, refusal(&caller, call));
@@ -151,6 +155,16 @@ fn check(caller: &Caller, session: &str, entries: &[Entry]) -> Result<(), ApiErr
                 refuse(member, "has both output and error; leave one out");
             }
         }
+        if entry
+            .proxy
+            .as_ref()
+            .is_some_and(|opening| !is_sha256(&opening.key_sha256))
+        {
+            refuse(
+                "proxy.key_sha256",
+                "must be 64 hexadecimal digits in lower case",
+            );
+        }
         if entry.suspend && entry.end.is_some() {
             refuse("suspend", "cannot be combined with end; leave one out");
         }
@@ -158,13 +172,24 @@ fn check(caller: &Caller, session: &str, entries: &[Entry]) -> Result<(), ApiErr
     check.finish()
 }
 
+fn is_sha256(text: &str) -> bool {
+    text.len() == 64
+        && text
+            .bytes()
+            .all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
+}
+
 /// Why the caller's token may not make a call.
 fn refusal(caller: &Caller, call: &Call) -> Option<Arc<str>> {
     caller.tools.as_ref()?;
     let callees = call.callees().into_iter();
     let mut names = callees.map(|(Callee::Tool(name) | Callee::Plan(name))| name);
-    let name = shorten(&names.find(|name| !caller.may_call(name))?);
-    Some(format!("this token may not call \"{name}\"; add it to the token's calls").into())
+    Some(not_callable(&names.find(|name| !caller.may_call(name))?))
+}
+
+fn not_callable(name: &str) -> Arc<str> {
+    let name = shorten(name);
+    format!("this token may not call \"{name}\"; add it to the token's calls").into()
 }
 
 /// The stored plans that calls use, or why they may not, by [`Call::as_plan`]. Many calls of a plan cost one read.
@@ -179,7 +204,8 @@ async fn used_plans(
     if let Some(used) = known.get(&key) {
         return Ok(used.clone());
     }
-    let used = api.node.runtime().used_plans(plan).await.map_err(failed)?;
+    let used = api.node.runtime().called_plans(plan).await;
+    let used = used.map_err(failed)?;
     let used = used
         .map(|plans| Json::from_value(&plans.into()))
         .map_err(Arc::from);

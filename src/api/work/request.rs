@@ -210,6 +210,8 @@ fn end(place: usize, result: TaskResult, check: &mut FieldCheck) -> (TaskToken, 
         retry_after: check.duration(&path, error.retry_after, Duration::ZERO),
         class: error.class.map(Arc::from),
         data: error.data,
+        traceback: error.traceback.map(Arc::from),
+        log: error.log.into_iter().map(Arc::from).collect(),
     };
     (task, end)
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crane_core::Timestamp;
 use crane_core::event::TaskLease;
 use crane_core::run::Outcome;
+use crane_core::workflow::Entry;
 
 use super::{Board, Chore};
 use crate::workers::messages::{SessionId, TaskToken};
@@ -50,12 +51,12 @@ impl Board {
     /// owner of the run has given out without a record.
     pub(crate) fn admit(
         &mut self,
-        (id, token): (TaskId, &str),
+        (id, entry): (TaskId, &Entry),
         session: &SessionId,
         now: Timestamp,
     ) -> Option<(Option<Arc<str>>, Arc<TaskLease>)> {
         let task = self.tasks.get_mut(&id).filter(|task| task.is_function)?;
-        task.token.get_or_insert_with(|| token.into());
+        task.token.get_or_insert_with(|| (*entry.task).into());
         if task.is_waiting() {
             self.sessions.entry(session.clone()).or_default().seen_at = now;
             self.hand_to(id, session, None, now);
@@ -65,6 +66,10 @@ impl Board {
             return None;
         }
         task.has_spoken = true;
+        // A worker that does not count its entries has none that is known to be a repeat.
+        task.is_fetching |= entry.n > task.last_entry || entry.n == 0 && task.last_entry == 0;
+        task.last_entry = task.last_entry.max(entry.n);
+        task.texts.follow(entry);
         let holder = task.holder.as_ref()?;
         Some((holder.worker.clone(), holder.lease.clone()))
     }
@@ -76,6 +81,15 @@ impl Board {
                 .holder
                 .as_ref()
                 .is_some_and(|holder| holder.lease == *lease);
+        }
+    }
+
+    /// An entry is answered. Only the answer to a new entry fetches the news: a repeat may be a copy that was delayed,
+    /// for which nobody waits.
+    pub(crate) fn answered(&mut self, id: TaskId, is_delivered: bool) {
+        let task = self.tasks.get_mut(&id);
+        if task.is_some_and(|task| std::mem::take(&mut task.is_fetching)) && is_delivered {
+            self.set_news(id, false);
         }
     }
 

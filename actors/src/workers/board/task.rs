@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
-use crane_core::event::TaskLease;
+use crane_core::event::{Labels, TaskLease};
 use crane_core::run::StartStep;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
-use crane_core::{Address, Cause, Event, Json, Timestamp, ToolName, limits};
+use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 
+use super::text::TaskTexts;
 use crate::metrics::tasks::TaskOutcome;
 use crate::secrets::GivenSecret;
 use crate::term::ShardTerm;
@@ -30,6 +31,13 @@ pub(crate) struct Task {
     pub(crate) is_function: bool,
     /// Whether its worker has sent an entry for that function.
     pub(crate) has_spoken: bool,
+    /// The number of the latest entry of that function.
+    pub(crate) last_entry: u64,
+    /// Whether the function waits for the answer to that entry, and so gets all its news.
+    pub(crate) is_fetching: bool,
+    /// An event of its run at which it was running.
+    pub(crate) running_at: Seq,
+    pub(crate) texts: TaskTexts,
     /// `None` while its input is being read or filled in.
     pub(crate) content: Option<TaskContent>,
     /// When the attempt started.
@@ -74,6 +82,7 @@ pub(crate) struct TaskContent {
     pub(crate) function: Option<GivenFunction>,
     /// The workflow that has called the tool.
     pub(crate) called_by: Option<Address>,
+    pub(crate) labels: Labels,
 }
 
 impl std::fmt::Debug for TaskContent {
@@ -105,6 +114,10 @@ impl Task {
             group: None,
             is_function: false,
             has_spoken: false,
+            last_entry: 0,
+            is_fetching: false,
+            running_at: Seq(0),
+            texts: TaskTexts::default(),
             content: None,
             since,
             timeout: None,
@@ -183,6 +196,8 @@ impl Task {
             traceparent: content.trace.map(|attempt| attempt.to_string()),
             function: content.function.clone(),
             called_by: content.called_by.clone(),
+            labels: content.labels.clone(),
+            takes_details: true,
         })
     }
 }

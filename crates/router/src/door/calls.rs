@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crane_actors::workers::declaration::ToolRecord;
 use crane_actors::workers::messages::{
-    Dismissal, Entries, QuestionId, Taken, TaskEnd, TaskProgress, TaskToken, Visit,
+    Dismissal, Entries, QuestionId, Taken, TaskEnd, TaskProgress, TaskTexts, TaskToken, Visit,
 };
 use crane_cluster::gateway::envelope::{self, Reply, WAITS};
 use crane_core::{Epoch, NodeName, ToolName};
@@ -35,6 +35,7 @@ pub(super) enum WorkCall {
     ClaimBeside(QuestionId, Taken),
     Dismiss(Dismissal),
     Enter(Entries),
+    Stream(TaskTexts),
 }
 
 /// Whether a request of another node comes from its door.
@@ -109,6 +110,7 @@ impl Door {
             Ok(WorkCall::Claim(id, taken)) => reply(desk.claim(&id, taken).await),
             Ok(WorkCall::ClaimBeside(id, taken)) => reply(desk.claim_beside(&id, taken).await),
             Ok(WorkCall::Enter(sent)) => reply(desk.enter(sent).await),
+            Ok(WorkCall::Stream(sent)) => reply(desk.stream(&sent).await),
             Ok(WorkCall::Dismiss(dismissal)) => {
                 desk.dismiss(&dismissal);
                 reply(Ok(()))

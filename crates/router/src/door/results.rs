@@ -121,7 +121,7 @@ impl Door {
         })
     }
 
-    async fn pause(&self) {
+    pub(super) async fn pause(&self) {
         self.routing.cluster().refresh();
         tokio::time::sleep(limits::TASK_SWEEP).await;
     }

@@ -2,6 +2,7 @@
 
 use crane_actors::runtime::ReadError;
 use crane_core::limits::DOWNLOAD_PIECE_BYTES;
+use crane_core::model::Conversation;
 use crane_core::run::view::{ValueBudget, without_credentials};
 use crane_core::{Json, NodeName, Run};
 use serde_json::json;
@@ -54,7 +55,7 @@ impl Local {
         is_whole: bool,
     ) -> Result<Response, ReadError> {
         loop {
-            match run.conversation_at(address, is_whole) {
+            match self.find_conversation(&mut run, address, is_whole) {
                 Ok(Some(found)) => {
                     return Ok(self.response(&run, false, Ok(json!(found).to_string().into())));
                 }
@@ -67,6 +68,23 @@ impl Local {
             format!("run {} has no llm or agent step {address}", run.id),
         );
         Ok(Response::Refused(error.with(json!({ "step": address }))))
+    }
+
+    /// That of a proxied call, or else that of an `llm` or `agent` step; the error has the payloads that it needs.
+    fn find_conversation(
+        &self,
+        run: &mut Run,
+        address: &str,
+        is_whole: bool,
+    ) -> Result<Option<Conversation>, Vec<Json>> {
+        let Some(step) = run.find(address).filter(|step| run.is_proxied(*step)) else {
+            return run.conversation_at(address, is_whole);
+        };
+        let exchanges = run.exchanges(step)?;
+        Ok(self
+            .runtime
+            .wires()
+            .map(|wires| wires.conversation(&exchanges)))
     }
 
     /// A piece of one of its values.

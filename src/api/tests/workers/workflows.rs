@@ -10,7 +10,7 @@ impl Shop {
     }
 
     /// Starts a run of `t`, and returns it with the task of its function, which the session `s` holds.
-    async fn begin(&self) -> (String, Value) {
+    pub(super) async fn begin(&self) -> (String, Value) {
         let run = self.submit(&json!({ "workflow": "t" })).await;
         (run, self.take_function("s").await["task"].take())
     }
@@ -30,7 +30,7 @@ impl Shop {
         answer.json()["entries"][0].take()
     }
 
-    async fn entry(&self, task: &Value, entry: Value) -> Value {
+    pub(super) async fn entry(&self, task: &Value, entry: Value) -> Value {
         self.entry_of("s", task, entry).await
     }
 }

@@ -1,0 +1,111 @@
+//! One call of the model proxy. It passes the same gate and budgets as any other call of its model.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::limits;
+use crane_core::model::{ModelCall, ModelFailure};
+use crane_core::proxy::{Forwarded, StoredAnswer};
+use crane_core::run::Outcome;
+use crane_core::tool::{ErrorKind, ToolError};
+use tokio::time::Instant;
+
+use super::call::{Calling, admit_and_reserve, named, report};
+use super::port::OnText;
+use crate::proxy::calls::ProxyWork;
+use crate::proxy::relay::{Relayed, relay};
+use crate::proxy::{Refusal, RefusalKind, ResponseHead};
+use crate::services::Services;
+use crate::term::ShardTerm;
+use crate::tools::entry::{PutOff, Refused};
+
+/// Waits until the model may be called, and relays the request. Returns the outcome, and the time of the request.
+pub(crate) async fn forward(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    (call, work): (&ModelCall, &ProxyWork),
+    how: Calling<'_>,
+    on_text: OnText<'_>,
+) -> (Outcome, Duration) {
+    let Refused { error, put_off } =
+        match admit_and_relay(services, term, (call, work), &how, on_text).await {
+            Ok(ended) => return ended,
+            Err(refused) => refused,
+        };
+    if put_off == Some(PutOff::Sleep) {
+        // A run cannot sleep with an open request. Without this pause, each quick repeat would be another attempt.
+        let pause = error.retry_after.unwrap_or_default();
+        tokio::time::sleep(pause.min(limits::PROXY_GATE_WAIT)).await;
+    }
+    work.response.settle(Err(Refusal::of_unsent(&error)));
+    let is_billed = false;
+    (
+        Outcome::Unanswered(ModelFailure { error, is_billed }),
+        Duration::ZERO,
+    )
+}
+
+async fn admit_and_relay(
+    services: &Services,
+    term: Option<&ShardTerm>,
+    (call, work): (&ModelCall, &ProxyWork),
+    how: &Calling<'_>,
+    on_text: OnText<'_>,
+) -> Result<(Outcome, Duration), Refused> {
+    let (name, secrets) = (&call.model, &services.secrets);
+    let entry = services.tools.model(name);
+    let entry = entry.ok_or_else(|| ToolError::permanent(format!("unknown model \"{name}\"")))?;
+    let credentials = secrets.credentials(&entry.settings).await;
+    let credentials = credentials.map_err(|error| named(name, &error))?;
+    let (permit, mut reservation) = admit_and_reserve(services, term, &entry, call, how).await?;
+    reservation.spend();
+    let (counted, mut begun) = (entry.metrics.begin(), Some(Instant::now()));
+    let mut first_token = || {
+        if let Some(begun) = begun.take() {
+            entry.metrics.first_token.record(begun.elapsed());
+        }
+    };
+    let mut on_piece = |piece: &str| {
+        first_token();
+        on_text(piece);
+    };
+    let context = credentials.context(how.trace, services.clock.now());
+    let (head, mut result) =
+        match relay(services, &*entry.model, work, context, &mut on_piece).await {
+            Ok(Relayed { head, result }) => (Some(head), result),
+            Err(failure) => (None, Err(failure)),
+        };
+    match &mut result {
+        Ok(completion) => {
+            first_token();
+            secrets.mask_reply(&mut completion.reply);
+            secrets.mask_receipt(&mut completion.receipt);
+        }
+        Err(failure) => failure.error = named(name, &secrets.mask_error(failure.error.clone())),
+    }
+    counted.end(&result, entry.settings.spec.price);
+    let took = report(permit, call, &result);
+    reservation.settle(Some(&result)).await;
+    let outcome = match (head, result) {
+        (None, Err(failure)) => {
+            let is_timeout = failure.error.kind == ErrorKind::Timeout;
+            services.metrics.timeouts.increment(u64::from(is_timeout));
+            let broken = Refusal::new(RefusalKind::Provider, &*failure.error.message);
+            work.response.settle(Err(broken));
+            Outcome::Unanswered(failure)
+        }
+        (head, result) => {
+            work.response.settle(Ok(()));
+            let answer = stored(work, &head.unwrap_or_default());
+            Outcome::Forwarded(Arc::new(Forwarded { answer, result }))
+        }
+    };
+    Ok((outcome, took))
+}
+
+fn stored(work: &ProxyWork, head: &ResponseHead) -> StoredAnswer {
+    let content_type = head.headers.iter().find(|(name, _)| name == "content-type");
+    let content_type = content_type.map_or("application/json", |(_, value)| value);
+    let pack = |body: &[u8]| work.request.wires.pack(head.status, content_type, body);
+    work.response.with_body(pack)
+}

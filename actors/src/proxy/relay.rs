@@ -1,0 +1,89 @@
+//! Sends one request to its provider, and copies the response to its readers as it comes.
+
+use std::time::Duration;
+
+use crane_core::model::{Completion, ModelFailure};
+use crane_core::tool::{ErrorKind, ToolError};
+
+use super::calls::ProxyWork;
+use super::hiding::PieceFilter;
+use super::live::ResponseHead;
+use super::port::Piece;
+use crate::models::{Model, ModelContext, OnText};
+use crate::services::Services;
+
+/// A response that has arrived completely.
+#[derive(Debug)]
+pub(crate) struct Relayed {
+    pub(crate) head: ResponseHead,
+    /// What it means.
+    pub(crate) result: Result<Completion, ModelFailure>,
+}
+
+/// Relays a request within the timeout of its model. Secrets are hidden in all that readers get, and in nothing else.
+///
+/// # Errors
+/// Why there is no whole response.
+pub(crate) async fn relay(
+    services: &Services,
+    model: &dyn Model,
+    work: &ProxyWork,
+    context: ModelContext<'_>,
+    on_text: OnText<'_>,
+) -> Result<Relayed, ModelFailure> {
+    let copied = tokio::time::timeout(
+        model.timeout(),
+        copy(services, model, work, context, on_text),
+    );
+    copied
+        .await
+        .unwrap_or_else(|_| Err(too_slow(model.timeout())))
+}
+
+async fn copy(
+    services: &Services,
+    model: &dyn Model,
+    work: &ProxyWork,
+    context: ModelContext<'_>,
+    on_text: OnText<'_>,
+) -> Result<Relayed, ModelFailure> {
+    let secrets = &services.secrets;
+    let mut response = model
+        .forward(&work.request.parsed, work.limit, context)
+        .await?;
+    let headers = response.headers().into_iter();
+    let head = ResponseHead {
+        status: response.status(),
+        headers: headers
+            .map(|(name, value)| (name, secrets.mask_text(value)))
+            .collect(),
+    };
+    work.response.begin(head.clone());
+    let show = |pieces: Vec<Piece>| {
+        for piece in pieces {
+            work.response
+                .push(&piece.bytes, piece.is_last, &services.memory);
+        }
+    };
+    let mut filter = PieceFilter::new(secrets);
+    while let Some(mut piece) = response.next().await? {
+        let text = std::mem::take(&mut piece.text);
+        show(filter.push(piece));
+        if !text.is_empty() {
+            on_text(&text);
+        }
+    }
+    show(filter.finish());
+    let result = response.finish();
+    Ok(Relayed { head, result })
+}
+
+fn too_slow(timeout: Duration) -> ModelFailure {
+    let message = format!(
+        "no complete answer within {timeout:?}; if the model needs longer, raise its timeout"
+    );
+    ModelFailure {
+        error: ToolError::new(ErrorKind::Timeout, message),
+        is_billed: true,
+    }
+}

@@ -1,0 +1,30 @@
+//! The requests of the model proxy before a turn, and their answers after it.
+
+use crane_core::run::Turn;
+use tokio::time::Instant;
+
+use super::{Replies, RunState};
+use crate::queued::Reply;
+
+impl RunState {
+    /// Keeps the requests among the first `count` inputs, since the run may answer one in a later turn.
+    pub(super) fn keep_requests(&mut self, count: usize) {
+        let inputs = self.queue.iter_mut().take(count);
+        for queued in inputs.filter(|queued| matches!(queued.reply, Reply::Proxy(_))) {
+            if let Reply::Proxy(asking) = std::mem::replace(&mut queued.reply, Reply::None) {
+                self.proxy.get_or_insert_default().keep(*asking);
+                self.worked_at = Some(Instant::now());
+            }
+        }
+    }
+
+    /// Adds the replies to requests that a turn has answered. Returns whether readers wait for its events.
+    pub(super) fn follow_requests(&mut self, turn: &mut Turn, replies: &mut Replies) -> bool {
+        let Some(calls) = &mut self.proxy else {
+            return false;
+        };
+        let decided = calls.decided(&turn.effects, std::mem::take(&mut turn.proxied));
+        replies.extend(decided.into_iter().map(|reply| (reply, Ok(()))));
+        calls.awaits(&turn.records)
+    }
+}

@@ -1,0 +1,39 @@
+//! The model proxy: which providers it stands in for, and how a function opens it.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The providers whose requests the model proxy takes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ProxyProviders {
+    /// Those of the entries of `[models]`, and the official one of each wire that an entry has.
+    pub providers: Vec<ProxyProvider>,
+}
+
+/// A provider.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+pub struct ProxyProvider {
+    /// `openai`, `anthropic` or `gemini`.
+    pub wire: String,
+    /// The URL to which clients add a route, such as `https://api.openai.com/v1`.
+    pub base_url: String,
+}
+
+/// Opens the model proxy for one run of a function. It ends the key of an earlier one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ProxyOpening {
+    /// The SHA-256 of the key in the proxy's address, in 64 hexadecimal digits.
+    #[schema(pattern = "^[0-9a-f]{64}$")]
+    pub key_sha256: String,
+    /// The worker's clock when this run of the function began, in milliseconds since 1970.
+    pub started_ms: i64,
+    /// The same when the entry was sent.
+    pub now_ms: i64,
+    /// The seconds by which the worker's time zone is ahead of UTC.
+    #[serde(default)]
+    pub utc_offset_s: i32,
+    /// Whether requests that differ in the current time count as different.
+    #[serde(default)]
+    pub exact: bool,
+}

@@ -1,0 +1,175 @@
+//! What a task has and tells beside its input and result: labels, text, and the traceback of a failure.
+
+use crane_actors::secrets::{Secret, Source};
+
+use super::*;
+
+async fn with_secret(declaration: Value) -> Shop {
+    let mut config = Config::default();
+    let (source, tools) = (Source::Value(Ok("s3cret".to_owned())), Vec::new());
+    config
+        .secrets
+        .insert("KEY".to_owned(), Secret { source, tools });
+    Shop::configured(config, declaration).await
+}
+
+impl Shop {
+    async fn send_text(&self, task: &Value, call: Option<&str>, pieces: &[(u64, &str)]) {
+        let piece =
+            |(n, text): &(u64, &str)| json!({ "task": task, "call": call, "n": n, "text": text });
+        let texts = json!({ "session": "s", "texts": Value::from_iter(pieces.iter().map(piece)) });
+        let answer = self.post("/work/text", &texts).await;
+        assert_eq!(answer.status, 204, "{answer:?}");
+    }
+}
+
+/// The text of a step in a stream that ends.
+async fn streamed(stream: Response<Body>, step: &str) -> String {
+    let bytes = stream.into_body().collect().await.unwrap().to_bytes();
+    let data = str::from_utf8(&bytes)
+        .unwrap()
+        .lines()
+        .filter_map(|line| line.strip_prefix("data:"));
+    let data = data.map(|data| serde_json::from_str::<Value>(data).unwrap());
+    let deltas = data.filter(|data| data["step"] == step && data["from"].is_number());
+    deltas
+        .map(|delta| delta["text"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_text_of_a_task_arrives_once_and_without_secrets() {
+    let shop = with_secret(json!({})).await;
+    let run = shop.start(json!({})).await;
+    let (task, stream) = (shop.take("s").await, shop.stream(&run).await);
+    shop.send_text(&task["task"], None, &[(1, "é "), (2, "s3c")])
+        .await;
+    shop.send_text(&task["task"], None, &[(2, "s3c"), (3, "ret, s3")])
+        .await;
+    assert!(shop.complete(&task).await);
+    shop.send_text(&task["task"], None, &[(4, "late")]).await;
+    assert_eq!(streamed(stream, "a").await, "é ***, s3");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_text_of_a_local_call_belongs_to_its_step() {
+    let shop = with_secret(json!({ "workflow": {} })).await;
+    let (run, task) = shop.begin().await;
+    let stream = shop.stream(&run).await;
+    shop.entry(
+        &task,
+        json!({ "n": 1, "calls": [{ "id": "a", "step": "write" }] }),
+    )
+    .await;
+    shop.send_text(&task, Some("a"), &[(1, "one "), (2, "s3")])
+        .await;
+    shop.send_text(&task, Some("unknown"), &[(1, "other")])
+        .await;
+    let results = json!([{ "id": "a", "attempt": 1 }]);
+    shop.entry(&task, json!({ "n": 2, "results": results, "end": {} }))
+        .await;
+    assert_eq!(streamed(stream, "t.write.1").await, "one s3");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_has_the_labels_of_its_run_and_its_failure_keeps_its_traceback() {
+    let shop = with_secret(json!({})).await;
+    let run = shop
+        .submit(&merged(
+            one("t", &json!({})),
+            json!({ "labels": { "user": "ada" } }),
+        ))
+        .await;
+    let task = shop.take("s").await;
+    assert_eq!(
+        [&task["labels"], &task["accepts"]],
+        [&json!({ "user": "ada" }), &json!(["details", "text"])]
+    );
+    let error =
+        json!({ "kind": "permanent", "traceback": "at pay(s3cret)", "log": ["sent s3cret"] });
+    shop.work(json!({ "results": [{ "task": task["task"], "error": error }] }))
+        .await;
+    let step = shop.get(&format!("/runs/{run}/steps/a")).await.json();
+    let attempt = &step["history"][0];
+    assert_eq!(
+        [&attempt["traceback"], &attempt["log"]],
+        [&json!("at pay(***)"), &json!(["sent ***"])]
+    );
+    assert_eq!(
+        shop.run(&run).await["execution_log"][0]["error_kind"],
+        "permanent"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_copy_of_an_entry_leaves_the_news() {
+    let shop = with_secret(json!({ "workflow": {} })).await;
+    let (run, task) = shop.begin().await;
+    let wait = json!({ "n": 1, "calls": [{ "id": "w", "wait": { "signal": "go" } }] });
+    shop.entry(&task, wait.clone()).await;
+    shop.post(&format!("/runs/{run}/signals/go"), &json!(5))
+        .await;
+    shop.entry(&task, wait).await;
+    let question = json!({ "workflow_slots": 0, "holding": [task], "wait": "2s" });
+    assert_eq!(shop.question(question).await["news"], json!([task]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_plan_whose_secret_is_gone_is_refused_before_its_first_step() {
+    let mut config = Config::default();
+    let (source, tools) = (
+        Source::Value(Ok("s3cret".to_owned())),
+        vec![crane_core::ToolName::new("echo")],
+    );
+    config
+        .secrets
+        .insert("KEY".to_owned(), Secret { source, tools });
+    let mut shop = Shop::configured(config, json!({ "workflow": {} })).await;
+    let plan =
+        json!({ "steps": [{ "id": "a", "tool": "echo", "input": { "key": "secret://KEY" } }] });
+    assert_eq!(shop.put_plan("p", &plan).await.status, 201);
+    shop.config.secrets.clear();
+    let shop = shop.crash().await;
+    let (_, task) = shop.begin().await;
+    let answer = shop
+        .entry(
+            &task,
+            json!({ "n": 1, "calls": [{ "id": "a", "plan": "p" }] }),
+        )
+        .await;
+    let error = &answer["record"][0]["error"];
+    assert!(
+        error["message"].to_string().contains("unknown secret"),
+        "{answer}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fork_with_another_text_of_a_stored_plan_keeps_its_name() {
+    let shop = Shop::open(json!({})).await;
+    let plan = |tool: &str| json!({ "steps": [{ "id": "a", "tool": tool }] });
+    shop.put_plan("p", &plan("t")).await;
+    let run = shop.submit(&json!({ "plan_name": "p" })).await;
+    let fork = shop
+        .post(
+            &format!("/runs/{run}/fork"),
+            &json!({ "plan": plan("echo") }),
+        )
+        .await;
+    assert_eq!(fork.json()["plan"]["name"], "p");
+}
+
+#[tokio::test]
+async fn the_refusal_of_a_large_body_names_its_setting() {
+    let mut config = Config::default();
+    config.limits.request_bytes = 100;
+    let large = Bench::with(config)
+        .await
+        .post("/runs", &json!("x".repeat(200)))
+        .await;
+    large.refused(413, "payload_too_large");
+    assert!(
+        large.text.contains("raise limits.request_bytes"),
+        "{large:?}"
+    );
+}
