@@ -1,7 +1,7 @@
 //! The chunks of files as rows of `file_chunks`.
 //!
 //! They need no fence, since only one upload knows the id, and they go through the connections for reading, so that no
-//! run waits behind them. Each statement may be repeated.
+//! append waits behind them. Each statement may be repeated.
 
 use crane_core::Json;
 use crane_core::file::FileId;
