@@ -1,6 +1,10 @@
 // The client's methods.
 
 import { randomUUID } from 'node:crypto'
+import { ApiError } from './errors.js'
+import { type File, uploadBy } from './files.js'
+import { download, type Source, type UploadOptions } from './files/transfers.js'
+import { type FileValue, isFileValue } from './files/value.js'
 import { type Connection, endpoints, path } from './http.js'
 import { decode } from './json/decode.js'
 import { encode } from './json/encode.js'
@@ -8,6 +12,7 @@ import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
 import { type BulkPreview, type ForkPreview, type Schedule, type TextEvent, duration, isPayload } from './values.js'
+import { declarationsFor } from './workers.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
 
@@ -190,7 +195,7 @@ export class Client {
     }
   }
 
-  /** Like `events`, but it also yields the text of models as it comes. Only text has the member `text`. */
+  /** Like `events`, but it also yields the text of models and tools as it comes. Only text has the member `text`. */
   async *stream(run: RunRef, { after = 0, onProgress, signal }: StreamOptions = {}): AsyncGenerator<Event | TextEvent> {
     const seen = new Map<string, number>()
     for await (const { id, event, data } of this.#transport.follow(runPath(run, 'events'), after, signal)) {
@@ -343,9 +348,25 @@ export class Client {
     return this.#json('GET', runPath(run, 'steps', step, 'input'))
   }
 
-  /** Stores a plan under a name. Returns its schedule with the next ticks, if it has one. */
+  /** Stores a file from a path, a buffer or a stream, piece by piece. Its type follows from its name. */
+  upload(source: Source, options: UploadOptions = {}): Promise<File> {
+    return uploadBy({ nodes: this.#transport }, source, options)
+  }
+
+  /** Yields the content of a file piece by piece. It also takes the `{ $file }` of a result. */
+  download(file: FileValue): AsyncGenerator<Buffer> {
+    if (!isFileValue(file)) throw new TypeError('invalid file; pass a File, or { $file: { id, name, type, bytes } }')
+    return download({ nodes: this.#transport }, file.$file.id)
+  }
+
+  /**
+   * Stores a plan under a name. Returns its schedule with the next ticks, if it has one.
+   *
+   * First it declares those tools of this program that the plan names and the server does not know.
+   */
   async putPlan(name: string, plan: Plan | YamlPlan): Promise<Schedule | undefined> {
     const call = isYaml(plan) ? { yaml: await readYaml(plan) } : { data: plan }
+    await this.#declareOwnTools(call.yaml ?? encode(plan, 'request') ?? '')
     return (await this.#json<{ schedule?: Schedule }>('PUT', path('plans', name), call)).schedule
   }
 
@@ -379,6 +400,18 @@ export class Client {
   /** Closes the client's connections. Idle ones do not keep the process alive, so this is optional. */
   close(): void {
     for (const node of this.#transport.nodes) node.close()
+  }
+
+  /** This program may be older than the workers, so it replaces no declaration. */
+  async #declareOwnTools(plan: string): Promise<void> {
+    const transport = this.#transport
+    const servers = transport.nodes.map(({ url }) => url)
+    // If the token may not declare a tool, the plan's own error names it.
+    const refusal = (error: unknown) => (error instanceof ApiError ? error.status : Promise.reject(error))
+    for (const [name, data] of declarationsFor(plan, servers)) {
+      if ((await transport.request('GET', path('tools', name)).catch(refusal)) !== 404) continue
+      await transport.request('PUT', path('tools', name), { data, repeat: true }).catch(refusal)
+    }
   }
 
   #reply(run: RunRef, step: string, verb: string, data: unknown, since?: string): Promise<RunSummary> {

@@ -2,6 +2,7 @@
 
 import http from 'node:http'
 import https from 'node:https'
+import { Readable } from 'node:stream'
 import { ApiError, CraneError, Unreachable } from './errors.js'
 import { HttpProxy } from './proxy.js'
 
@@ -23,7 +24,8 @@ export interface Connection {
 export interface Request {
   method: string
   path: string
-  body?: string | Uint8Array
+  /** With the header `expect`, a stream is sent only when the server wants it. */
+  body?: string | Uint8Array | AsyncIterable<Uint8Array>
   headers?: Record<string, string>
   /** The longest silence. */
   timeoutMs: number
@@ -86,9 +88,17 @@ export class Endpoint {
   /** Returns the body piece by piece, or nothing for the status 204. */
   async stream(request: Request): Promise<AsyncIterable<string> | undefined> {
     const response = await this.open(request)
-    if (response.statusCode === 200) return this.#pieces(response)
+    if (response.statusCode === 200) return this.#pieces<string>(response.setEncoding('utf8'))
     await this.#read(response)
     return undefined
+  }
+
+  /** Returns the bytes of a successful response piece by piece. */
+  async bytes(request: Request): Promise<{ status: number; pieces: AsyncIterable<Buffer> }> {
+    const response = await this.open(request)
+    const status = response.statusCode ?? 500
+    if (status >= 300) await this.#read(response)
+    return { status, pieces: this.#pieces<Buffer>(response) }
   }
 
   /** Closes all connections, which fails the requests in progress. Later requests open new ones. */
@@ -114,7 +124,18 @@ export class Endpoint {
       request.on('error', (error) =>
         reject(error instanceof ApiError ? error : new Unreachable(this.#place, error, sent)),
       )
-      request.end(body)
+      if (typeof body !== 'object' || body instanceof Uint8Array) return void request.end(body)
+      const stream = () => {
+        const source = Readable.from(body).on('error', (error) => {
+          reject(error)
+          request.destroy()
+        })
+        source.pipe(request.once('close', () => source.destroy()))
+      }
+      if (headers?.expect) request.once('continue', stream)
+      else stream()
+      // A body that the server has refused is not sent to its end.
+      request.once('response', (response) => response.once('end', () => request.writableEnded || request.destroy()))
     })
   }
 
@@ -133,9 +154,9 @@ export class Endpoint {
     })
   }
 
-  async *#pieces(response: http.IncomingMessage): AsyncGenerator<string> {
+  async *#pieces<T>(response: http.IncomingMessage): AsyncGenerator<T> {
     try {
-      yield* response.setEncoding('utf8')
+      yield* response
     } catch (error) {
       throw new Unreachable(this.#place, error as Error)
     }

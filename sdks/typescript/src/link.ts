@@ -7,11 +7,12 @@ import { parse } from 'node:path'
 import { inspect } from 'node:util'
 import { Client, type RunRef } from './client.js'
 import { ApiError, CraneError, recorded, RunFailed } from './errors.js'
+import { files, withFiles } from './files/value.js'
 import { type Connection, endpoints, path } from './http.js'
 import { attach, type Embedded } from './link/embedded.js'
 import { Handle } from './link/handle.js'
 import { Questions, word } from './link/questions.js'
-import { explainKey, headerKey, isDeclared, note, retryAdvice, submission } from './link/runs.js'
+import { explainKey, headerKey, isDeclared, note, retryAdvice, runWithSameFiles, submission } from './link/runs.js'
 import { Serving } from './link/serving.js'
 import { hidden } from './tokens.js'
 import type { Tool } from './tool.js'
@@ -21,6 +22,7 @@ import type { WorkerOptions } from './worker.js'
 import { Instance } from './worker/instance.js'
 import type { Task } from './worker/protocol.js'
 import { isVerdict } from './worker/verdict.js'
+import { register } from './workers.js'
 import type { Definition, RunOptions, Starter } from './workflow.js'
 import { rebuild } from './workflow/outputs.js'
 import { inTool, isInTask, outside, serving } from './workflow/scope.js'
@@ -73,7 +75,18 @@ export class Link implements Starter {
   constructor(
     readonly options: WorkerOptions,
     readonly tools: Map<string, Tool<never, unknown>>,
-  ) {}
+  ) {
+    register(this)
+  }
+
+  get isServing(): boolean {
+    return !!(this.#test ?? this.#own ?? this.#borrowed)
+  }
+
+  /** The way to its server. Only a worker with workflows starts the embedded node for that. */
+  async connection(): Promise<Connection> {
+    return this.#test || this.#server || this.workflows.size ? (await this.#connect()).connection : this.options
+  }
 
   readonly log = (message: string): void => {
     if (this.options.log) this.options.log(hidden(message))
@@ -131,7 +144,10 @@ export class Link implements Starter {
       const more = { key, workerGroup: embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
       const run = await server.client
         .submit({ ...submission(definition, input, options), ...more })
-        .catch((error: unknown) => explainKey(error, options))
+        .catch((error: unknown) => {
+          const earlier = mayJoin ? runWithSameFiles(error, input) : undefined
+          return earlier ? server.client.get(earlier) : explainKey(error, options)
+        })
       if (mayJoin && Date.parse(run.created_at) < embedded.attachedAt) {
         this.log(`joining run ${run.run_id} of ${definition.name}, which this script had started before it was stopped`)
       }
@@ -229,13 +245,14 @@ export class Link implements Starter {
         embedded?.group ?? (isWorkProcess() && !isTest ? process.env.CRANE_WORKER_GROUP || undefined : undefined)
       const setup = { ...connection, name, slots, declarations, session, group, isQuiet }
       return new Instance(hasWorkflows ? { ...setup, workflowSlots } : setup, {
-        call(task, context) {
+        call(task, context, nodes) {
           const call = () => tools.get(task.tool)!(task.input as never, context)
-          // Tracking the context slows all promises down, so a worker without workflows does without.
-          return hasWorkflows ? inTool(call) : call()
+          // Tracking the context slows all promises down, so a worker without workflows and files does without.
+          return hasWorkflows || files.isUsed ? inTool({ nodes, task: task.task }, call) : call()
         },
         isIdempotent: (tool) => tools.get(tool)?.declaration.idempotent !== false,
         errors,
+        logger,
         log,
         onReady() {
           onReady()
@@ -334,7 +351,7 @@ export class Link implements Starter {
     }
     return output
       ? rebuild(output, run.result, `the result of run ${run.run_id} does not fit its schema: `)
-      : run.result
+      : withFiles(run.result)
   }
 
   #onHeld({ run_id, tool }: Task): void {

@@ -11,14 +11,14 @@ import { ApiError, CraneError } from './errors.js'
 import { links } from './link.js'
 import type { Serving } from './link/serving.js'
 import { program } from './program.js'
-import { type Context, testContext, type Tool } from './tool.js'
+import { testContext, type Tool, type ToolContext } from './tool.js'
 import type { Worker } from './worker.js'
 
 const START_MS = 60_000
 const SKIP_MS = 10_000
 
 /** Calls a tool as a worker does, with checked input and a context. */
-export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<Context> = {}): Promise<O> {
+export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<ToolContext> = {}): Promise<O> {
   return tool(input, { ...testContext(), ...context })
 }
 

@@ -5,6 +5,7 @@ import { CraneError } from './errors.js'
 import { checkInput } from './tool/input.js'
 import { checkOutput } from './tool/output.js'
 import { type Duration, duration, type Step } from './values.js'
+import type { Logger } from './workflow/logger.js'
 import { type CallOptions, make, register, remote, type Target } from './workflow/requests.js'
 import { currentScope } from './workflow/scope.js'
 
@@ -23,8 +24,18 @@ export interface Context {
   traceparent?: string
   /** Aborted when the tool should stop. `reason.message` is 'timeout', 'shutdown', or such as 'run_cancelled'. */
   signal: AbortSignal
-  /** Shows up to 64 KiB to the run's followers. The newest value is sent, up to ten times a second. */
+  /** Shows up to 64 KiB to the run's followers. It drops values: only the newest is sent, ten times a second. */
   progress: (data: unknown) => void
+}
+
+/** What the function of a tool gets. */
+export interface ToolContext extends Context {
+  /** The labels of the run. Whoever has started it has set them, and no model can. */
+  labels: Readonly<Record<string, string>>
+  /** Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends. */
+  text: (piece: string) => void
+  /** Logs like `console`. A failed attempt keeps the last lines. */
+  logger: Logger
 }
 
 /** The function and the settings of a tool. */
@@ -48,7 +59,7 @@ export interface ToolOptions<S extends z.ZodType, O> {
   rateLimit?: number
   /** Settings of the circuit breaker, as in the API. */
   breaker?: Record<string, unknown>
-  run: (input: z.output<S>, context: Context) => O | Promise<O>
+  run: (input: z.output<S>, context: ToolContext) => O | Promise<O>
 }
 
 /** A tool's input in which any value may be an expression such as '${input.email}'. */
@@ -76,7 +87,7 @@ export interface WorkerTool<I, O> extends Tool<I, O> {
 }
 
 /** Returns a context for a call outside of a run. */
-export function testContext(): Context {
+export function testContext(): ToolContext {
   const { signal } = new AbortController()
   return {
     runId: 'test',
@@ -86,6 +97,9 @@ export function testContext(): Context {
     deadline: Date.now() + 30_000,
     signal,
     progress() {},
+    labels: {},
+    text() {},
+    logger: console,
   }
 }
 
@@ -98,7 +112,8 @@ export function defineTool<S extends z.ZodType, O>(
   if (!(input instanceof z.core.$ZodType)) {
     throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)
   }
-  const plain = async (value: z.input<S>, context = testContext()) => {
+  const plain = async (value: z.input<S>, given?: Context) => {
+    const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
     const result = await run(await checkInput(input, value), context)
     return output ? checkOutput(output, result) : result
   }

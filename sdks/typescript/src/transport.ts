@@ -26,13 +26,13 @@ export type Frame = Record<string, string | undefined>
 
 /** Sends requests to one node until it fails. */
 export class Transport {
-  #current: Endpoint
+  current: Endpoint
 
   constructor(
     readonly nodes: Endpoint[],
     readonly retryForMs: number,
   ) {
-    this.#current = nodes[0]!
+    this.current = nodes[0]!
   }
 
   /** Returns a successful response. Repeats only what cannot take effect twice. */
@@ -43,13 +43,13 @@ export class Transport {
     const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs: REQUEST_MS }
     let giveUp: number | undefined
     for (let failures = 0; ; failures++) {
-      const node = this.#current
+      const node = this.current
       try {
         return await node.request(request)
       } catch (error) {
         signal?.throwIfAborted()
         if (!isRetryable(error)) throw error
-        this.#failed(node, error)
+        this.failed(node, error)
         if (error instanceof Unreachable && !error.sent && failures + 1 < this.nodes.length) continue
         giveUp ??= performance.now() + this.retryForMs
         const hadNoEffect = error instanceof ApiError ? error.status === 429 : !error.sent
@@ -65,7 +65,7 @@ export class Transport {
   async *follow(path: string, after: number, signal?: AbortSignal): AsyncGenerator<Frame> {
     let giveUp = performance.now() + this.retryForMs
     for (let failures = 0; ; failures++) {
-      const node = this.#current
+      const node = this.current
       try {
         const headers = { accept: 'text/event-stream', 'last-event-id': String(after) }
         const pieces = await node.stream({ method: 'GET', path, headers, signal, timeoutMs: STREAM_MS })
@@ -79,17 +79,18 @@ export class Transport {
       } catch (error) {
         signal?.throwIfAborted()
         if (!isRetryable(error)) throw error
-        this.#failed(node, error)
+        this.failed(node, error)
         if (failures + 1 >= this.nodes.length && performance.now() > giveUp) throw error
       }
       if (failures) await pause(backoff(failures), signal)
     }
   }
 
-  #failed(node: Endpoint, error: ApiError | Unreachable): void {
+  /** Moves to the next node if this one is away. */
+  failed(node: Endpoint, error: Error): void {
     // Another request may have failed there first.
-    if (node !== this.#current || (error instanceof ApiError && error.status !== 503)) return
-    this.#current = this.nodes[(this.nodes.indexOf(node) + 1) % this.nodes.length]!
+    if (node !== this.current || (error instanceof ApiError && error.status !== 503)) return
+    this.current = this.nodes[(this.nodes.indexOf(node) + 1) % this.nodes.length]!
   }
 }
 

@@ -47,6 +47,8 @@ export interface Message {
   calls?: { id: string; name: string; arguments: unknown }[]
   call_id?: string
   error?: boolean
+  /** The images and documents that go with it. */
+  files?: Record<string, unknown>[]
 }
 
 /** Milliseconds, or a string as in plans, such as '10m'. */

@@ -29,7 +29,7 @@ export interface WorkerOptions extends Connection {
   workflowSlots?: number
   /** Classes of errors that workflows catch as themselves. Subclasses of `Permanent` and `Transient` need no entry. */
   errors?: ErrorClass[]
-  /** Where `ctx.logger` writes. Default: `console`. */
+  /** Where `ctx.logger` of workflows and tools writes. Default: `console`. */
   logger?: Logger
   /** Where the embedded node keeps its runs. It is used unless `server` or CRANE_SERVER is set. Default: ./crane-data. */
   dataDir?: string

@@ -1,10 +1,13 @@
 """Crane for Python: `Worker` serves your functions as workflows and tools, `Client` starts and follows runs."""
 
 from . import models, sync, testing
-from ._client import Client, Progress
+from ._builders import agent_step, llm_step
+from ._client import Client
 from ._context import Context
 from ._errors import ApiError, CallFailed, Error, OutcomeUnknown, Permanent, Rejected, Transient, Unreachable
+from ._files import File
 from ._instrument import instrument, model_env, model_url
+from ._streams import Progress
 from ._text import Delta, Message
 from ._tool import Step, Tool
 from ._worker import Worker
@@ -24,6 +27,7 @@ __all__ = [
     "Delta",
     "Error",
     "Event",
+    "File",
     "Flow",
     "Message",
     "OpenWait",
@@ -42,8 +46,10 @@ __all__ = [
     "Unreachable",
     "Worker",
     "Workflow",
+    "agent_step",
     "current",
     "instrument",
+    "llm_step",
     "model_env",
     "model_url",
     "models",

@@ -7,7 +7,7 @@ lets `crane.sync` run them without an event loop.
 import asyncio
 import os
 import time
-from collections.abc import Awaitable
+from collections.abc import AsyncGenerator, Awaitable, Generator
 from contextlib import suppress
 from typing import Protocol, TypeVar
 
@@ -75,6 +75,17 @@ def finish(operation: Awaitable[T]) -> T:
     except StopIteration as end:
         return end.value
     raise AssertionError("a blocking channel never suspends")
+
+
+def iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
+    """Yields the items of a generator that uses only blocking channels."""
+    try:
+        while True:
+            yield finish(anext(items))
+    except StopAsyncIteration:
+        return
+    finally:
+        finish(items.aclose())
 
 
 class AsyncChannel(Channel):

@@ -7,19 +7,25 @@ import os
 import time
 import uuid
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from datetime import datetime
 from typing import Any, ClassVar, Literal, Protocol, runtime_checkable
 from urllib.parse import urlencode
 
 from pydantic import BaseModel
 
+from . import _transfers
 from ._channel import AsyncChannel, Channel
-from ._http import endpoints, path
+from ._errors import ApiError
+from ._files import File
+from ._http import Embedded, Endpoint, endpoints, path
+from ._place import Place
 from ._plans import YAML, Plan, YamlPlan, document, read_yaml
-from ._text import Delta, Message, fresh
+from ._streams import Progress, stream
+from ._text import Delta, Message
 from ._transport import Transport
 from ._values import Duration, duration, encode, present
+from ._workers import declarations_for
 from .models import BulkPreview, Event, ForkPreview, OpenWait, Run, RunSummary, Schedule
 
 
@@ -33,14 +39,6 @@ RunRef = str | uuid.UUID | Run | RunSummary | OpenWait | Event | _HasRun
 """A run's id, or anything that has one."""
 
 BulkAction = Literal["cancel", "retry", "pause", "resume"]
-
-
-class Progress(BaseModel):
-    """What a running step reported with `Context.progress`."""
-
-    step: str
-    attempt: int
-    data: Any
 
 
 class Client:
@@ -58,7 +56,19 @@ class Client:
     def __init__(
         self, server: str | None = None, token: str | None = None, *, retry_for: float = 15, proxy: str | None = None
     ) -> None:
-        self._transport = Transport(self._channel, endpoints(server, token, proxy), retry_for)
+        self._place = Place(server or os.environ.get("CRANE_SERVER"), token, proxy)
+        self._nodes = endpoints(server, token, proxy)
+        self._connections = Transport(self._channel, self._nodes, retry_for)
+        self._awaits_embedded = not (self._place.server or Embedded.node)
+
+    @property
+    def _transport(self) -> Transport:
+        """A module may make its client before the program starts the embedded node."""
+        if self._awaits_embedded and Embedded.node:
+            self._awaits_embedded, self._nodes = False, [Endpoint(*Embedded.node)]
+            self._connections.close()
+            self._connections = Transport(self._channel, self._nodes, self._connections.retry_for)
+        return self._connections
 
     async def __aenter__(self) -> "Client":
         return self
@@ -150,19 +160,18 @@ class Client:
 
         Progress goes to `on_progress`, and the text of models to `on_text`, each piece once. Neither is stored.
         """
-        seen: dict[str, int] = {}
-        async with aclosing(self._transport.follow(_path(run, "events"), after)) as frames:
-            async for frame in frames:
-                if b"id" in frame:
-                    event = Event.model_validate_json(frame[b"data"])
-                    if event.type == "step_started":
-                        seen.pop(event.step or "", None)
-                    yield event
-                elif on_text and frame.get(b"event") == b"step_delta":
-                    if fresh(delta := Delta.model_validate_json(frame[b"data"]), seen):
-                        on_text(delta)
-                elif on_progress and frame.get(b"event") == b"step_progress":
-                    on_progress(Progress.model_validate_json(frame[b"data"]))
+        async with aclosing(stream(self._transport, _id(run), after, on_progress)) as items:
+            async for item in items:
+                if isinstance(item, Event):
+                    yield item
+                elif on_text:
+                    on_text(item)
+
+    def stream(
+        self, run: RunRef, *, after: int = 0, on_progress: Callable[[Progress], object] | None = None
+    ) -> AsyncGenerator[Event | Delta, None]:
+        """Like `events`, but it also yields the text of models and tools as it comes, in one order with the events."""
+        return stream(self._transport, _id(run), after, on_progress)
 
     async def list(
         self,
@@ -355,12 +364,24 @@ class Client:
         """Returns the whole input of a step, however large."""
         return await self._json("GET", _path(run, "steps", step, "input"))
 
+    async def upload(self, source: _transfers.Source, *, name: str | None = None, type: str | None = None) -> File:
+        """Stores a file from a path, bytes or an open binary file, piece by piece. Its type follows from its name."""
+        return File(await _transfers.upload(self._transport, None, source, name, type), self._place)
+
+    def download(self, file: File | Mapping[str, Any]) -> AsyncGenerator[bytes, None]:
+        """Yields the content of a file piece by piece. It also takes the `{"$file": ...}` of a result."""
+        return _transfers.download(self._transport, None, File(file).id)
+
     async def put_plan(self, name: str, plan: Plan | YamlPlan) -> Schedule | None:
-        """Stores a plan, also one in YAML as a string or a `Path`. Returns its schedule, if it has one."""
-        if isinstance(plan, str | os.PathLike):
-            data, _ = await self._transport.request("PUT", path("plans", name), read_yaml(plan), content_type=YAML)
-        else:
-            data, _ = await self._transport.request("PUT", path("plans", name), encode(document(plan)))
+        """Stores a plan, also one in YAML as a string or a `Path`. Returns its schedule, if it has one.
+
+        First it declares those tools of this program that the plan names and the server does not know.
+        """
+        is_yaml = isinstance(plan, str | os.PathLike)
+        body = read_yaml(plan) if isinstance(plan, str | os.PathLike) else encode(document(plan))
+        await self._declare_own_tools(body)
+        kind = YAML if is_yaml else "application/json"
+        data, _ = await self._transport.request("PUT", path("plans", name), body, content_type=kind)
         schedule = json.loads(data).get("schedule")
         return Schedule.model_validate(schedule) if schedule else None
 
@@ -393,6 +414,18 @@ class Client:
     async def resume_schedule(self, name: str) -> Schedule:
         """Resumes a schedule with its next tick."""
         return Schedule.model_validate(await self._json("POST", path("plans", name, "resume")))
+
+    async def _declare_own_tools(self, plan: bytes) -> None:
+        """This program may be older than the workers, so it replaces no declaration."""
+        transport = self._transport
+        for name, tool in declarations_for(plan.decode(errors="replace"), {node.url for node in self._nodes}).items():
+            try:
+                await transport.request("GET", path("tools", name))
+            except ApiError as error:
+                # If the token may not declare it, the plan's own error names the tool.
+                with suppress(ApiError):
+                    if error.status == 404:
+                        await transport.request("PUT", path("tools", name), encode(tool), repeat="always")
 
     async def _reply(self, run: RunRef, step: str, verb: str, data: object, since: datetime | str | None) -> RunSummary:
         if since is None and isinstance(run, OpenWait) and run.step == step:

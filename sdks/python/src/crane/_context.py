@@ -3,8 +3,11 @@
 import logging
 import threading
 import time
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+
+from ._traces import Keeper, new_lines
 
 # One for all contexts: cancellations are rare, and an event for each task costs more than a quick tool.
 _cancellations = threading.Condition()
@@ -28,6 +31,11 @@ class Context:
     cancel_reason: str | None = None
     """Why the tool should stop: "timeout", "shutdown", or a reason of the server such as "run_cancelled"."""
     on_progress: Callable[[object], object] | None = None
+    labels: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The labels of the run. Whoever has started it has set them, and no model can."""
+    on_text: Callable[[str], object] | None = None
+    logged: deque[str] | None = field(default=None, init=False, repr=False, compare=False)
+    """The last lines of `logger`."""
 
     @property
     def cancelled(self) -> bool:
@@ -36,14 +44,20 @@ class Context:
 
     @property
     def logger(self) -> "logging.LoggerAdapter[logging.Logger]":
-        """A logger whose records have the fields `run_id`, `step` and `attempt`."""
+        """A logger with the fields `run_id`, `step` and `attempt`. A failed attempt keeps its last lines."""
+        self.logged = new_lines() if self.logged is None else self.logged
         fields = {"run_id": self.run_id, "step": self.step, "attempt": self.attempt}
-        return logging.LoggerAdapter(logging.getLogger("crane.tool"), fields)
+        return logging.LoggerAdapter(Keeper("crane.tool", self.logged), fields)
 
     def progress(self, data: object) -> None:
-        """Shows up to 64 KiB to the run's followers. The newest value is sent, up to ten times a second."""
+        """Shows up to 64 KiB to the run's followers. It drops values: only the newest is sent, ten times a second."""
         if self.on_progress:
             self.on_progress(data)
+
+    def text(self, piece: str) -> None:
+        """Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends."""
+        if self.on_text:
+            self.on_text(piece)
 
     def wait_cancelled(self, timeout: float | None = None) -> bool:
         """Blocks this thread until the attempt is cancelled (true) or `timeout` seconds are over (false)."""

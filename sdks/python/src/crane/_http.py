@@ -61,9 +61,13 @@ class Endpoint:
 
     def encode(self, method: str, path: str, body: bytes, headers: Mapping[str, str]) -> bytes:
         """Returns the bytes of a request to a path below /api/v1."""
+        return self.head(method, path, len(body), headers) + body
+
+    def head(self, method: str, path: str, length: int, headers: Mapping[str, str]) -> bytes:
+        """Returns the bytes before a body of this length."""
         headers = {"Content-Type": "application/json", **headers}
-        lines = f"{self._headers}{_header_lines(headers)}Content-Length: {len(body)}\r\n"
-        return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode() + body
+        lines = f"{self._headers}{_header_lines(headers)}Content-Length: {length}\r\n"
+        return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode()
 
     def refusal(self, status: int, body: bytes, retry_after: str = "") -> ApiError:
         """Returns the error for a response that is not a success. Without TLS, it may be the proxy's own."""

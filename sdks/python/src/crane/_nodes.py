@@ -94,3 +94,6 @@ class _Following(Transport):
     @property
     def node(self) -> Endpoint:
         return self._nodes.current
+
+    def failed(self, node: Endpoint, error: Error) -> None:
+        """The session notices that itself."""

@@ -14,6 +14,8 @@ class Response:
         self.headers: dict[str, str] = {}
         self.is_complete = False
         self.keeps_alive = False
+        self.wants_body = False
+        """Whether the server has answered `Expect: 100-continue` with a yes."""
         self._buffer = bytearray()
         self._body = bytearray()
         self._is_chunked = False
@@ -61,6 +63,7 @@ class Response:
         del self._buffer[: end + 4]
         status = int(first[9:12])
         if status < 200:
+            self.wants_body = True
             return True
         self.status = status
         for line in lines:

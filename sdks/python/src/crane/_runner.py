@@ -22,8 +22,11 @@ from ._ledger import INLINE_BYTES, Ledger, invalid_output, success
 from ._nodes import Nodes
 from ._outputs import Unwritable
 from ._session import Session
+from ._texts import Text, Texts
 from ._threads import Threads
 from ._tool import Tool
+from ._traces import trace
+from ._transfers import tool_task
 from ._workflows.host import Host, Hosting
 
 log = logging.getLogger("crane")
@@ -42,6 +45,7 @@ class _Job:
     is_stopped_by_server: bool = False
     # Whether the function has returned. It has had its effect then, whatever becomes of its output.
     has_succeeded: bool = False
+    text: Text | None = None
 
 
 @dataclass(slots=True)
@@ -73,7 +77,9 @@ class Runner:
         self._running: dict[str, asyncio.Task[None]] = {}
         self._is_closing = False
         self._failure: asyncio.Future[Exception] = self._loop.create_future()
-        self._host = Host(hosting, nodes, str(ledger.identity["session"]), self) if hosting else None
+        session = str(ledger.identity["session"])
+        self._texts = Texts(nodes, session)
+        self._host = Host(hosting, nodes, session, self, self._texts) if hosting else None
 
     async def serve(
         self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float, is_quiet: bool
@@ -124,6 +130,7 @@ class Runner:
     async def _close(self, deadline: float) -> None:
         self._is_closing = True
         self._session.drain()
+        self._texts.close()
         if self._host:
             self._host.close()
         for job in self._jobs.values():
@@ -151,6 +158,8 @@ class Runner:
                 trace_id=task.get("trace_id"),
                 traceparent=task.get("traceparent"),
                 on_progress=functools.partial(self._session.progress, task["task"]),
+                labels=task.get("labels") or {},
+                on_text=functools.partial(self._add_text, task["task"]),
             )
             job = self._jobs[task["task"]] = _Job(task["task"], task, context)
             self._running[job.id] = self._loop.create_task(self._run(job, timeout))
@@ -165,6 +174,7 @@ class Runner:
             self._time_out(job)
         result = None
         is_in_tool.set(True)
+        tool_task.set((self._nodes, job.id))
         try:
             async with self._slots:
                 result = await self._execute(job)
@@ -185,7 +195,11 @@ class Runner:
         input = job.task["input"] if "input" in job.task else from_json(await self._transfer(job, "GET", "input"))
         if context.cancelled:
             return None
-        value = await self._call(job, tool, input)
+        try:
+            value = await self._call(job, tool, input)
+        finally:
+            if job.text and (sent := job.text.sent) and not context.cancelled:
+                await asyncio.wrap_future(sent)
         # A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
         if context.cancelled and not job.is_stopped_by_server:
             self._log_late(job, context.cancel_reason)
@@ -227,6 +241,13 @@ class Runner:
         if isinstance(value, Iterator):
             return await self._threads.run(functools.partial(finish, cast(object, value)))
         return value
+
+    def _add_text(self, task: str, piece: str) -> None:
+        """Any thread may call it."""
+        job = self._jobs.get(task)
+        if job and not job.context.cancelled and "text" in job.task.get("accepts", ()):
+            job.text = job.text or Text(task, None)
+            self._texts.add(job.text, piece)
 
     async def _transfer(self, job: _Job, method: str, part: str, body: bytes = b"") -> bytes:
         target = path("work", job.id, part)
@@ -285,13 +306,14 @@ def _is_once(tool: Tool[..., Any] | None) -> bool:
 def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> bytes:
     if isinstance(error, Unwritable):
         return invalid_output(job.id, str(error))
+    traced = trace(job.task, _exceptions.formatted(error), job.context.logged)
     if not _failures.is_deliberate(error):
         details = (type(error), error, _tool_traceback(error))
         job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
     if job.has_succeeded:
         return invalid_output(job.id, _failures.describe(error))
     recorded = _exceptions.details(error) if "called_by" in job.task else {}
-    return _failures.report(job.id, error, _is_once(tool), **recorded)
+    return _failures.report(job.id, error, _is_once(tool), **recorded, **traced)
 
 
 def _tool_traceback(error: BaseException) -> TracebackType | None:

@@ -1,6 +1,6 @@
 """What models write: text as it comes, and conversations."""
 
-from typing import Any
+from typing import Any, Literal
 
 from pydantic import BaseModel, Field
 
@@ -8,6 +8,8 @@ from pydantic import BaseModel, Field
 class Delta(BaseModel):
     """A piece of the text of a running step. One with `from_` 0 begins an attempt, and replaces the step's text."""
 
+    type: Literal["step_delta"] = "step_delta"
+    """Tells it from the events in a stream."""
     step: str
     attempt: int
     from_: int = Field(alias="from")
@@ -31,6 +33,8 @@ class Message(BaseModel):
     calls: list[ToolCall] = []
     call_id: str | None = None
     error: bool = False
+    files: list[dict[str, Any]] = []
+    """The images and documents that go with it."""
 
 
 def fresh(delta: Delta, seen: dict[str, int]) -> bool:

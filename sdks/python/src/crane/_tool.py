@@ -6,7 +6,7 @@ import inspect
 import warnings
 from collections.abc import Callable, Mapping
 from types import MethodType
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, ParamSpec, TypeVar, get_args
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, Literal, ParamSpec, TypeVar, get_args
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
 from pydantic_core import from_json
@@ -18,7 +18,7 @@ from ._errors import Permanent
 from ._inputs import InputSchema, Misnamed, masks, with_accepted_names
 from ._outputs import Output
 from ._shapes import Layout, dotted
-from ._values import duration, encode, present
+from ._values import Duration, duration, encode, present
 from ._workflows.identity import Parameters
 from ._workflows.options import CallOptions, Kind, check
 from ._workflows.remote import Remote
@@ -109,6 +109,34 @@ class Tool(Generic[P, R]):
     def as_undo(self, /, **input: object) -> Step:
         """Returns a call of this tool for `options(undo=...)`; "${output}" is the output of the step."""
         return Step(tool=self.name, input=input)
+
+    def for_agent(
+        self,
+        *,
+        input: Mapping[str, object] | None = None,
+        approve: bool | Literal["always", "never", "destructive"] | None = None,
+        approve_timeout: Duration | None = None,
+        timeout: Duration | None = None,
+        delivery: Literal["at_least_once", "at_most_once"] | None = None,
+        description: str | None = None,
+    ) -> dict[str, Any]:
+        """Returns an entry for the `tools` of an agent.
+
+        The arguments in `input` are fixed: the model neither sees nor sets them. After `approve_timeout`, the model
+        reads that nobody has approved the call.
+        """
+        if not self.parameters.rest and (unknown := sorted(set(input or ()) - self.parameters.names)):
+            known = ", ".join(sorted(self.parameters.names)) or "none"
+            raise TypeError(f'cannot fix "{unknown[0]}" of tool "{self.name}"; its parameters are {known}')
+        return present(
+            name=self.name,
+            input=input,
+            approve=("always" if approve else "never") if isinstance(approve, bool) else approve,
+            approve_timeout=None if approve_timeout is None else duration(approve_timeout),
+            timeout=None if timeout is None else duration(timeout),
+            delivery=delivery,
+            description=description,
+        )
 
     def invoke(self, input: object, context: Context) -> R:
         """Calls the function with a step's input, converted to its types. Raises `Permanent` for invalid input."""

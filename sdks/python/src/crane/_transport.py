@@ -30,7 +30,7 @@ class Transport:
         self._kind = kind
         self._endpoints = endpoints
         self._current = endpoints[0]
-        self._retry_for = retry_for
+        self.retry_for = retry_for
         self._idle: list[tuple[Channel, Endpoint, float]] = []
 
     @property
@@ -42,11 +42,19 @@ class Transport:
         """Pauses in the way that suits the kind of its connections."""
         await self._kind.sleep(seconds)
 
-    async def open(self, node: Endpoint, request: Iterable[bytes], silence: float) -> "Incoming":
-        """Sends the pieces of an encoded request once, and waits for the head of the response, with any status."""
+    async def open(
+        self, node: Endpoint, request: bytes, silence: float, body: Iterable[bytes] = (), asks: bool = False
+    ) -> "Incoming":
+        """Sends a request once, and waits for the head of the response, with any status.
+
+        The pieces of `body` follow the encoded request. If it `asks`, they do so only when the server wants them.
+        """
         channel, response = self._take(node), Response()
         try:
-            for piece in request:
+            await channel.send(request, silence)
+            while asks and not (response.status or response.wants_body):
+                await channel.receive(response, silence)
+            for piece in () if response.status else body:
                 await channel.drain(silence)
                 await channel.send(piece, silence)
             while not response.status:
@@ -76,11 +84,11 @@ class Transport:
                 return await self._request_once(node, method, path, body, headers, deadline)
             except (ApiError, Unreachable) as error:
                 _check(deadline)
-                self._failed(node, error)
+                self.failed(node, error)
                 if untried and isinstance(error, Unreachable) and not error.sent:
                     untried -= 1
                     continue
-                give_up = min(give_up, time.monotonic() + self._retry_for)
+                give_up = min(give_up, time.monotonic() + self.retry_for)
                 had_no_effect = error.status == 429 if isinstance(error, ApiError) else not error.sent
                 is_harmless = method == "GET" or key is not None or had_no_effect
                 is_safe = is_harmless or repeat == "always"
@@ -94,7 +102,7 @@ class Transport:
         self, path: str, after: int, deadline: float = math.inf
     ) -> AsyncGenerator[dict[bytes, bytes], None]:
         """Yields the frames of a stream of events. Once it was open, it reconnects for as long as it takes."""
-        failures, give_up = 0, time.monotonic() + self._retry_for
+        failures, give_up = 0, time.monotonic() + self.retry_for
         while True:
             node = self._current
             channel = self._take(node)
@@ -114,7 +122,7 @@ class Transport:
                         yield frame
             except Error as error:
                 _check(deadline)
-                self._failed(node, error)
+                self.failed(node, error)
                 has_tried_all = failures + 1 >= len(self._endpoints)
                 if not is_retryable(error) or (has_tried_all and time.monotonic() > give_up):
                     raise
@@ -149,7 +157,8 @@ class Transport:
         else:
             channel.close()
 
-    def _failed(self, node: Endpoint, error: Error) -> None:
+    def failed(self, node: Endpoint, error: Error) -> None:
+        """Moves to the next node if this one is away."""
         # A proxy reports a node that it cannot reach with a page of its own, and with any status from 500 on.
         is_away = (
             not isinstance(error, ApiError)
@@ -176,10 +185,13 @@ class Incoming:
 
     def __init__(self, channel: Channel, response: Response, silence: float, close: Callable[[], None]) -> None:
         self.response = response
-        self.close = close
-        """Gives the connection up. Call it once."""
+        self._close = close
         self._channel = channel
         self._silence = silence
+
+    def close(self) -> None:
+        """Gives the connection up. Call it once."""
+        self._close()
 
     async def read(self) -> bytes:
         """The next bytes, or none at the end."""

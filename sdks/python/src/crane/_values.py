@@ -76,9 +76,11 @@ def _encode(value: object, serializer: Any) -> bytes:
 
 
 def plain(value: Any) -> object:
-    """Converts the numbers and arrays of numpy and its like. Raises `ValueError` for all other objects."""
+    """Converts files, and the numbers and arrays of numpy and its like. Raises `ValueError` for all other objects."""
     if is_secret(value):
         return MASK
+    if hasattr(value, "__crane_json__"):
+        return value.__crane_json__()
     if not hasattr(value, "tolist"):
         raise ValueError(f"Unable to serialize unknown type: {type(cast(object, value))}")
     return value.tolist()

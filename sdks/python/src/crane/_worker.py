@@ -15,6 +15,7 @@ from ._place import place_of
 from ._service import Service, request_stop, stop_at_signals
 from ._tool import Tool
 from ._values import Duration, duration
+from ._workers import register
 from ._workflows import flow, sync_flow
 from ._workflows.options import check
 from ._workflows.serving import used_loop
@@ -95,6 +96,7 @@ class Worker:
         self.tools: dict[str, Tool[..., Any]] = {}
         self.workflows: dict[str, Definition] = {}
         self._stops = (Future[None](), Future[None]())
+        register(self)
 
     @property
     def label(self) -> str:

@@ -1,12 +1,14 @@
 """For code without asyncio: `ctx` of workflows, and a client that needs no event loop and that threads may share."""
 
 import functools
-from collections.abc import Awaitable, Callable, Generator
-from typing import Concatenate, ParamSpec, TypeVar
+from collections.abc import Awaitable, Callable, Generator, Mapping
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from ._channel import BlockingChannel, finish
+from ._channel import BlockingChannel, finish, iterate
 from ._client import Client as _AsyncClient
-from ._client import Progress, RunRef
+from ._client import RunRef
+from ._files import File
+from ._streams import Progress
 from ._text import Delta
 from ._workflows.handles import SyncRunHandle as RunHandle
 from ._workflows.sync_flow import CallHandle, Flow, current
@@ -72,6 +74,7 @@ class Client:
     result = _blocking(_AsyncClient.result)
     output = _blocking(_AsyncClient.output)
     input = _blocking(_AsyncClient.input)
+    upload = _blocking(_AsyncClient.upload)
     put_plan = _blocking(_AsyncClient.put_plan)
     run_plan = _blocking(_AsyncClient.run_plan)
     schedules = _blocking(_AsyncClient.schedules)
@@ -87,11 +90,14 @@ class Client:
         on_text: Callable[[Delta], object] | None = None,
     ) -> Generator[Event, None, None]:
         """Yields the events with a `seq` above `after` until the run ends: each once, also across interruptions."""
-        events = self._client.events(run, after=after, on_progress=on_progress, on_text=on_text)
-        try:
-            while True:
-                yield finish(anext(events))
-        except StopAsyncIteration:
-            return
-        finally:
-            finish(events.aclose())
+        return iterate(self._client.events(run, after=after, on_progress=on_progress, on_text=on_text))
+
+    def stream(
+        self, run: RunRef, *, after: int = 0, on_progress: Callable[[Progress], object] | None = None
+    ) -> Generator[Event | Delta, None, None]:
+        """Like `events`, but it also yields the text of models and tools as it comes, in one order with the events."""
+        return iterate(self._client.stream(run, after=after, on_progress=on_progress))
+
+    def download(self, file: File | Mapping[str, Any]) -> Generator[bytes, None, None]:
+        """Yields the content of a file piece by piece. It also takes the `{"$file": ...}` of a result."""
+        return iterate(self._client.download(file))

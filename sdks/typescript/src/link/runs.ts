@@ -3,6 +3,7 @@
 import { relative } from 'node:path'
 import type { Submission } from '../client.js'
 import { ApiError } from '../errors.js'
+import { byContent } from '../files/value.js'
 import { type Connection, endpoints, path } from '../http.js'
 import { Transport } from '../transport.js'
 import type { Run } from '../values.js'
@@ -19,10 +20,16 @@ export function submission({ name }: Definition, input: unknown, { labels, budge
 
 /** The idempotency key by which the script's next process finds the run of this call. */
 export function note(embedded: Embedded, { name }: Definition, input: unknown, options: RunOptions): string {
-  const call = `${name}/${hash(canonical([input, options]))}`
+  const call = `${name}/${hash(byContent(canonical([input, options])))}`
   const occurrence = (embedded.occurrences.get(call) ?? 0) + 1
   embedded.occurrences.set(call, occurrence)
   return `${embedded.key}/${call}/${occurrence}`
+}
+
+/** The run that has a note's key, if the script has uploaded the same files again and they have got new ids. */
+export function runWithSameFiles(error: unknown, input: unknown): string | undefined {
+  const isConflict = error instanceof ApiError && error.status === 409 && canonical(input).includes('"$file"')
+  return isConflict && typeof error.details.run_id === 'string' ? error.details.run_id : undefined
 }
 
 /** The user's key, or its hash if a header cannot carry it. */

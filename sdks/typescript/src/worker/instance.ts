@@ -8,13 +8,14 @@ import { Executions, type Workflows } from '../workflow/executions.js'
 import { Nodes } from './nodes.js'
 import type { Command, Notice, Setup, Task } from './protocol.js'
 import { type Host, Runner } from './runner.js'
+import { Texts } from './texts.js'
 import { Wakeup } from './wakeup.js'
 
 const CLEANUP_MS = 1_000
 const QUIET_MS = 250
 
 /** The functions that an instance calls. */
-export type Hooks = Pick<Host, 'call' | 'isIdempotent' | 'errors' | 'log'> & {
+export type Hooks = Pick<Host, 'call' | 'isIdempotent' | 'errors' | 'logger' | 'log'> & {
   workflows: Workflows
   onReady?: () => void
 }
@@ -24,6 +25,7 @@ export class Instance {
   readonly #thread: Thread
   readonly #runner: Runner
   readonly #executions: Executions | undefined
+  readonly #texts: Texts
   readonly #changed = new Wakeup()
   #stops = 0
   #hasEnded = false
@@ -39,11 +41,12 @@ export class Instance {
     this.#thread.on('error', (error) => this.#end(error))
     const send = (command: Command) => this.#send(command)
     const onIdle = () => this.#stops && this.#changed.notify()
-    this.#runner = new Runner({ ...hooks, slots: setup.slots, send, onIdle })
+    // Entries, text and files go out from this thread. The session's thread logs what is unreachable.
+    const nodes = new Nodes(endpoints(setup), () => {})
+    const texts = (this.#texts = new Texts(nodes, setup.session, hooks.log))
+    this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
     if (!setup.workflowSlots) return
-    // Entries go out from this thread, since each step waits for one. The session's thread logs what is unreachable.
-    const channel = new Channel(new Nodes(endpoints(setup), () => {}), setup.session)
-    this.#executions = new Executions(hooks.workflows, channel, send, onIdle)
+    this.#executions = new Executions(hooks.workflows, new Channel(nodes, setup.session), texts, send, onIdle)
   }
 
   /** Runs tasks until `stop`. Running ones then get `graceMs`, or the time until a second `stop`. */
@@ -58,6 +61,7 @@ export class Instance {
       this.hooks.log(`waiting up to ${graceMs / 1000}s for running tasks; press Ctrl-C again to stop now`)
     }
     await this.#until(() => this.isIdle || this.#stops > 1, deadline - performance.now())
+    this.#texts.close()
     this.#runner.close()
     this.#executions?.close()
     await this.#until(() => this.isIdle, CLEANUP_MS)
@@ -95,7 +99,7 @@ export class Instance {
       case 'news':
         return this.#executions?.news(notice.tasks)
       case 'nodes':
-        return this.#executions?.channel.nodes.succeeded(notice.urls)
+        return this.#texts.nodes.succeeded(notice.urls)
       case 'stop':
         this.#executions?.stop(notice.task, notice.reason)
         return this.#runner.stop(notice.task, notice.reason)

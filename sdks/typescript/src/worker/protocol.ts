@@ -24,6 +24,9 @@ export interface Task {
   workflow?: { recorded?: boolean; labels?: Record<string, string> }
   /** The address of the workflow that has called the tool. */
   called_by?: string
+  labels?: Record<string, string>
+  /** What the node takes for it: 'details' of errors, and 'text'. */
+  accepts?: string[]
 }
 
 /** Why an attempt has failed. `type` and `data` are for a workflow, which builds the error again. */
@@ -33,6 +36,8 @@ export interface Failure {
   retry_after?: string
   type?: string
   data?: unknown
+  traceback?: string
+  log?: string[]
 }
 
 /** The response to `POST /work`. */

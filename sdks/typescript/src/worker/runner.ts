@@ -3,11 +3,15 @@
 import { inspect } from 'node:util'
 import type { ErrorClass } from '../errors.js'
 import { encode } from '../json/encode.js'
-import type { Context } from '../tool.js'
+import type { ToolContext } from '../tool.js'
 import { encodeOutput, InvalidOutput } from '../tool/output.js'
 import { details } from '../workflow/failures.js'
+import { keeping, type Logger } from '../workflow/logger.js'
 import { describe } from './causes.js'
+import type { Nodes } from './nodes.js'
 import { type Command, explain, invalidOutput, type Outcome, shortened, type Task } from './protocol.js'
+import { Text, type Texts } from './texts.js'
+import { trace } from './traces.js'
 import { isVerdict, verdict } from './verdict.js'
 import { LONGEST_TIMER_MS } from './wakeup.js'
 
@@ -19,14 +23,19 @@ interface Job {
   controller: AbortController
   isCancelled?: boolean
   isStoppedByServer?: boolean
+  text?: Text
+  /** The last lines of its logger. */
+  logged?: string[]
 }
 
 /** What a runner needs from its worker. */
 export interface Host {
   slots: number
-  call(task: Task, context: Context): Promise<unknown>
+  call(task: Task, context: ToolContext, nodes: Nodes): Promise<unknown>
   isIdempotent(tool: string): boolean
   errors: ErrorClass[]
+  logger: Logger
+  texts: Texts
   send(command: Command): void
   log(message: string): void
   onIdle(): void
@@ -75,6 +84,8 @@ export class Runner {
 
   async #run(job: Job): Promise<void> {
     const outcome = await this.#execute(job)
+    // Streamed text has to reach the node before the result that ends its attempt.
+    if (job.text?.sent && !job.isCancelled) await job.text.sent
     this.#jobs.delete(job.task.task)
     this.host.send({ type: 'finish', task: job.task.task, ...outcome })
     const next = this.#queue.shift()
@@ -87,7 +98,7 @@ export class Runner {
     if (job.isCancelled || left <= 0) return {}
     const timer = left > LONGEST_TIMER_MS ? undefined : setTimeout(cancel, left, job, 'timeout').unref()
     try {
-      const value = await this.host.call(job.task, this.#context(job))
+      const value = await this.host.call(job.task, this.#context(job), this.host.texts.nodes)
       const ifLate = this.#ifLate(job.task, 'succeeded')
       // A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
       return job.isCancelled && !job.isStoppedByServer
@@ -95,7 +106,7 @@ export class Runner {
         : { output: encodeOutput(value), ifLate }
     } catch (error) {
       const ifLate = this.#ifLate(job.task, 'failed')
-      if (!job.isCancelled) return { failure: this.#failure(job.task, error), ifLate }
+      if (!job.isCancelled) return { failure: this.#failure(job, error), ifLate }
       // A tool that stops at the signal has no result.
       return error instanceof Error && error.name === 'AbortError' ? {} : this.#drop(job, ifLate)
     } finally {
@@ -113,7 +124,8 @@ export class Runner {
     return {}
   }
 
-  #context({ task, deadline, controller }: Job): Context {
+  #context(job: Job): ToolContext {
+    const [{ task, deadline, controller }, { logger, texts }] = [job, this.host]
     return {
       runId: task.run_id,
       step: task.step,
@@ -127,6 +139,11 @@ export class Runner {
         return controller.signal
       },
       progress: (data) => this.#progress(task.task, data),
+      labels: task.labels ?? {},
+      text: (piece) => void (job.isCancelled || texts.add((job.text ??= new Text(task)), piece)),
+      get logger() {
+        return keeping(logger, () => (job.logged ??= []))
+      },
     }
   }
 
@@ -142,10 +159,14 @@ export class Runner {
     else this.host.send({ type: 'progress', task, item })
   }
 
-  #failure({ task, tool, step, run_id, called_by }: Task, error: unknown): string {
+  #failure(job: Job, error: unknown): string {
+    const { task, tool, step, run_id, called_by } = job.task
     if (error instanceof InvalidOutput) return invalidOutput(task, error.reason)
     if (!isVerdict(error)) this.host.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
-    const failure = shortened(verdict(error, this.host.isIdempotent(tool)))
+    const failure = {
+      ...shortened(verdict(error, this.host.isIdempotent(tool))),
+      ...trace(job.task, error, job.logged),
+    }
     return JSON.stringify({ task, error: called_by ? { ...failure, ...details(error, this.host.errors) } : failure })
   }
 }

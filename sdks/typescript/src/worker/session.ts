@@ -203,7 +203,7 @@ export class Session {
     if (tasks.length) this.send({ type: 'tasks', tasks, receivedAt: Date.now() })
     for (const task of received) if (!('input' in task)) void this.#download(task)
     if (response.news?.length) this.send({ type: 'news', tasks: response.news })
-    if (this.ledger.workflowSlots && response.nodes && String(response.nodes) !== this.#named) {
+    if (response.nodes && String(response.nodes) !== this.#named) {
       this.#named = String(response.nodes)
       this.send({ type: 'nodes', urls: response.nodes })
     }

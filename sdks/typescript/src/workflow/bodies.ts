@@ -5,6 +5,7 @@ import { Transient } from '../errors.js'
 import { InvalidOutput } from '../tool/output.js'
 import { describe } from '../worker/causes.js'
 import { type Failure, invalid, shortened } from '../worker/protocol.js'
+import { trace } from '../worker/traces.js'
 import { isVerdict, verdict } from '../worker/verdict.js'
 import { LONGEST_TIMER_MS } from '../worker/wakeup.js'
 import type { Call, Code } from './call.js'
@@ -80,7 +81,13 @@ export class Bodies {
     const { timeoutMs } = body
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
       attempt.timer = setTimeout(() => {
-        this.#finish(attempt.scope, { failure: { kind: 'timeout', message: `timed out after ${timeoutMs}ms` } })
+        this.#finish(attempt.scope, {
+          failure: {
+            kind: 'timeout',
+            message: `timed out after ${timeoutMs}ms`,
+            ...trace(this.pass.task, undefined, attempt.scope.logged),
+          },
+        })
         attempt.scope.abort('timeout')
       }, timeoutMs)
     }
@@ -90,7 +97,8 @@ export class Bodies {
   /** Ends a scope as if its code had thrown. */
   fail(scope: Scope, error: unknown): void {
     if (scope.isOver || this.pass.isClosed) return
-    this.#finish(scope, { failure: shortened(scope.start ? this.#stepFailure(scope, error) : this.#failure(error)) })
+    const failure = shortened(scope.start ? this.#stepFailure(scope, error) : this.#failure(error))
+    this.#finish(scope, { failure: { ...failure, ...trace(this.pass.task, error, scope.logged) } })
   }
 
   /** Removes the steps that have ended. One waits for the steps inside it, whose results must come first. */
@@ -124,11 +132,14 @@ export class Bodies {
       if (ignored) throw forgotten(ignored)
       const written = scope.run(() => code.write(value))
       const output = typeof written === 'string' ? written : await written
+      // Streamed text has to reach the node before the result that ends its attempt.
+      if (scope.text?.sent) await scope.text.sent
       if (!scope.isOver && !this.pass.isClosed) this.#finish(scope, { output })
       else if (scope.call?.request.body?.isIdempotent === false) {
         this.#log(scope, 'has succeeded, but its result no longer counts', 'warning: ')
       }
     } catch (error) {
+      if (scope.text?.sent) await scope.text.sent
       this.fail(scope, error)
     }
   }

@@ -6,9 +6,10 @@ import { CraneError } from '../errors.js'
 import { step, type StepSettings } from '../step.js'
 import type { Tool } from '../tool.js'
 import type { Duration } from '../values.js'
+import { Text } from '../worker/texts.js'
 import type { Workflow } from '../workflow.js'
 import { Call, type Request } from './call.js'
-import { type Logger, muted } from './logger.js'
+import { keeping, type Logger } from './logger.js'
 import { type AgentOptions, ask, type LlmOptions } from './models.js'
 import type { Recorded } from './outputs.js'
 import type { Pass } from './pass.js'
@@ -62,7 +63,14 @@ export class Flow {
   /** Logs like `console`, but is silent while the function is replayed. */
   get logger(): Logger {
     const pass = this.#pass
-    return (this.#logger ??= muted(pass.surroundings.logger, () => this.#scope === pass.root && pass.isReplaying))
+    const lines = () => (this.#scope === pass.root && pass.isReplaying ? undefined : (this.#scope.logged ??= []))
+    return (this.#logger ??= keeping(pass.surroundings.logger, lines))
+  }
+
+  /** Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends. */
+  text(piece: string): void {
+    const [scope, { isClosed, surroundings, task }] = [this.#scope, this.#pass]
+    if (!scope.isOver && !isClosed) surroundings.texts.add((scope.text ??= new Text(task, scope.id)), piece)
   }
 
   /** The time. A replay gets the same one. */

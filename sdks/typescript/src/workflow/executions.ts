@@ -4,6 +4,7 @@ import { inspect } from 'node:util'
 import type { ErrorClass } from '../errors.js'
 import type { Nodes } from '../worker/nodes.js'
 import type { Command, Task } from '../worker/protocol.js'
+import type { Texts } from '../worker/texts.js'
 import type { Code } from './call.js'
 import type { Channel } from './channel.js'
 import { Execution, type Host } from './execution.js'
@@ -41,6 +42,7 @@ export class Executions implements Host {
   constructor(
     workflows: Workflows,
     readonly channel: Channel,
+    readonly texts: Texts,
     readonly send: (command: Command) => void,
     readonly onIdle: () => void,
   ) {

@@ -1,6 +1,7 @@
 // Outputs on their way into the record and back. The function gets what the record has, in the first pass as well.
 
 import type { z } from 'zod'
+import { files, withFiles } from '../files/value.js'
 import { typeName } from '../json/content.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
@@ -23,7 +24,10 @@ const REVIVERS: Record<string, { fits(json: unknown): boolean; revive(json: neve
 }
 
 const PLAIN = {
-  refuse: (value: object) => `${typeName(value)}, which would not come back from the record as it is`,
+  refuse: (value: object) =>
+    value.constructor === files.File
+      ? undefined
+      : `${typeName(value)}, which would not come back from the record as it is`,
   remedy: 'return plain JSON, or give a zod schema that rebuilds it as the option `output`',
 }
 
@@ -43,7 +47,7 @@ export function writeOutput(value: unknown, schema: z.ZodType | undefined): stri
 
 /** Returns a function that reads the recorded output of a call. */
 export function reader(schema: z.ZodType | undefined, what: string): (json: unknown) => unknown {
-  if (!schema) return (json) => json
+  if (!schema) return withFiles
   return (json) => rebuild(schema, json, `the recorded output of ${what} does not fit its schema: `)
 }
 

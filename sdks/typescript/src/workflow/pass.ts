@@ -6,6 +6,7 @@ import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
 import type { Nodes } from '../worker/nodes.js'
 import type { Task } from '../worker/protocol.js'
+import type { Texts } from '../worker/texts.js'
 import { Bodies, type Outcome } from './bodies.js'
 import { Call, type Code, type Request } from './call.js'
 import { rebuildError } from './failures.js'
@@ -37,6 +38,7 @@ export interface Surroundings {
 /** What a pass needs from the session that holds its task. */
 export interface Holder {
   readonly nodes: Nodes
+  readonly texts: Texts
   /** Whether the worker stops. */
   readonly isDraining: boolean
   /** Warns of tools that no step records, and of providers that are called past the node. */

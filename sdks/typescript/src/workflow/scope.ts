@@ -1,12 +1,14 @@
 // Where code runs: in the function of a workflow, in the body of a step, in a tool, or elsewhere.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Way } from '../files/transfers.js'
 import { hash } from './identity.js'
+import type { Text } from '../worker/texts.js'
 import type { Call } from './call.js'
 import type { Pass } from './pass.js'
 import type { Start } from './protocol.js'
 
-const storage = new AsyncLocalStorage<Scope | 'tool' | undefined>()
+const storage = new AsyncLocalStorage<Scope | Way | undefined>()
 
 /** The calls of a scope that have the same content. */
 export interface Equals {
@@ -30,6 +32,9 @@ export class Scope {
   /** How many of its steps have a body that runs. */
   bodies = 0
   isOver = false
+  text: Text | undefined
+  /** The last lines of `ctx.logger`. */
+  logged: string[] | undefined
   /** Whether it is, or runs inside, a step that is not idempotent. */
   readonly isAtMostOnce: boolean
   readonly #equals = new Map<string, Equals>()
@@ -94,7 +99,13 @@ export class Scope {
 /** The scope of the calling code, if that belongs to a workflow. */
 export function currentScope(): Scope | undefined {
   const store = storage.getStore()
-  return store === 'tool' ? undefined : store
+  return store instanceof Scope ? store : undefined
+}
+
+/** The node and the task of the tool that the calling code belongs to, if that is tracked. */
+export function currentTool(): Way | undefined {
+  const store = storage.getStore()
+  return store instanceof Scope ? undefined : store
 }
 
 /** Whether the calling code belongs to a workflow or to a tool that is served beside workflows. */
@@ -103,8 +114,8 @@ export function isInTask(): boolean {
 }
 
 /** Calls the function of a tool. */
-export function inTool<T>(fn: () => T): T {
-  return storage.run('tool', fn)
+export function inTool<T>(way: Way, fn: () => T): T {
+  return storage.run(way, fn)
 }
 
 /** Calls a function that starts something which outlives the calling workflow. */

@@ -1,6 +1,8 @@
 // The requests for timers, approvals, questions and signals.
 
 import { z } from 'zod'
+import type { FileValue } from '../files/value.js'
+import { encode } from '../json/encode.js'
 import { type Duration, duration, milliseconds } from '../values.js'
 import type { Request } from './call.js'
 import { canonical } from './identity.js'
@@ -23,6 +25,8 @@ export interface WaitOptions<D = never> extends SleepOptions {
   timeout?: Duration
   /** The result when the timeout has passed. Without it, the wait throws `CallFailed` with the kind 'timeout'. */
   default?: D
+  /** Files that the person is shown with the question. */
+  files?: FileValue[]
 }
 
 /** A person's yes. */
@@ -57,8 +61,10 @@ export function question(
   options: WaitOptions<unknown>,
 ): Request {
   const method = METHODS[kind]
-  checkOptions(options, WAIT_OPTIONS, method)
+  checkOptions(options, kind === 'signal' ? WAIT_OPTIONS : [...WAIT_OPTIONS, 'files'], method)
   if (typeof text !== 'string') throw new TypeError(`invalid first argument of ${method}; use a string`)
+  // The console and the page of a link show the files whose values stand in a question.
+  for (const file of options.files ?? []) text += ` ${encode(file, 'files')}`
   if (typeof options.timeout === 'string') milliseconds(options.timeout, `timeout of ${method}`)
   const fallback = 'default' in options ? canonical(options.default) : undefined
   if (fallback && options.timeout === undefined) {

@@ -159,7 +159,7 @@ class Relay:
         """Returns the first bytes that the client does not have yet, or `None` for another try."""
         node, (target, body, sent) = self._host.nodes.current, self._request
         request = node.encode("POST", target, body, sent)
-        self._incoming = incoming = await self._transport.open(node, [request], _SILENCE_SECONDS)
+        self._incoming = incoming = await self._transport.open(node, request, _SILENCE_SECONDS)
         status, headers = incoming.response.status, incoming.response.headers
         refusal = headers.get("x-crane-refused")
         if refusal in ("budget", "ended"):

@@ -4,6 +4,7 @@ import asyncio
 import contextvars
 import logging
 import sys
+from concurrent.futures import Future
 from typing import Any
 
 from pydantic_core import from_json
@@ -14,6 +15,7 @@ from .._http import path
 from .._isolation import is_in_tool
 from .._ledger import UNKNOWN
 from .._outputs import Unwritable
+from .._traces import trace
 from .._values import encode
 from . import forgotten
 from .attempt import Attempt
@@ -66,7 +68,11 @@ def _invoke(attempt: Attempt) -> Any:
 
 async def _await_function(attempt: Attempt) -> None:
     try:
-        value = await _invoke(attempt)
+        try:
+            value = await _invoke(attempt)
+        finally:
+            if sent := _unsent_text(attempt.root):
+                await asyncio.wrap_future(sent)
         _check_awaited(attempt.root)
     except (KeyboardInterrupt, GeneratorExit):
         raise
@@ -80,12 +86,21 @@ async def _await_function(attempt: Attempt) -> None:
 
 def _run_function(attempt: Attempt) -> None:
     try:
-        value = _invoke(attempt)
+        try:
+            value = _invoke(attempt)
+        finally:
+            if sent := _unsent_text(attempt.root):
+                sent.result()
         _check_awaited(attempt.root)
     except BaseException as error:
         _conclude(attempt, None, error)
     else:
         _conclude(attempt, value, None)
+
+
+def _unsent_text(scope: Scope) -> Future[None] | None:
+    """Streamed text has to reach the node before the result that ends its attempt."""
+    return scope.text.sent if scope.text and not scope.is_closed else None
 
 
 def _check_awaited(scope: Scope) -> None:
@@ -121,6 +136,7 @@ def function_failure(attempt: Attempt, error: BaseException) -> dict[str, Any]:
         log.warning("workflow %s of run %s failed", address, run_id, exc_info=details)
     is_transient = isinstance(error, Transient | asyncio.CancelledError) and not _failures.is_recorded(error)
     failure = _exceptions.recorded(error, "transient" if is_transient else "permanent", _failures.describe(error))
+    failure |= trace(attempt.task, _exceptions.formatted(error), attempt.root.logged)
     if is_transient and (pause := getattr(error, "retry_after", None)):
         failure["retry_after"] = pause
     return failure
@@ -145,8 +161,13 @@ async def _await_body(call: Call, scope: Scope) -> None:
     attempt = scope.attempt
     try:
         assert call.body
-        value = await call.body()
-        _check_awaited(scope)
+        try:
+            value = await call.body()
+        finally:
+            if scope.text and (sent := _unsent_text(scope)):
+                await asyncio.wrap_future(sent)
+        if scope.unstarted:
+            forgotten.check(scope, is_end=True)
         outcome = _written(call, value)
     except (KeyboardInterrupt, GeneratorExit):
         raise
@@ -173,8 +194,13 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     token = current.set(scope)
     try:
         assert call.body
-        value = call.body()
-        _check_awaited(scope)
+        try:
+            value = call.body()
+        finally:
+            if scope.text and (sent := _unsent_text(scope)):
+                sent.result()
+        if scope.unstarted:
+            forgotten.check(scope, is_end=True)
         outcome = _written(call, value)
     except KeyboardInterrupt:
         raise
@@ -210,4 +236,5 @@ def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
         run_id = scope.attempt.task["run_id"]
         log.warning("attempt %d of step %s in run %s failed: %s", scope.number, scope.step, run_id, message)
     failure = _exceptions.recorded(error, kind, message)
+    failure |= trace(scope.attempt.task, _exceptions.formatted(error), scope.logged)
     return failure | {"retry_after": pause} if pause else failure

@@ -9,6 +9,8 @@ from uuid import UUID, uuid4
 
 from pydantic import BaseModel
 
+from .._texts import Text
+from .._traces import Keeper, new_lines
 from .attempt import Attempt
 from .identity import Unlisted, digest
 from .remote import named
@@ -66,6 +68,13 @@ class Basics(Unlisted):
         """A logger with the fields `run_id`, `step` and `attempt`. Outside of steps, it is silent in a replay."""
         return _Logger(self._scope)
 
+    def text(self, piece: str) -> None:
+        """Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends."""
+        scope, task = self._scope, self._attempt.task
+        if not scope.is_closed and "text" in task.get("accepts", ()):
+            scope.text = scope.text or Text(task["task"], scope.id or None)
+            self._attempt.host.texts.add(scope.text, piece)
+
     def now(self) -> datetime:
         """The time in UTC. A replay gets the same."""
         return datetime.fromisoformat(self._value(b"now", datetime.now(timezone.utc).isoformat()))
@@ -107,7 +116,8 @@ class Basics(Unlisted):
 class _Logger(logging.LoggerAdapter):  # pyright: ignore[reportMissingTypeArgument]
     def __init__(self, scope: Scope) -> None:
         fields = {"run_id": scope.attempt.task["run_id"], "step": scope.step, "attempt": scope.number}
-        super().__init__(logging.getLogger("crane.workflow"), fields)  # pyright: ignore[reportUnknownMemberType]
+        scope.logged = new_lines() if scope.logged is None else scope.logged
+        super().__init__(Keeper("crane.workflow", scope.logged), fields)  # pyright: ignore[reportUnknownMemberType]
         self._scope = scope
 
     def isEnabledFor(self, level: int) -> bool:

@@ -1,6 +1,6 @@
 """`ctx` as async code sees it. Its calls block where the calling code cannot await; `sync_flow` has those types."""
 
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
@@ -18,12 +18,15 @@ from .waits import NO_DEFAULT, Approval
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+    from .._files import File
+
 P = ParamSpec("P")
 T = TypeVar("T")
 D = TypeVar("D")
 
 Later = Coroutine[Any, Any, T]
 Input = Mapping[str, Any] | BaseModel
+Files = Sequence["File"]
 
 
 class Flow(Basics):
@@ -89,21 +92,27 @@ class Flow(Basics):
         return perform(waits.sleep(self._scope, time, name))
 
     def approve(
-        self, text: str, *, timeout: Duration | None = None, default: bool | None = None, name: str | None = None
+        self,
+        text: str,
+        *,
+        timeout: Duration | None = None,
+        default: bool | None = None,
+        name: str | None = None,
+        files: Files = (),
     ) -> Later[Approval]:
-        """Waits until a person approves. A no raises `Rejected`.
+        """Waits until a person approves. A no raises `Rejected`. The person is also shown the `files`.
 
         After `timeout` it returns the `default` as an `Approval`, or raises `CallFailed` if there is none.
         """
-        return perform(waits.approval(self._scope, text, timeout, default, name))
+        return perform(waits.approval(self._scope, waits.with_files(text, files), timeout, default, name))
 
     @overload
     def ask(
-        self, text: str, type: type[T], *, timeout: Duration | None = None, name: str | None = None
+        self, text: str, type: type[T], *, timeout: Duration | None = None, name: str | None = None, files: Files = ()
     ) -> Later[T]: ...
     @overload
     def ask(
-        self, text: str, type: type[T], *, timeout: Duration, default: D, name: str | None = None
+        self, text: str, type: type[T], *, timeout: Duration, default: D, name: str | None = None, files: Files = ()
     ) -> Later[T | D]: ...
     @overload
     def ask(
@@ -114,11 +123,20 @@ class Flow(Basics):
         timeout: Duration | None = None,
         default: Any = ...,
         name: str | None = None,
+        files: Files = (),
     ) -> Later[Any]: ...
     def ask(
-        self, text: str, type: Any = Any, *, timeout: Any = None, default: Any = NO_DEFAULT, name: Any = None
+        self,
+        text: str,
+        type: Any = Any,
+        *,
+        timeout: Any = None,
+        default: Any = NO_DEFAULT,
+        name: Any = None,
+        files: Files = (),
     ) -> Any:
         """Waits for a person's answer, which must fit `type`. `timeout` and `default` are those of `signal`."""
+        text = waits.with_files(text, files)
         return perform(waits.answer(self._scope, "ask", text, type, default, {"timeout": timeout, "name": name}))
 
     @overload

@@ -5,12 +5,13 @@ from collections.abc import AsyncGenerator, Generator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing, nullcontext
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from .._channel import finish
+from .._channel import finish, iterate
 from .._exceptions import hide_frames
 from .._http import path
 from .._place import Place
 from .._service import Service, service_of
-from .._text import Delta, fresh
+from .._streams import stream
+from .._text import Delta
 from .._transport import Transport
 from .._values import encode
 from ..models import Event, Run
@@ -51,7 +52,7 @@ class RunHandle(Generic[R]):
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
         launch = self._launch
         place = await launch.place_async()
-        async with _served_async(launch, place), aclosing(_stream(place.asynchronous, self.run_id)) as items:
+        async with _served_async(launch, place), aclosing(stream(place.asynchronous, self.run_id)) as items:
             async for item in items:
                 yield item
 
@@ -92,15 +93,8 @@ class SyncRunHandle(Generic[R]):
     def stream(self) -> Generator[Event | Delta, None, None]:
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
         place = self._launch.place()
-        items = _stream(place.blocking, self.run_id)
         with _served(self._launch, place):
-            try:
-                while True:
-                    yield finish(anext(items))
-            except StopAsyncIteration:
-                return
-            finally:
-                finish(items.aclose())
+            yield from iterate(stream(place.blocking, self.run_id))
 
     def get(self) -> Run:
         """Returns the run as it is now."""
@@ -129,20 +123,6 @@ async def _result(
 ) -> Any:
     with Outcome(launch.definition, service, place, transport, timeout) as outcome:
         return await outcome.of(await outcome.summary(run_id))
-
-
-async def _stream(transport: Transport, run_id: str) -> AsyncGenerator[Event | Delta, None]:
-    seen: dict[str, int] = {}
-    async with aclosing(transport.follow(path("runs", run_id, "events"), 0)) as frames:
-        async for frame in frames:
-            if b"id" in frame:
-                event = Event.model_validate_json(frame[b"data"])
-                if event.type == "step_started":
-                    seen.pop(event.step or "", None)
-                yield event
-            elif frame.get(b"event") == b"step_delta":
-                if fresh(delta := Delta.model_validate_json(frame[b"data"]), seen):
-                    yield delta
 
 
 async def _get(transport: Transport, run_id: str) -> Run:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .._nodes import Nodes
+from .._texts import Texts
 from . import bodies, upkeep
 from .attempt import Attempt
 from .link import Link
@@ -86,10 +87,11 @@ class Function:
 class Host:
     """Made on the worker's loop. Methods that do not take the lock expect their caller to hold it."""
 
-    def __init__(self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner) -> None:
+    def __init__(self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner, texts: Texts) -> None:
         self.hosting = hosting
         self.replays = hosting.replays
         self.nodes = nodes
+        self.texts = texts
         self.fail = owner.fail
         self.loop = asyncio.get_running_loop()
         self.turns = Turns.of(self.loop)

@@ -1,22 +1,27 @@
 """`ctx.llm` and `ctx.agent` as calls of the built-in tools of those names."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, TypedDict, cast
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
 
 from pydantic_core import from_json
 
 from .._tool import Tool
 from .._values import present
-from .options import RemoteOptions, check
+from .options import RemoteOptions, check, with_durations
 from .remote import named
 from .returns import Returns, output_of
 from .scope import Call, Scope
 
+if TYPE_CHECKING:
+    from .._files import File
+
 AgentTool = Tool[..., Any] | str | Mapping[str, Any]
-"""A `@worker.tool`, the name of any tool, a pattern such as "orders.*", or an entry as in plans."""
+"""A `@worker.tool`, the name of any tool, a pattern such as "orders.*", or an entry from `for_agent`."""
 
 
-class _Input(TypedDict, total=False):
+class LlmInput(TypedDict, total=False):
+    """What a model is asked."""
+
     prompt: object
     """The question. A value that is not a string is sent as JSON."""
     instructions: str
@@ -27,20 +32,28 @@ class _Input(TypedDict, total=False):
     """The name of a model in crane.toml, or several in the order of failover."""
     max_output: int
     """The longest answer, in tokens."""
+    files: "Sequence[File | Mapping[str, Any] | str]"
+    """Images and PDFs that go with the prompt: files, or binary outputs of `http`."""
+    temperature: float
+    """From 0 to 2. By default none is sent."""
+    reasoning: Literal["off", "low", "medium", "high"]
+    """How much the model thinks before it answers."""
 
 
-class LlmOptions(_Input, RemoteOptions, total=False):
+class LlmOptions(LlmInput, RemoteOptions, total=False):
     """The input and the options of `ctx.llm`."""
 
 
-class _AgentInput(_Input, total=False):
+class AgentInput(LlmInput, total=False):
+    """What an agent is asked, and what it may use."""
+
     tools: Sequence[AgentTool]
     max_turns: int
-    continue_: Mapping[str, str]
+    continue_: Mapping[str, str] | str | None
     """The conversation to continue: `{"run": ID, "step": ADDRESS}`."""
 
 
-class AgentOptions(_AgentInput, RemoteOptions, total=False):
+class AgentOptions(AgentInput, RemoteOptions, total=False):
     """The input and the options of `ctx.agent`."""
 
 
@@ -54,27 +67,35 @@ def model_call(scope: Scope, tool: str, name: str, output: Any, given: Mapping[s
     check(given, LlmOptions if tool == "llm" else AgentOptions, f"ctx.{tool}")
     if given.get("prompt") is None and not given.get("messages"):
         raise TypeError(f'ctx.{tool} has no prompt; its first argument names the call: ctx.{tool}("NAME", prompt=...)')
-    input = present(**{key.rstrip("_"): value for key, value in given.items() if key in _AgentInput.__annotations__})
-    options = {key: value for key, value in given.items() if key not in _AgentInput.__annotations__}
-    if "tools" in input:
-        input["tools"] = [_entry(one) for one in given["tools"]]
-    if output is not str:
-        input["schema"] = output_of(output).adapter.json_schema()
-    call = named(scope, "tool", tool, input, output, options | {"name": name})
+    options = {key: value for key, value in given.items() if key not in AgentInput.__annotations__}
+    call = named(scope, "tool", tool, model_input(given, output), output, options | {"name": name})
     if output is str:
         call.returns = _Text(call.form.what, None)
     return call
 
 
+def model_input(given: Mapping[str, Any], output: Any) -> dict[str, object]:
+    """The input of `llm` or `agent`, from keywords that may also have options."""
+    input = present(**{key.rstrip("_"): value for key, value in given.items() if key in AgentInput.__annotations__})
+    if "tools" in input:
+        input["tools"] = [_entry(one) for one in given["tools"]]
+    if output is not str:
+        input["schema"] = output_of(output).adapter.json_schema()
+    return input
+
+
 def _entry(tool: object) -> object:
-    if isinstance(tool, str | Mapping):
-        return cast(object, tool)
+    if isinstance(tool, str):
+        return tool
+    if isinstance(tool, Mapping):
+        entry = with_durations(cast(Mapping[str, Any], tool), "timeout", "approve_timeout")
+        return entry | {"name": entry["name"].name} if isinstance(entry.get("name"), Tool) else entry
     if not isinstance(tool, Tool):
         name = getattr(tool, "__name__", tool)
         raise TypeError(f'invalid tool "{name}" of an agent; decorate it with @worker.tool, since the node calls it')
     options = tool.remote.options
     if unknown := options.keys() - {"approve", "timeout", "delivery"}:
-        raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use approve, timeout or delivery')
+        raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use {tool.name}.for_agent(...)')
     entry = dict(tool.remote.form.written)
     if "approve" in options:
         entry["approve"] = "always" if options["approve"] else "never"

@@ -16,6 +16,7 @@ from .._errors import ApiError
 from .._http import path
 from .._place import Place, place_of
 from .._service import Service, service_of, stop_at_signals
+from .._transfers import by_content
 from .._transport import Transport
 from .._values import duration, encode, present
 from ..models import Run
@@ -97,7 +98,7 @@ class Launch:
             raise TypeError(f'"{min(unused)}" is not an option of a run; use key, labels, budget or timeout')
         parameters = self.definition.parameters
         input, hashed = parameters.encode(parameters.bind(args, kwargs), _ADVICE)
-        return input, digest("", name.encode(), hashed)
+        return input, digest("", name.encode(), by_content(hashed))
 
     def _body(self, input: bytes, group: str | None) -> bytes:
         budget, timeout = self.options.get("budget"), self.options.get("timeout")
@@ -133,10 +134,15 @@ class Launch:
             run = await self._submit(transport, "", body, key)
         return run["run_id"]
 
-    async def _submit(self, transport: Transport, query: str, body: bytes, key: str) -> dict[str, Any]:
+    async def _submit(
+        self, transport: Transport, query: str, body: bytes, key: str, is_noted: bool = False
+    ) -> dict[str, Any]:
         try:
             return from_json((await transport.request("POST", f"/runs{query}", body, key=key))[0])
         except ApiError as error:
+            # The program has uploaded the same files again, and they have got new ids.
+            if error.status == 409 and is_noted and b'"$file"' in body and (run_id := error.details.get("run_id")):
+                return from_json((await transport.request("GET", path("runs", run_id)))[0])
             # The server names a header that the caller has never seen.
             if error.status == 409 and "Idempotency-Key" in error.detail and (given := self.options.get("key")):
                 error.detail = (
@@ -172,7 +178,7 @@ class Launch:
             may_join = node is not None and node.is_resumed
             query = "" if may_join else "?wait=200ms" if outcome.is_attended else "?wait=10s"
             try:
-                run = await self._submit(transport, query, body, key)
+                run = await self._submit(transport, query, body, key, is_noted=node is not None)
                 if node and may_join and Run.model_validate(run).created_at < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")

@@ -3,12 +3,14 @@
 import asyncio
 import contextvars
 import os
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from .._texts import Text
     from .attempt import Attempt
     from .options import Form
     from .returns import Returns
@@ -58,6 +60,7 @@ class Scope:
         "id",
         "is_closed",
         "key",
+        "logged",
         "number",
         "open",
         "outer_loop",
@@ -65,6 +68,7 @@ class Scope:
         "running",
         "step",
         "task",
+        "text",
         "twins",
         "unstarted",
     )
@@ -87,6 +91,9 @@ class Scope:
         self.outcome: bytes | dict[str, Any] | None = None
         """The output or the error of a body that has ended."""
         self.task: asyncio.Task[None] | None = None
+        self.text: Text | None = None
+        self.logged: deque[str] | None = None
+        """The last lines of `ctx.logger`."""
         self.deadline: float | None = None
         self.holds_loop = bool(call and call.holds_loop)
         """Whether the worker's event loop stands still until this body returns."""

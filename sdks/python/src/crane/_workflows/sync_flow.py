@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
 from .._values import Duration
 from . import calls, flow
 from .context import Basics, running_attempt
-from .flow import Input, Later
+from .flow import Files, Input, Later
 from .llm import AgentOptions, LlmOptions
 from .options import CallOptions
 from .scope import Call
@@ -130,15 +130,31 @@ class Flow(Basics):
             """Waits for a duration, or until a time. The timer survives restarts."""
 
         def approve(
-            self, text: str, *, timeout: Duration | None = None, default: bool | None = None, name: str | None = None
+            self,
+            text: str,
+            *,
+            timeout: Duration | None = None,
+            default: bool | None = None,
+            name: str | None = None,
+            files: Files = (),
         ) -> Approval:
             """Waits until a person approves. A no raises `Rejected`."""
             ...
 
         @overload
-        def ask(self, text: str, type: type[T], *, timeout: Duration | None = None, name: str | None = None) -> T: ...
+        def ask(
+            self,
+            text: str,
+            type: type[T],
+            *,
+            timeout: Duration | None = None,
+            name: str | None = None,
+            files: Files = (),
+        ) -> T: ...
         @overload
-        def ask(self, text: str, type: type[T], *, timeout: Duration, default: D, name: str | None = None) -> T | D: ...
+        def ask(
+            self, text: str, type: type[T], *, timeout: Duration, default: D, name: str | None = None, files: Files = ()
+        ) -> T | D: ...
         @overload
         def ask(
             self,
@@ -148,6 +164,7 @@ class Flow(Basics):
             timeout: Duration | None = None,
             default: Any = ...,
             name: str | None = None,
+            files: Files = (),
         ) -> Any: ...
         def ask(self, text: str, type: Any = ..., **options: Any) -> Any:
             """Waits for a person's answer, which must fit `type`."""

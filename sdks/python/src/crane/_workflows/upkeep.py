@@ -6,6 +6,7 @@ The host's clock applies them a few dozen times a second, under its lock, so tha
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from .._traces import trace
 from .attempt import Attempt
 from .scope import Call, Scope
 from .traffic import Traffic
@@ -137,7 +138,7 @@ def _time_out(attempt: Attempt, now: float) -> None:
         if scope.deadline is not None and now >= scope.deadline and not scope.is_closed:
             call.raised = None
             message = f"{call.form.what} has not ended within its timeout of {call.form.timeout:g}s"
-            attempt.finish(scope, {"kind": "timeout", "message": message})
+            attempt.finish(scope, {"kind": "timeout", "message": message, **trace(attempt.task, "", scope.logged)})
             attempt.host.interrupt(scope)
 
 

@@ -1,6 +1,6 @@
 """Timers, approvals, questions and signals as calls. Only the time, the text or the name identifies one."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any, cast
 
@@ -49,6 +49,12 @@ def sleep(scope: Scope, time: Duration | datetime, name: str | None) -> Call:
     else:
         wait = {"until": time.isoformat()}
     return _call(scope, "sleep", wait, wait, typed("a timer", Any), {"name": name, "if_changed": "keep"})
+
+
+def with_files(text: str, files: Iterable[object]) -> str:
+    """The console and the page of a link show the files whose values stand in a question."""
+    shown = [encode(file).decode() for file in files]
+    return " ".join([text, *shown]) if shown else text
 
 
 def approval(scope: Scope, text: str, timeout: Duration | None, default: bool | None, name: str | None) -> Call:

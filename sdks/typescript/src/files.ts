@@ -1,0 +1,139 @@
+// `File`: a reference to content that the node stores. It can stand in any input or output.
+
+import { createHash } from 'node:crypto'
+import { createWriteStream } from 'node:fs'
+import { buffer } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { z } from 'zod'
+import { download, type Source, upload, type UploadOptions, type Way } from './files/transfers.js'
+import { type FileInfo, files, type FileValue, isFileValue } from './files/value.js'
+import { endpoints } from './http.js'
+import { step } from './step.js'
+import { Transport } from './transport.js'
+import { workers } from './workers.js'
+import { currentScope, currentTool } from './workflow/scope.js'
+
+const RETRY_MS = 15_000
+
+const ways = new WeakMap<object, Way>()
+let schema: z.ZodType<File, FileValue> | undefined
+
+/**
+ * A file that Crane stores. Its content moves only when it is read: in a tool or a workflow through the node of that
+ * task, and elsewhere through the server of this program's worker, or CRANE_SERVER.
+ */
+export class File implements FileValue {
+  readonly $file: FileInfo
+
+  /** Takes the JSON form, as in the result of a run. */
+  constructor(value: FileValue) {
+    if (!isFileValue(value)) {
+      throw new TypeError('invalid file; pass { $file: { id, name, type, bytes } }, or upload one with File.fromPath')
+    }
+    const { id, name, type, bytes } = value.$file
+    this.$file = { id, name, type, bytes }
+  }
+
+  /** Describes a file in the `input` or the `output` of a tool or a workflow. */
+  static get schema(): z.ZodType<File, FileValue> {
+    files.isUsed = true
+    return (schema ??= z
+      .object({ $file: z.object({ id: z.string(), name: z.string(), type: z.string(), bytes: z.number() }) })
+      .transform((value) => new File(value)))
+  }
+
+  /** Uploads a file. Directly in a workflow, the upload is a step, so a replay gets the same file. */
+  static fromPath(path: string | URL, options: UploadOptions = {}): Promise<File> {
+    return store(path, () => String(path), options)
+  }
+
+  /** Like `fromPath`, for content in memory. */
+  static async fromBytes(content: Uint8Array, name: string, { type }: { type?: string } = {}): Promise<File> {
+    if (!(content instanceof Uint8Array)) {
+      throw new TypeError('invalid content of a file; pass a Buffer, or use File.fromPath for a path')
+    }
+    return store(content, () => createHash('sha256').update(content).digest('hex'), { name, type })
+  }
+
+  get id(): string {
+    return this.$file.id
+  }
+
+  get name(): string {
+    return this.$file.name
+  }
+
+  /** The media type, such as 'application/pdf'. */
+  get type(): string {
+    return this.$file.type
+  }
+
+  /** The size of the content. */
+  get bytes(): number {
+    return this.$file.bytes
+  }
+
+  /** Returns the whole content. Throws `ApiError` (404) if the node does not have the file. */
+  read(): Promise<Buffer> {
+    return buffer(this.chunks())
+  }
+
+  /** Yields the content piece by piece. */
+  chunks(): AsyncGenerator<Buffer> {
+    const [way, id] = [ways.get(this) ?? wayOfTask(), this.id]
+    return (async function* () {
+      yield* download(way ?? (await home()), id)
+    })()
+  }
+
+  /** Writes the content to a path, piece by piece. */
+  async save(path: string | URL): Promise<void> {
+    const pieces = this.chunks()
+    // A file that the node does not have leaves the path alone.
+    const first = await pieces.next()
+    await pipeline(async function* () {
+      if (!first.done) yield first.value
+      yield* pieces
+    }, createWriteStream(path))
+  }
+
+  toJSON(): FileValue {
+    return { $file: this.$file }
+  }
+}
+
+files.File = File
+
+/** Uploads a file through a client, through which it is also read. */
+export async function uploadBy(way: Way, source: Source, options: UploadOptions): Promise<File> {
+  const file = new File(await upload(way, source, options))
+  ways.set(file, way)
+  return file
+}
+
+async function plainUpload(source: Source, options: UploadOptions): Promise<File> {
+  return new File(await upload(wayOfTask() ?? (await home()), source, options))
+}
+
+const recordedUpload = step(
+  'upload',
+  (options: UploadOptions & { content: string }, source: Source) => plainUpload(source, options),
+  { pure: true, ignore: [1] },
+)
+
+function store(source: Source, content: () => string, options: UploadOptions): Promise<File> {
+  const scope = currentScope()
+  return scope && !scope.id ? recordedUpload({ ...options, content: content() }, source) : plainUpload(source, options)
+}
+
+function wayOfTask(): Way | undefined {
+  const pass = currentScope()?.pass
+  return pass ? { nodes: pass.surroundings.nodes, task: pass.task.task } : currentTool()
+}
+
+/** Where the newest worker that serves is, or else the newest one that could. */
+async function home(): Promise<Way> {
+  const all = workers()
+  const worker = all.find(({ isServing }) => isServing) ?? all.find(({ workflows }) => workflows.size) ?? all[0]
+  return { nodes: new Transport(endpoints((await worker?.connection()) ?? {}), RETRY_MS) }
+}

@@ -1,0 +1,126 @@
+// Uploads and downloads of files, piece by piece.
+
+import { createHash, type Hash } from 'node:crypto'
+import { createReadStream } from 'node:fs'
+import { stat } from 'node:fs/promises'
+import { basename } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { isRetryable, Unreachable } from '../errors.js'
+import { backoff, type Endpoint, path } from '../http.js'
+import { type FileValue, remember } from './value.js'
+
+// A node that refuses a larger body stops reading it, and its reason could be lost with the connection.
+const ANNOUNCED_BYTES = 64 * 1024
+const SILENCE_MS = 60_000
+const RETRY_MS = 15_000
+
+/** The path of a file, its content, or a stream of it. */
+export type Source = string | URL | Uint8Array | AsyncIterable<Uint8Array>
+
+/** The options of an upload. */
+export interface UploadOptions {
+  /** Default: the name of the path. */
+  name?: string
+  /** The media type. By default it follows from the name. */
+  type?: string
+}
+
+/** The nodes that have the files, and the task for which a worker asks. */
+export interface Way {
+  nodes: { readonly current: Endpoint; readonly retryForMs?: number; failed(node: Endpoint, error: Error): unknown }
+  task?: string
+}
+
+/** Stores a file. A repeat is harmless, since the node removes a copy that no run names, but a stream has none. */
+export async function upload({ nodes, task }: Way, source: Source, { name, type }: UploadOptions): Promise<FileValue> {
+  const file = source instanceof URL ? fileURLToPath(source) : typeof source === 'string' ? source : undefined
+  const size = file === undefined ? (source instanceof Uint8Array ? source.length : undefined) : await sizeOf(file)
+  if (file === undefined && size === undefined && !(Symbol.asyncIterator in Object(source))) {
+    throw new TypeError('invalid content of a file; pass a path, a Buffer or a stream')
+  }
+  const target = `/files${query({ name: name ?? (file && basename(file)), task })}`
+  const failed = retries(nodes)
+  for (;;) {
+    const [node, digest] = [nodes.current, createHash('sha256')]
+    const headers: Record<string, string> = { 'content-type': type ?? 'application/octet-stream' }
+    if (size !== undefined) headers['content-length'] = String(size)
+    if ((size ?? Infinity) > ANNOUNCED_BYTES && !node.proxy) headers.expect = '100-continue'
+    const body = pieces(file ?? (source as Exclude<Source, URL>), size, digest)
+    try {
+      const response = await node.request({ method: 'POST', path: target, headers, body, timeoutMs: SILENCE_MS })
+      const value = JSON.parse(response.body) as FileValue
+      remember(value.$file.id, digest.digest('hex'))
+      return value
+    } catch (error) {
+      if (size === undefined && !(error instanceof Unreachable && !error.sent && !node.proxy)) throw error
+      await failed(node, error)
+    }
+  }
+}
+
+/** Yields the content of a file. After a broken connection it goes on where it was. */
+export async function* download({ nodes, task }: Way, id: string): AsyncGenerator<Buffer> {
+  const target = path('files', id) + query({ task })
+  let [received, failed] = [0, retries(nodes)]
+  for (;;) {
+    const node = nodes.current
+    const headers: Record<string, string> = received ? { range: `bytes=${received}-` } : {}
+    try {
+      const { status, pieces } = await node.bytes({ method: 'GET', path: target, headers, timeoutMs: SILENCE_MS })
+      // A proxy may ignore the range.
+      let position = status === 206 ? received : 0
+      for await (const piece of pieces) {
+        position += piece.length
+        if (position <= received) continue
+        const fresh = piece.subarray(received - position)
+        ;[received, failed] = [position, retries(nodes)]
+        yield fresh
+      }
+      return
+    } catch (error) {
+      await failed(node, error)
+    }
+  }
+}
+
+/** Returns a function that pauses before another try, or throws the error. */
+function retries(nodes: Way['nodes']): (node: Endpoint, error: unknown) => Promise<void> {
+  let giveUp: number | undefined
+  let failures = 0
+  return async (node, error) => {
+    if (!isRetryable(error)) throw error
+    nodes.failed(node, error)
+    giveUp ??= performance.now() + (nodes.retryForMs ?? RETRY_MS)
+    if (performance.now() > giveUp) throw error
+    await sleep(backoff(failures++))
+  }
+}
+
+/** A pipe or a device has none. */
+async function sizeOf(file: string): Promise<number | undefined> {
+  const found = await stat(file)
+  return found.isFile() ? found.size : undefined
+}
+
+async function* pieces(
+  source: Exclude<Source, URL>,
+  size: number | undefined,
+  digest: Hash,
+): AsyncGenerator<Uint8Array> {
+  if (size === 0) return
+  const all = typeof source === 'string' ? createReadStream(source, { end: size && size - 1 }) : source
+  let sent = 0
+  for await (const piece of all instanceof Uint8Array ? [all] : (all as AsyncIterable<Uint8Array>)) {
+    sent += piece.length
+    digest.update(piece)
+    yield piece
+  }
+  if (sent < (size ?? 0))
+    throw new Error('the file has become shorter during its upload; upload it when it is complete')
+}
+
+function query(parameters: Record<string, string | undefined>): string {
+  const given = Object.entries(parameters).filter((pair): pair is [string, string] => !!pair[1])
+  return given.length ? `?${new URLSearchParams(given)}` : ''
+}

@@ -1,0 +1,199 @@
+// `instrument` and `modelUrl` with plain `fetch`. sdks/tests/frameworks has the real frameworks, and the crashes.
+
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { EventEmitter, once } from 'node:events'
+import type { ClientRequest } from 'node:http'
+import { beforeEach, it } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { current, instrument, modelEnv, modelUrl, step, Transient } from 'crane-runtime'
+import { caught, prepare } from './flows.js'
+import { startModel } from './model.js'
+
+class McpClient {
+  static calls: string[] = []
+
+  async listTools(params?: { cursor: string }) {
+    const tools = params ? [{ name: 'find', annotations: { readOnlyHint: true } }] : [{ name: 'pay' }]
+    return { tools, nextCursor: params ? undefined : 'more' }
+  }
+
+  async callTool({ name }: { name: string; arguments?: object }) {
+    if (McpClient.calls.push(name) < 4) throw Object.assign(new Error('Request timed out'), { code: -32001 })
+    return { content: [{ type: 'text', text: name }] }
+  }
+}
+
+const keptFetch = fetch
+instrument({ mcp: McpClient })
+const model = await startModel()
+const { worker, log, serve, run, start } = prepare()
+const events = new EventEmitter()
+const errors: unknown[] = []
+
+const pay = step('pay', () => once(events, 'answered').then(() => sleep(300, 'paid')), { idempotent: false })
+const limited = worker.workflow('limited', {
+  budget: { model_calls: 1 },
+  async run() {
+    void pay().then(() => {})
+    await step('first', () => 1)()
+    for (let turn = 0; turn < 5; turn++) {
+      await ask(`turn ${turn}`).catch((error: unknown) => errors.push(error))
+      events.emit('answered')
+    }
+  },
+})
+const { node, client } = await serve({ config: model.config })
+
+beforeEach(() => {
+  model.requests.length = 0
+  model.midway = () => {}
+})
+
+async function ask(prompt: string, { base = model.url, send = fetch, onPiece = () => {}, more = {} } = {}) {
+  const body = JSON.stringify({ model: 'm', stream: true, messages: [{ role: 'user', content: prompt }], ...more })
+  const response = await send(`${base}/chat/completions`, { method: 'POST', body, headers: { authorization: 'own' } })
+  if (!response.ok) throw new Error(`status ${response.status} at ${response.url}`)
+  let text = ''
+  for await (const piece of response.body!.pipeThrough(new TextDecoderStream())) {
+    text += piece
+    onPiece()
+  }
+  return [...text.matchAll(/"content":"(.*?)"/g)].map(([, content]) => content).join('')
+}
+
+it('answers every kind of fetch from the record', async () => {
+  const asRequest: typeof fetch = (url, init) => fetch(new Request(url, init))
+  const nested = step('nested', async () => (current().attempt > 1 ? ask('nested') : assert.fail(await ask('nested'))))
+  const said = await run(async (ctx) => {
+    const all = [await ask('a'), await ask('b', { send: keptFetch }), await ask('c', { send: asRequest })]
+    all.push(await nested.options({ retry: { initial: 10 } })())
+    if (ctx.attempt === 1) throw new Transient('once more', { retryAfter: 10 })
+    return all
+  })
+  assert.deepEqual(said, ['said a', 'said b', 'said c', 'said nested'])
+  assert.equal(await ask('outside'), 'said outside')
+  const keys = model.requests.map(({ authorization }) => authorization)
+  assert.deepEqual(keys, [undefined, undefined, undefined, undefined, 'own'])
+})
+
+it('stores an output before a request leaves', async () => {
+  const sent: string[] = []
+  const note = (message: unknown) => {
+    const { request } = message as { request: ClientRequest }
+    if (/work\/calls|proxy\//.test(request.path)) sent.push(request.path.includes('proxy') ? 'model' : 'entry')
+  }
+  const answered = (message: unknown) =>
+    /work\/calls/.test((message as { request: ClientRequest }).request.path) && sent.push('stored')
+  await run(async () => {
+    await ask('first')
+    const prompt = await step('draw', () => randomUUID())()
+    subscribe('http.client.request.start', note)
+    subscribe('http.client.response.finish', answered)
+    await ask(prompt)
+  })
+  unsubscribe('http.client.request.start', note)
+  unsubscribe('http.client.response.finish', answered)
+  assert.deepEqual(sent.slice(0, 3), ['entry', 'stored', 'model'])
+})
+
+it('goes on with a stream after its connection breaks', async () => {
+  const open: ClientRequest[] = []
+  const note = (message: unknown) => {
+    const { request } = message as { request: ClientRequest }
+    if (request.path.includes('/proxy/') && open.push(request) > 1) events.emit('joined')
+  }
+  subscribe('http.client.request.start', note)
+  const joined = once(events, 'joined')
+  model.midway = () => joined
+  assert.equal(await run(() => ask('whole', { onPiece: () => void open[0]!.destroy() })), 'said whole')
+  unsubscribe('http.client.request.start', note)
+  assert.equal(model.requests.length, 1)
+})
+
+it('never continues a stream that died with the node by another', async () => {
+  const ends: unknown[] = []
+  const [begun, back] = [once(events, 'begun'), once(events, 'back')]
+  model.midway = () => back
+  let passes = 0
+  const handle = await start(async () => {
+    passes++
+    ends.push(await ask('again', { onPiece: () => void events.emit('begun') }).catch(String))
+  })
+  await begun
+  await node.kill()
+  events.emit('back')
+  await node.start()
+  await handle.result()
+  assert.deepEqual([passes, ends], [2, ['said again']])
+})
+
+it('lets a budget end a function that swallows errors, after its payment', async () => {
+  const ended = await client.wait(await limited.start())
+  assert.deepEqual([ended.status, errors, model.requests.length], ['failed', [], 1])
+  assert.equal(await client.output(ended, 'limited.pay.1'), 'paid')
+})
+
+it('passes an abort on to the client', async () => {
+  const back = once(events, 'back')
+  model.midway = () => back
+  for (const plain of [fetch, keptFetch]) {
+    const stop = new AbortController()
+    const send: typeof fetch = (url, init) => plain(url, { ...init, signal: stop.signal })
+    const name = await run(async () => (await caught(ask('long', { send, onPiece: () => stop.abort() }))).name)
+    assert.equal(name, 'AbortError')
+    events.emit('back')
+    model.midway = () => sleep(200)
+  }
+})
+
+it('keeps the token out of logs and errors', async () => {
+  let base = ''
+  const handle = await start(async () => {
+    base = modelUrl('openai')
+    assert.deepEqual([modelEnv().OPENAI_BASE_URL, await ask('by url', { base })], [base, 'said by url'])
+    await ask('refused', { base, more: { model: 'unknown' } })
+  })
+  let seen = ''
+  for await (const event of client.events(handle)) seen += JSON.stringify(event)
+  assert.match(seen, /status 400 at \S+proxy\/\*\*\*\//)
+  assert.ok(!(seen + log.join()).includes(base.split('/proxy/')[1]!.slice(0, 32)))
+  assert.throws(() => modelUrl('openai'), /modelUrl\(\) is called outside of a workflow/)
+})
+
+it('lists a call past the node, and logs it once', async () => {
+  const base = model.url.replace('/v1', '/other')
+  for (const send of [fetch, keptFetch]) {
+    const ended = await client.wait(await start(() => ask('past', { base, send })))
+    const { result, unrecorded_tools } = ended as typeof ended & { unrecorded_tools?: string[] }
+    assert.deepEqual([result, unrecorded_tools], ['said past', [`${base.slice(7)}/chat/completions`]])
+  }
+  assert.equal(log.filter((line) => line.includes('past Crane')).length, 1)
+})
+
+it('counts the id of a call unless the framework has invented it', async () => {
+  const balance = step('balance', (_input: object, ..._context: object[]) => 1)
+  const tool = { type: 'function', function: { name: 'balance' } }
+  const handle = await start(async () => {
+    await ask('hi', { more: { tools: [tool, tool] } })
+    await balance({}, { toolCallId: 'call-1' })
+    await balance({}, { toolCallId: 'invented' })
+    await balance({}, new EventEmitter(), { toolCall: { type: 'function_call', callId: 'call-1' } })
+  })
+  await handle.result()
+  const inputs = await Promise.all([1, 2, 3].map((n) => client.input(handle, `any.balance.${n}`)))
+  assert.deepEqual(inputs, [{ tool_call_id: 'call-1' }, {}, { tool_call_id: 'call-1' }])
+})
+
+it('repeats an MCP call only if its hints allow that', async () => {
+  const mcp = new McpClient()
+  const handle = await start(async () => {
+    const { kind } = await caught(mcp.callTool({ name: 'pay', arguments: { cents: 5 } }))
+    return [kind, await mcp.callTool({ name: 'find' })]
+  })
+  await node.skip(handle)
+  await node.skip(handle)
+  assert.deepEqual(await handle.result(), ['outcome_unknown', { content: [{ type: 'text', text: 'find' }] }])
+  assert.deepEqual(McpClient.calls, ['pay', 'find', 'find', 'find'])
+})
