@@ -7,7 +7,7 @@ use super::reader::Setting;
 
 /// A configuration file with the same effect, with the origins as comments.
 pub(super) fn text(settings: &[Setting]) -> String {
-    let lines: Vec<(&str, String, &Origin)> = settings
+    let mut lines: Vec<(&str, String, &Origin)> = settings
         .iter()
         .map(|setting| {
             let (section, key) = split(&setting.name);
@@ -18,6 +18,9 @@ pub(super) fn text(settings: &[Setting]) -> String {
             (section, line, &setting.origin)
         })
         .collect();
+    // A file may open each section only once.
+    let sections: Vec<&str> = lines.iter().map(|(section, ..)| *section).collect();
+    lines.sort_by_cached_key(|(own, ..)| sections.iter().position(|section| section == own));
     let width = lines.iter().map(|(_, line, _)| line.chars().count());
     // A long list must not move all comments off the screen.
     let width = width.filter(|width| *width <= 40).max().unwrap_or(0);
