@@ -112,7 +112,10 @@ impl Success<'_> {
                 self.ready.extend(self.answer.push(&bytes));
             }
             Ok(None) => {
-                self.ready.extend(self.answer.rest());
+                let rest = self.answer.rest();
+                // Many clients would take half an answer for a whole one, and act on what no record has.
+                self.answer.incomplete().map_or(Ok(()), Err)?;
+                self.ready.extend(rest);
                 self.has_ended = true;
             }
             // A whole answer is paid for, so it counts also if the connection breaks behind it.

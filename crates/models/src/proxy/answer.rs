@@ -187,15 +187,19 @@ impl Answer {
         }
     }
 
-    /// What the body has meant.
-    pub(crate) fn finish(self) -> Result<Completion, ModelFailure> {
-        if let Some(failure) = self.failure {
-            return Err(failure);
-        }
-        let stop = self.draft.stop.ok_or_else(|| match self.has_events {
+    /// The failure of a body that has ended here without an answer or an error.
+    pub(crate) fn incomplete(&self) -> Option<ModelFailure> {
+        (self.draft.stop.is_none() && self.failure.is_none()).then(|| match self.has_events {
             true => broken("the response ended before the answer was complete"),
             false => broken("the response contains no answer; check its wire and url"),
-        })?;
+        })
+    }
+
+    /// What the body has meant.
+    pub(crate) fn finish(self) -> Result<Completion, ModelFailure> {
+        if let Some(failure) = self.incomplete().or(self.failure) {
+            return Err(failure);
+        }
         let parts = (self.wire.format().parts)(&self.draft);
         let mut reply = join(parts, String::new());
         reply.opaque = None;
@@ -205,7 +209,7 @@ impl Answer {
         }
         Ok(Completion {
             reply,
-            stop,
+            stop: self.draft.stop.unwrap_or_default(),
             // Servers that do not count report zeros, and a budget must not take such a call for free.
             usage: self.draft.usage.filter(|usage| usage.total() > 0),
             receipt: self.draft.receipt,

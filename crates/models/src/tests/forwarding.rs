@@ -69,7 +69,15 @@ async fn forward(model: &HttpModel, path: &str, body: &Value) -> Forwarded {
     let result = loop {
         match response.next().await {
             Ok(Some(piece)) => pieces.push(piece),
-            Ok(None) => break response.finish(),
+            Ok(None) => {
+                let result = response.finish();
+                let is_cut = |failure: &ModelFailure| failure.error.kind == ErrorKind::Disconnected;
+                assert!(
+                    !result.as_ref().is_err_and(is_cut),
+                    "the caller must notice"
+                );
+                break result;
+            }
             Err(failure) => break Err(failure),
         }
     };
