@@ -20,7 +20,7 @@ mod text;
 mod workflows;
 
 use crane_core::event::Event;
-use crane_core::{Record, Run, StepIndex};
+use crane_core::{Address, Record, Run, RunId, StepIndex};
 
 use crate::output::{self, Paint};
 use bars::Bars;
@@ -49,6 +49,8 @@ pub struct Live {
     bars: Option<Bars>,
     /// Lines that wait until a person has answered; the events of a run bound their number.
     held: Option<Vec<String>>,
+    /// The last step that has failed with a traceback, unless it or its run has completed since.
+    traced: Option<(RunId, StepIndex, Address)>,
 }
 
 impl Live {
@@ -79,6 +81,7 @@ impl Live {
             bars,
             texts: Vec::new(),
             held: None,
+            traced: None,
         }
     }
 
@@ -161,6 +164,7 @@ impl Live {
     /// Shows an event; `run` is the run right after it.
     pub fn event(&mut self, run: &Run, record: &Record) {
         self.end_text(run, record);
+        self.note_trace(run, record);
         let step = record.step.map(|(step, _)| step);
         let index = step.and_then(|step| loops::outermost(run, step));
         let standing = index.and_then(|index| Standing::of(run, index));
@@ -202,6 +206,28 @@ impl Live {
             _ => {}
         }
         self.show_progress(run);
+    }
+
+    /// The step whose traceback explains a failure that was shown.
+    pub(crate) fn traced(&self) -> Option<(RunId, &Address)> {
+        self.traced.as_ref().map(|(run, _, step)| (*run, step))
+    }
+
+    fn note_trace(&mut self, run: &Run, record: &Record) {
+        let known = self.traced.as_ref().filter(|(id, ..)| *id == run.id);
+        let (known, step) = (
+            known.map(|(_, step, _)| *step),
+            record.step.map(|(step, _)| step),
+        );
+        match (&record.event, step) {
+            // The function of a workflow mostly fails by the error of one of its calls.
+            (Event::ErrorTraced(_), Some(step)) if known.is_none() || !run.is_code(step) => {
+                self.traced = Some((run.id, step, sentence::address(run, step)));
+            }
+            (Event::StepCompleted { .. }, Some(_)) if known == step => self.traced = None,
+            (Event::RunCompleted { .. }, _) if known.is_some() => self.traced = None,
+            _ => {}
+        }
     }
 
     /// The lines for an event; `index` is the loop that it is about, if it is about one.

@@ -4,6 +4,7 @@
 //! -1`) stops no work, log lines do not break progress bars, and color is decided in one place. So is
 //! what foreign text may do to a terminal (`foreign.rs`).
 
+pub(crate) mod caveats;
 pub(crate) mod divergence;
 pub(crate) mod foreign;
 mod indent;

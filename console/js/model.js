@@ -27,7 +27,7 @@ export const isInside = (address, outer) => address === outer || address.startsW
 /** Whether a step runs the function of a workflow. */
 export const isCode = ({ id }) => id.endsWith(":code");
 /** Whether a step is a request that a workflow's own client has sent through the model proxy. */
-export const isProxied = (step) => Boolean(step.called_by && step.model) && !["agent", "llm"].includes(step.tool_name);
+export const isProxied = (step) => step.target === "llm" && !step.local && !step.name && /\.model\.\d+$/.test(step.id);
 
 /** The name of the workflow that is all of `plan`, as in a run that was started with a workflow's name. */
 export const workflowOf = (plan) => (plan?.steps?.length === 1 ? plan.steps[0].workflow : undefined);

@@ -56,7 +56,7 @@ pub(super) enum Command {
     ///
     /// It never asks for an approval or an answer: use `crane runs approve`, `reject` or `answer` for that.
     Watch(Watch),
-    /// Show the conversation of an agent or an llm step
+    /// Show the conversation of an agent, an llm step or a framework's model call
     Messages(messages::Arguments),
     /// Cancel an unfinished run
     Cancel(control::Ending),

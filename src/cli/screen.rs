@@ -25,7 +25,9 @@ use crane_core::{Record, Run, RunId};
 use super::failure::Failure;
 use super::session::LocalNode;
 use super::target::Connection;
+use super::watch;
 use crate::live::Live;
+use crate::output;
 use dialog::Dialog;
 use questions::Questions;
 use terminal::Terminal;
@@ -115,6 +117,9 @@ impl Screen {
         };
         // The last answer may have ended the work at once.
         self.live().hold(false);
+        if let Some((id, step)) = self.live().traced().filter(|_| outcome.is_ok()) {
+            output::note(&watch::how_to_see_traceback(id, step, &connection.option));
+        }
         outcome
     }
 }

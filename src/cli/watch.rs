@@ -79,6 +79,12 @@ pub(super) fn how_to_end_pause(id: RunId, option: &str) -> String {
     format!("run {id} is paused; to end the pause: crane runs resume {id}{option}")
 }
 
+/// The command that prints the tracebacks of a step.
+pub(super) fn how_to_see_traceback(id: RunId, step: &Address, option: &str) -> String {
+    let word = quoted_word(step);
+    format!("hint: to see where {step} has failed: crane runs show {id} --step {word}{option}")
+}
+
 /// The commands that let a held workflow continue. `step` is its function, and `choices` are the answers that it takes.
 pub(super) fn how_to_end_hold(
     id: RunId,
@@ -170,8 +176,8 @@ pub(super) fn report(run: &Run, json: Option<&Json>, target: &Target) -> Result<
     Ok(code_of(run))
 }
 
-/// Prints the calls whose outcome is unknown, and how to continue a run that has failed or was cancelled.
-/// `fork` is a fork that is known to repeat those calls.
+/// Prints the caveats of a run, the calls whose outcome is unknown, and how to continue if it has failed or was
+/// cancelled. `fork` is a fork that is known to repeat those calls.
 pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)>) {
     let mut option = target.option_with_workers();
     if has_workflow(run) && matches!(target, Target::Data(_, work) if work.commands.is_empty()) {
@@ -182,6 +188,9 @@ pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)
     let is_hopeless = run.failure == Some(FailureReason::Planning);
     let can_retry =
         matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless;
+    for caveat in output::caveats::of(run) {
+        output::note(&caveat);
+    }
     print_unknown_calls(run, can_retry);
     if let Some((id, status)) = fork {
         output::note(&format!(

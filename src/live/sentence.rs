@@ -125,6 +125,8 @@ fn started(run: &Run, step: StepIndex, input: &Json, paint: Paint) -> String {
         )
     };
     match (run.recorded_call(step), run.graph().call(step)) {
+        // Its input is a digest of the request, which `crane runs messages` shows.
+        _ if run.is_proxied(step) => "calls a model".to_owned(),
         (Some(call), _) => calls(call.target.as_str(), &call.input),
         (None, Some(call)) => calls(call.name.as_str(), input),
         (None, None) => paint.step(StepStatus::Running),

@@ -36,10 +36,15 @@ pub fn spent(run: &Run, owner: Option<StepIndex>) -> Option<String> {
     let is_shown = |kind, amount| {
         budget.limit(kind).is_some() || has_models && amount > 0 && kind != BudgetKind::Time
     };
-    Some(amounts(|kind| {
-        spent.of(kind).filter(|amount| is_shown(kind, *amount))
-    }))
-    .filter(|text| !text.is_empty())
+    let text = amounts(|kind| spent.of(kind).filter(|amount| is_shown(kind, *amount)));
+    let remark = match spent.of(BudgetKind::Usd) {
+        _ if spent.is_estimated() => {
+            "; this includes the reservation of a call without a known usage"
+        }
+        None if has_models => ", cost unknown",
+        None | Some(_) => "",
+    };
+    (!text.is_empty()).then(|| text + remark)
 }
 
 /// The model of a step with its cost and tokens, or what the steps inside of it have spent.
@@ -51,6 +56,7 @@ pub fn of_step(run: &Run, step: StepIndex) -> Option<String> {
         Some(format!("model {}", used.model)),
         used.cost_usd.map(|cost| cost.to_string()),
         used.usage.map(|usage| counted(usage.total(), "token")),
+        used.cost_usd.is_none().then(|| "cost unknown".to_owned()),
     ];
     Some(parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
 }

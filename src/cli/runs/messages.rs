@@ -2,6 +2,8 @@
 
 use clap::Args;
 use crane_api_types::Message;
+use crane_core::{Run, StepIndex};
+use serde_json::Value;
 
 use super::reference::Reference;
 use crate::cli::failure::Failure;
@@ -16,9 +18,9 @@ pub(crate) struct Arguments {
     #[arg(value_name = "ID")]
     id: Reference,
 
-    /// The step, such as `solve` or `ticket.3.solve`
+    /// The step, such as `solve` or `ticket.3.solve` [default: the one that has called a model last]
     #[arg(value_name = "STEP")]
-    step: String,
+    step: Option<String>,
 
     /// How to print it
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
@@ -29,17 +31,42 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn print(arguments: Arguments) -> Result<u8, Failure> {
-    let (target, step) = (arguments.place.find()?, &arguments.step);
-    let read = arguments
-        .id
-        .read(&target, async |client, id| client.messages(id, step).await);
-    let messages = read.await?;
+    let target = arguments.place.find()?;
+    let read = arguments.id.read(&target, async |client, id| {
+        let run = Box::pin(client.folded(id)).await?;
+        let last = || Some(run.address(last_conversation(&run)?)?.to_string());
+        let Some(step) = arguments.step.clone().or_else(last) else {
+            return Ok((Vec::new(), None));
+        };
+        let lost = run
+            .find(&step)
+            .and_then(|step| output::caveats::lost_history(&run, step));
+        Ok((client.messages(id, &step).await?, lost))
+    });
+    let (messages, lost) = read.await?;
+    lost.inspect(|warning| output::note(warning));
     match arguments.output {
         Shape::Json => output::print_json(&messages)?,
         Shape::Text if messages.is_empty() => output::note("no messages yet"),
         Shape::Text => output::print(&messages.iter().map(text).collect::<Vec<_>>().join("\n"))?,
     }
     Ok(0)
+}
+
+/// The newest step that has called a model, or the agent whose turn that is.
+fn last_conversation(run: &Run) -> Option<StepIndex> {
+    let mut steps = (0..run.steps.len()).map(StepIndex::from_position);
+    let call = steps.rfind(|step| run.model_use(*step).is_some())?;
+    let agent = run.added_by(call).filter(|by| !run.is_workflow(*by));
+    agent.or(Some(call))
+}
+
+/// A file of a message, with the id or the URL under which it can be had.
+fn file(value: &Value) -> String {
+    let file = value.get("$file").unwrap_or(value);
+    let known = ["name", "type", "id", "url"].into_iter();
+    let known = Vec::from_iter(known.filter_map(|name| file[name].as_str()));
+    format!("[file {}]", known.join(", "))
 }
 
 /// The content is indented, so that it cannot pose as another message.
@@ -53,7 +80,8 @@ fn text(message: &Message) -> String {
         .calls
         .iter()
         .map(|call| format!("{}: {} {}", call.id, call.name, call.arguments));
-    let content: Vec<String> = message.text.iter().cloned().chain(calls).collect();
+    let files = message.files.iter().map(file);
+    let content = Vec::from_iter(message.text.iter().cloned().chain(files).chain(calls));
     format!(
         "{head}\n  {}",
         harmless(content.join("\n").trim()).replace('\n', "\n  ")

@@ -22,7 +22,7 @@ pub(crate) struct Show {
     #[command(flatten)]
     one: One,
 
-    /// Print the output of this step instead
+    /// Print the output of this step instead, and the tracebacks of its failed attempts
     #[arg(long, value_name = "ID")]
     step: Option<String>,
 
@@ -73,10 +73,13 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
     let target = one.place.find()?;
     match (step, one.output) {
         (Some(step), format) => {
-            let run = one.id.read(&target, async |client, id| {
-                with_step(client, id, &step, format).await
+            let read = one.id.read(&target, async |client, id| {
+                let run = Box::pin(with_step(client, id, &step, format)).await?;
+                // An unknown step gets a better error from the run.
+                Ok((run, client.step(id, &step).await.ok().map(Box::new)))
             });
-            return show::print_step(&run.await?, &step, format);
+            let (run, detail) = read.await?;
+            return show::print_step(&run, &step, detail.as_deref(), format);
         }
         (None, Format::Json) => output::print_json(&one.id.read(&target, watch::as_json).await?)?,
         (None, Format::Ids) => {
@@ -88,7 +91,9 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                 let mut run = client.folded(id).await?;
                 Box::pin(waiting::add(&mut run, client)).await?;
                 let fork = repeating_fork(client, &run).await;
-                let hints = Box::pin(waiting::hints(&run, client, &target.option())).await;
+                let option = target.option();
+                let mut hints = Box::pin(waiting::hints(&run, client, &option)).await;
+                hints.extend(Box::pin(show::traces::hint(&run, client, &option)).await);
                 Ok((run, fork, hints))
             });
             let (run, fork, hints) = read.await?;

@@ -4,6 +4,7 @@ mod events;
 mod listed;
 mod models;
 mod step;
+pub(super) mod traces;
 
 use crane_actors::clock::Clock;
 use crane_api_types as api;
@@ -281,6 +282,8 @@ fn outcome(run: &Run, index: StepIndex, step: &Step, state: &StepState) -> Strin
         (None, _) if waiting::is_suspended(run, index) => {
             "suspended until one of its calls ends".to_owned()
         }
+        // Its output is the provider's response as it came.
+        (Some(_), _) if run.is_proxied(index) => spending::of_step(run, index).unwrap_or_default(),
         (Some(output), _) => payload(output),
         (None, Some(error)) => error.message.to_string(),
         (None, None) if state.held_up().is_some() => {

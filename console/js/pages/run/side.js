@@ -96,7 +96,6 @@ function mainConversation(run) {
 
 /** A loop over models has none of its own, and the turns of an agent are in that of the agent. */
 function hasConversation(run, step) {
-  if (isProxied(step)) return true;
   const isLoop = run.children.get(step.id)?.[0].tool_name === step.tool_name;
   const isTurn = step.tool_name === "llm" && run.byId.get(step.parent)?.tool_name === "agent";
   return (
@@ -178,11 +177,15 @@ function stepFacts(step, parent, view, child) {
 }
 
 function stepValues(step, url) {
-  return [
-    lastFailure(step),
+  const values = [
     step.status === "completed" && value("Output", step.output, `${url}/output`),
     step.tool_input != null &&
       value(step.edited ? "Input, changed by a person" : "Input", step.tool_input, `${url}/input`),
+  ];
+  return [
+    lastFailure(step),
+    // The conversation has the same in a form that people can read.
+    isProxied(step) ? h("details", {}, h("summary", {}, "As it is stored"), h(".stack", {}, values)) : values,
     attempts(step),
     Object.keys(step.options ?? {}).length > 0 &&
       h(

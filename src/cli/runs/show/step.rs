@@ -1,9 +1,11 @@
 //! One step of a run: its output, which is JSON, or all that is known of the step.
 
+use crane_api_types::StepDetail;
 use crane_core::run::view::step_view;
 use crane_core::{Run, StepIndex, StepStatus};
 use serde_json::{Value, json};
 
+use super::traces;
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
 use crate::cli::runs::waiting;
@@ -12,8 +14,13 @@ use crate::output::{self, Paint};
 /// Steps that are named when the user has named an unknown one.
 const NAMED: usize = 20;
 
-/// Prints the output of the step with this address; as JSON all that is known of the step.
-pub(in super::super) fn print_step(run: &Run, id: &str, format: Format) -> Result<u8, Failure> {
+/// Prints the output of the step with this address; as JSON all that is known of the step. `detail` has its attempts.
+pub(in super::super) fn print_step(
+    run: &Run,
+    id: &str,
+    detail: Option<&StepDetail>,
+    format: Format,
+) -> Result<u8, Failure> {
     let found = run.find(id).and_then(|step| Some((step, run.step(step)?)));
     let Some((step, state)) = found else {
         let steps = run.plan.as_deref().map_or(&[][..], |plan| &plan.root.steps);
@@ -26,8 +33,11 @@ pub(in super::super) fn print_step(run: &Run, id: &str, format: Format) -> Resul
             named.join(", ")
         )));
     };
+    let traces = detail.filter(|_| format == Format::Table);
+    let traces = traces.map(|detail| traces::texts(run, detail));
+    let mut code = 0;
     match (format, run.output(step)) {
-        (Format::Json, _) => output::print_json(&entry(run, step, id)?)?,
+        (Format::Json, _) => output::print_json(&with_history(entry(run, step, id)?, detail))?,
         (Format::Ids, _) => output::print(id)?,
         (Format::Table, Some(output)) => output::print_json(&output.to_value())?,
         (Format::Table, None) => {
@@ -43,10 +53,26 @@ pub(in super::super) fn print_step(run: &Run, id: &str, format: Format) -> Resul
             output::note(&format!(
                 "error: step {id} has no output, its status is {status}"
             ));
-            return Ok(FAILED);
+            code = FAILED;
         }
     }
-    Ok(0)
+    for text in traces
+        .into_iter()
+        .flatten()
+        .chain(output::caveats::lost_history(run, step))
+    {
+        output::note(&text);
+    }
+    Ok(code)
+}
+
+/// Adds the attempts to the JSON of a step, if any of them has a traceback or a log.
+fn with_history(mut entry: Value, detail: Option<&StepDetail>) -> Value {
+    let history = detail.map(|detail| &detail.more.history);
+    if let Some(history) = history.filter(|history| history.iter().any(traces::has_trace)) {
+        entry["history"] = json!(history);
+    }
+    entry
 }
 
 /// The step as the API shows it; a step that has not started has only its status there.
