@@ -110,6 +110,7 @@ impl Desk {
             has_offer: board.has_offer(&visit.session),
             news: board.news(&visit.session),
             progress,
+            takes_details: true,
         }))
     }
 

@@ -76,6 +76,9 @@ pub struct Visited {
     /// The functions whose records have changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub news: Vec<TaskToken>,
+    /// Whether the node takes tracebacks and text, and reads runs that have them; earlier versions do not.
+    #[serde(default)]
+    pub takes_details: bool,
 }
 
 /// What a task reports while it runs, without secrets.
@@ -167,7 +170,7 @@ pub struct GivenTask {
     /// The labels of the run.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// Whether the owner of its run takes tracebacks and text; earlier versions do not.
+    /// Whether all nodes [take details](Visited::takes_details), since any of them may get its run or its worker.
     #[serde(default)]
     pub takes_details: bool,
 }

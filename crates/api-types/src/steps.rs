@@ -38,6 +38,9 @@ pub struct RunSteps {
     pub execution_log: Vec<StepOutline>,
     /// Steps that have had a failed attempt and have not ended.
     pub retrying: usize,
+    /// As in a run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unrecorded_tools: Vec<String>,
     /// What it waits for, while it waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,
@@ -137,6 +140,12 @@ pub struct StepOutline {
     /// The first 500 characters of its error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The kind of that error, such as `timeout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_kind: Option<String>,
+    /// Whether it continues a conversation whose earlier turns are gone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub history_lost: bool,
     /// The duration of its last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_ms: Option<f64>,

@@ -138,10 +138,13 @@ impl Door {
                     .await;
             }
             let Claimed {
-                tasks,
+                mut tasks,
                 mut stop,
                 news,
             } = claimed;
+            if visits.iter().any(|(_, visited)| !visited.takes_details) {
+                tasks.iter_mut().for_each(|task| task.takes_details = false);
+            }
             let news = self.news(&visit, &mut visits, news);
             stop.extend(
                 visits
