@@ -2,6 +2,7 @@
 //! output nor the exit code.
 
 mod approvals;
+mod defaults;
 mod expressions;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,9 @@ pub(super) fn of(plan: &Plan, source: &Value, once: &[ToolName]) -> Vec<Finding>
         review.warn("schedule.cron", message);
     }
     review.list(&plan.root, "steps", CallRules::default());
+    for Finding { path, message } in defaults::with_expressions(source) {
+        review.warn(&path, message);
+    }
     strings(source, "", &mut |path, text| {
         if let Some(inner) = braces(text) {
             let message = format!(
