@@ -29,10 +29,12 @@ pub enum RunCommand {
     Resume,
     /// Repeat the undos that have failed.
     Undo,
-    /// Make the next attempt of this step due; with an empty address, that of every step.
+    /// Make the next attempt of this step due.
     TryNow(Address),
     /// End the run's next sleep, wait or backoff as if its time had come.
     SkipTimer,
+    /// Make the next attempt of every step due, and run the functions that are held. Only a bulk operation sends it.
+    TryAllNow,
 }
 
 impl RunCommand {
@@ -44,7 +46,7 @@ impl RunCommand {
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::Undo => "undo",
-            Self::TryNow(_) => "try_now",
+            Self::TryNow(_) | Self::TryAllNow => "try_now",
             Self::SkipTimer => "skip_timer",
         }
     }
@@ -58,7 +60,8 @@ impl RunCommand {
             | Self::Pause
             | Self::Resume
             | Self::Undo
-            | Self::SkipTimer => None,
+            | Self::SkipTimer
+            | Self::TryAllNow => None,
         }
     }
 
@@ -71,7 +74,8 @@ impl RunCommand {
             | Self::Resume
             | Self::Undo
             | Self::TryNow(_)
-            | Self::SkipTimer => None,
+            | Self::SkipTimer
+            | Self::TryAllNow => None,
         }
     }
 
@@ -80,7 +84,7 @@ impl RunCommand {
         match self {
             Self::Cancel | Self::Pause | Self::Resume => true,
             // The run may have failed again in between.
-            Self::Retry(_) | Self::Undo | Self::TryNow(_) => false,
+            Self::Retry(_) | Self::Undo | Self::TryNow(_) | Self::TryAllNow => false,
             // It would end the timer after that one.
             Self::SkipTimer => false,
         }
@@ -96,7 +100,8 @@ impl RunCommand {
             | Self::Resume
             | Self::Undo
             | Self::TryNow(_)
-            | Self::SkipTimer => false,
+            | Self::SkipTimer
+            | Self::TryAllNow => false,
         }
     }
 
@@ -112,6 +117,11 @@ impl RunCommand {
             Event::RunReopened { round, .. } => {
                 let detail = format!("the run continues in round {round}");
                 (Self::Retry(Box::default()), detail)
+            }
+            Event::StepRetryRequested if run.has_skipped_wait(record.step?.0) => {
+                let step = run.address(record.step?.0)?;
+                let detail = format!("the wait of step {step} ends before its time");
+                (Self::SkipTimer, detail)
             }
             Event::StepRetryRequested => {
                 let step = run.address(record.step?.0)?;
@@ -140,7 +150,7 @@ impl From<BulkAction> for RunCommand {
             BulkAction::Retry => Self::Retry(Box::default()),
             BulkAction::Pause => Self::Pause,
             BulkAction::Resume => Self::Resume,
-            BulkAction::TryNow => Self::TryNow(Address::new("")),
+            BulkAction::TryNow => Self::TryAllNow,
         }
     }
 }
@@ -154,6 +164,7 @@ impl From<RunCommand> for Input {
             RunCommand::Resume => Self::Control(Control::Resume),
             RunCommand::Undo => Self::Control(Control::Undo),
             RunCommand::TryNow(step) => Self::TryNow(step),
+            RunCommand::TryAllNow => Self::TryAllNow,
             RunCommand::SkipTimer => Self::SkipTimer,
         }
     }

@@ -334,7 +334,7 @@ pub enum Event {
         /// The concurrency key, or the name of the schedule.
         key: Arc<str>,
     },
-    /// Somebody has asked for the next attempt of the step now, before its time.
+    /// Somebody has asked for the next attempt of the step now, or for the end of its wait, before its time.
     StepRetryRequested,
     /// The run has a new form for the calls of its workflows.
     FormAdded {

@@ -127,6 +127,11 @@ fn encode_command(command: &RunCommand, by: &By) -> (u16, Vec<u8>) {
             kind::ORDER,
             json(&OrderBody::TryNow(step.clone(), by.clone())),
         ),
+        // On the wire, an empty address stands for every step.
+        RunCommand::TryAllNow => (
+            kind::ORDER,
+            json(&OrderBody::TryNow(crane_core::Address::new(""), by.clone())),
+        ),
         _ => general_command(command, by),
     }
 }
@@ -244,6 +249,9 @@ impl Request {
     fn ordered(body: OrderBody<'_>) -> Self {
         match body {
             OrderBody::Control(control, by) => Self::Command(control.into(), by),
+            OrderBody::TryNow(step, by) if step.as_str().is_empty() => {
+                Self::Command(RunCommand::TryAllNow, by)
+            }
             OrderBody::TryNow(step, by) => Self::Command(RunCommand::TryNow(step), by),
             OrderBody::ToChild(order) => {
                 Self::Family(FamilyMessage::ToChild(Box::new(order.into_owned())))

@@ -246,6 +246,7 @@ fn commands_keep_the_messages_of_earlier_versions_and_arrive_in_the_general_one(
         (RunCommand::Resume, 44, r#"{"control":["resume","anna"]}"#),
         (RunCommand::Undo, 44, r#"{"control":["undo","anna"]}"#),
         (try_now, 44, r#"{"try_now":["pay","anna"]}"#),
+        (RunCommand::TryAllNow, 44, r#"{"try_now":["","anna"]}"#),
     ] {
         let request = Request::Command(command.clone(), by.clone());
         let mut message = encode(run(), &request);

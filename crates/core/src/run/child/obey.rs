@@ -155,6 +155,10 @@ impl Run {
                 failures,
             },
             result: result.ok_or_else(|| self.error_for_parent(order)),
+            detail: self
+                .first_failure()
+                .and_then(|step| self.error_detail(step))
+                .cloned(),
         }))
     }
 

@@ -1,7 +1,7 @@
 //! What a parent decides: the start of a step with a child run, and its end.
 
 use crate::budget::Budget;
-use crate::event::{ChildEnd, Command, Event, TakenItems};
+use crate::event::{CallKind, ChildEnd, Command, Event, RecordedCall, TakenItems};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -100,7 +100,11 @@ impl Run {
         {
             decision.note(self.about(step, Event::ChildAccepted));
         }
-        let ChildOutcome { mut end, result } = match report {
+        let ChildOutcome {
+            mut end,
+            result,
+            detail,
+        } = match report {
             ChildReport::Ended(outcome) => *outcome,
             ChildReport::Removed => {
                 let problem = format!(
@@ -115,6 +119,7 @@ impl Run {
                         ..ChildEnd::default()
                     },
                     result: Err(ToolError::new(ErrorKind::OutcomeUnknown, problem)),
+                    detail: None,
                 }
             }
             ChildReport::Refused(problem) if !child.exists => ChildOutcome {
@@ -125,6 +130,7 @@ impl Run {
                 result: Err(ToolError::permanent(format!(
                     "the child run was refused: {problem}"
                 ))),
+                detail: None,
             },
             ChildReport::Refused(_)
             | ChildReport::Unreached
@@ -150,6 +156,12 @@ impl Run {
                 decision
                     .events
                     .extend(exhausted.filter(|_| error.kind == ErrorKind::Budget));
+                let is_workflow = |call: &RecordedCall| call.kind == CallKind::Workflow;
+                if let Some(detail) =
+                    detail.filter(|_| self.recorded_call(step).is_some_and(is_workflow))
+                {
+                    decision.note(self.about(step, Event::ErrorRaised(Box::new(detail))));
+                }
                 decision.note(self.failure(step, error));
             }
         }

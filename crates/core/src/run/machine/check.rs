@@ -274,7 +274,9 @@ impl Run {
                 self.phase == Phase::Running && (stage == Some(Stage::Dormant) || is_unanswered)
             }
             Event::RequestReceived { .. } => open && self.is_proxied(step.index),
-            Event::ErrorRaised(_) | Event::ErrorTraced(_) => open && step.running,
+            // A step waits while a child run does its work.
+            Event::ErrorRaised(_) => open && (step.running || step.waiting && step.current),
+            Event::ErrorTraced(_) => open && step.running,
             Event::CodeSuspended { .. }
             | Event::CodeDiverged(_)
             | Event::CallsUnmatched { .. }

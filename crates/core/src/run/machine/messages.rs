@@ -119,6 +119,8 @@ pub enum Input {
     Control(Control),
     /// Somebody wants the next attempt of this step now.
     TryNow(Address),
+    /// Somebody wants that of every step now.
+    TryAllNow,
     /// Somebody wants its next timer to end now.
     SkipTimer,
     /// Its parent has sent an order, with what the run needs to begin again.

@@ -5,9 +5,10 @@ use super::messages::{Decision, Rejected};
 use crate::event::Event;
 use crate::ids::StepIndex;
 use crate::limits::Limits;
-use crate::plan::Action;
+use crate::plan::{Action, Step};
 use crate::run::{Phase, Run, StepStatus};
 use crate::time::Timestamp;
+use crate::tool::ErrorKind;
 
 impl Run {
     /// Ends the earliest sleep, wait or backoff whose time has not come.
@@ -34,11 +35,19 @@ impl Run {
             .chain(wait)
             .min()
             .ok_or(Rejected::NoTimer)?;
-        match self.step(*step).filter(|_| Some(next) == backoff) {
-            Some(state) => decision.note(Event::StepRetryRequested.of(*step, state.attempt)),
-            None => self.time_is_over(*step, now, limits, decision),
+        // It makes an attempt due. Of a wait it only records the order, since the end of one looks as it would on time.
+        decision.note(self.about(*step, Event::StepRetryRequested));
+        if Some(next) != backoff {
+            self.time_is_over(*step, now, limits, decision);
         }
         Ok(())
+    }
+
+    /// Whether the latest `step_retry_requested` of a step has ended a wait, and not the pause before an attempt.
+    pub fn has_skipped_wait(&self, step: StepIndex) -> bool {
+        let error = self.step(step).and_then(|state| state.error.as_ref());
+        !self.definition(step).is_some_and(Step::is_call)
+            || error.is_some_and(|error| error.kind == ErrorKind::Rejected)
     }
 
     /// Whether the step is a wait, a call that waits for its approval, or a loop between two of its turns.

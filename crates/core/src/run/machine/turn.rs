@@ -191,6 +191,7 @@ impl Run {
             | Input::Cancel
             | Input::Control(_)
             | Input::TryNow(_)
+            | Input::TryAllNow
             | Input::SkipTimer
             | Input::Order(..)
             | Input::ChildReported(..)

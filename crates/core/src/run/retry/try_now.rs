@@ -6,46 +6,53 @@ use crate::run::{Decision, Phase, Rejected, Run, StepState};
 use crate::time::Timestamp;
 
 impl Run {
-    /// Makes the next attempt of this step due, unless it is due already; with an empty address, that of every step. A
-    /// function that is held or suspended runs again.
+    /// Makes the next attempt of this step due, unless it is due already. A function that is held or suspended runs
+    /// again.
     pub(in crate::run) fn try_now(
         &self,
         address: &Address,
         now: Timestamp,
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
-        let name = || address.to_string();
-        let steps = match self.find(address.as_str()) {
-            Some(step) => {
-                let step = self.code_of(step).unwrap_or(step);
-                let waits = self.is_resting_code(step)
-                    || self
-                        .step(step)
-                        .is_some_and(|state| state.retry_at().is_some());
-                Vec::from_iter(waits.then_some(step))
-            }
-            None if address.as_str().is_empty() => {
-                let agenda = &self.facts.agenda;
-                let held = agenda
-                    .held
-                    .iter()
-                    .filter(|step| self.divergence(**step).is_some());
-                Vec::from_iter(
-                    agenda
-                        .timers
-                        .iter()
-                        .map(|(_, step)| step)
-                        .chain(held)
-                        .copied(),
-                )
-            }
-            None => return Err(Rejected::NoSuchStep(name())),
-        };
+        let step = self.find(address.as_str());
+        let step = step.ok_or_else(|| Rejected::NoSuchStep(address.to_string()))?;
+        let step = self.code_of(step).unwrap_or(step);
+        let waits =
+            self.is_resting_code(step) || self.step(step).and_then(StepState::retry_at).is_some();
+        let steps = Vec::from_iter(waits.then_some(step));
+        self.request_attempts(
+            steps,
+            Rejected::NoNextAttempt(address.to_string()),
+            now,
+            decision,
+        )
+    }
+
+    /// The same for every step that is between two attempts, and every function that is held.
+    pub(in crate::run) fn try_all_now(
+        &self,
+        now: Timestamp,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        let agenda = &self.facts.agenda;
+        let held = agenda
+            .held
+            .iter()
+            .filter(|step| self.divergence(**step).is_some());
+        let steps = agenda.timers.iter().map(|(_, step)| step).chain(held);
+        self.request_attempts(steps.copied().collect(), Rejected::NoTimer, now, decision)
+    }
+
+    /// `if_none` is the refusal of a run in which none of the steps can be tried.
+    fn request_attempts(
+        &self,
+        steps: Vec<StepIndex>,
+        if_none: Rejected,
+        now: Timestamp,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
         if steps.is_empty() || self.phase != Phase::Running {
-            return Err(match address.as_str() {
-                "" => Rejected::NoTimer,
-                _ => Rejected::NoNextAttempt(name()),
-            });
+            return Err(if_none);
         } else if self.is_paused() {
             return Err(Rejected::Paused);
         }

@@ -86,6 +86,7 @@ fn the_keys_of_calls_waits_and_child_runs() {
                 ..ChildEnd::default()
             },
             result: Ok(Json::from_trusted("[1]")),
+            detail: None,
         };
         let report = ChildReport::Ended(Box::new(outcome));
         bench.turn([Input::ChildReported(

@@ -39,3 +39,22 @@ fn refuses_a_paused_run() {
     bench.turn([Input::Control(Control::Pause)]);
     assert_eq!(refusal(&mut bench), Rejected::Paused);
 }
+
+#[test]
+fn the_end_of_a_wait_is_recorded_as_an_order_only_if_it_was_skipped() {
+    let mut bench = Bench::started(&json!({"steps": [
+        {"id": "sleep", "wait": "1h"},
+        {"id": "ask", "wait": {"ask": "Which?"}, "timeout": "2h", "on_error": "continue"},
+        {"id": "late", "wait": "1d"},
+    ]}));
+    bench.turn([Input::SkipTimer, Input::SkipTimer]);
+    bench.wait(Duration::from_secs(24 * 3_600));
+    bench.turn([Input::TimerFired]);
+    assert_eq!(bench.run.status(), RunStatus::Completed);
+    let orders = bench
+        .records
+        .iter()
+        .filter_map(|record| crate::RunCommand::recorded_in(&bench.run, record));
+    let orders = Vec::from_iter(orders.map(|(command, _)| command.name()));
+    assert_eq!(orders, ["skip_timer"; 2]);
+}

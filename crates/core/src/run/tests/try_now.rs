@@ -62,3 +62,15 @@ fn refuses_other_steps_and_paused_runs() {
     bench.turn([Input::Control(Control::Pause)]);
     assert_eq!(refusal(&mut bench, "a"), Rejected::Paused);
 }
+
+#[test]
+fn every_step_is_a_case_of_its_own() {
+    let mut bench = backing_off();
+    assert_eq!(refusal(&mut bench, ""), Rejected::NoSuchStep(String::new()));
+    let all = || Input::from(crate::RunCommand::from(crate::bulk::BulkAction::TryNow));
+    assert_eq!(
+        names(&bench.turn([all()])),
+        ["step_retry_requested", "step_started"]
+    );
+    assert_eq!(bench.try_turn([all()]).1, [Err(Rejected::NoTimer)]);
+}

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Input;
-use crate::event::{ChildEnd, Labels, ParentOrder};
+use crate::event::{ChildEnd, ErrorDetail, Labels, ParentOrder};
 use crate::ids::RunId;
 use crate::json::Json;
 use crate::tool::ToolError;
@@ -108,6 +108,9 @@ pub struct ChildOutcome {
     pub end: ChildEnd,
     /// Its result or error. The sender replaces a reference by its value.
     pub result: Result<Json, ToolError>,
+    /// The exception with which its workflow has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<ErrorDetail>,
 }
 
 impl ChildOrder {

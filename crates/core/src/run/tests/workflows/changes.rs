@@ -229,7 +229,8 @@ fn an_unknown_outcome_holds_every_new_call_of_its_target() {
 fn an_error_in_code_that_had_passed_is_held_until_it_is_tried_again() {
     let mut flow = replaying(&[local("a", "greet")]);
     let broken = json!({"unreached": ["a"], "end": {"error": {"kind": "permanent", "message": "NameError"}}});
-    for address in ["order:code", "order", ""] {
+    let one = |address| Input::TryNow(Address::new(address));
+    for try_now in [one("order:code"), one("order"), Input::TryAllNow] {
         assert_eq!(flow.say(broken.clone())["reason"], "diverged");
         assert_eq!(
             flow.view()["execution_log"][1]["divergence"]["error"],
@@ -242,7 +243,7 @@ fn an_error_in_code_that_had_passed_is_held_until_it_is_tried_again() {
                 .iter()
                 .all(|result| matches!(result, Err(Rejected::UnfitAnswer(_))))
         );
-        flow.turn([Input::TryNow(Address::new(address))]);
+        flow.turn([try_now]);
     }
     flow.say(json!({"end": {}}));
     assert_eq!(flow.bench.run.status(), RunStatus::Completed);
