@@ -9,6 +9,7 @@
 mod agents;
 mod children;
 mod forks;
+mod proxy;
 mod workflows;
 
 use std::fmt::Debug;
@@ -195,6 +196,7 @@ fn events() -> Vec<(String, Fact)> {
         .chain([Event::RunAdmitted { key: "ada".into() }.into()])
         .chain([of(Event::StepRetryRequested)])
         .chain(workflows::events().map(of))
+        .chain(proxy::events().map(of))
         .collect();
     let names: Vec<&str> = facts.iter().map(|fact| fact.event.name()).collect();
     assert_eq!(names, Event::NAMES, "a sample for each event, in order");
@@ -232,6 +234,7 @@ fn events() -> Vec<(String, Fact)> {
         Event::RunAccepted(Box::new(grouped)).into(),
     ));
     named.extend(workflows::other_calls().map(|(name, event)| (name, of(event))));
+    named.push(("call_remembered_proxied".into(), proxy::remembered().into()));
     let bare = Event::RunAccepted(Box::new(bare));
     named.push(("run_accepted_bare".into(), bare.into()));
     let bare = Event::StepCancelled { late: None }.of(StepIndex(0), Attempt(1));

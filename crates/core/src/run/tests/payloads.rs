@@ -66,6 +66,7 @@ impl Bench {
             turn.effects.extend(next.effects);
             turn.answers.extend(next.answers);
             turn.news.extend(next.news);
+            turn.proxied.extend(next.proxied);
             turn.eager |= next.eager;
         }
         if !self.store.is_caching {

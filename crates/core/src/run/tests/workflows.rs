@@ -2,10 +2,13 @@
 
 mod calls;
 mod changes;
+mod client;
 mod faults;
 mod function;
+mod proxy;
 mod random;
 mod rounds;
+mod traces;
 mod views;
 
 use super::*;

@@ -7,7 +7,7 @@ use crane_core::event::{
 };
 use crane_core::{Address, Event, Json, Seq, StepIndex, ToolName};
 
-fn call(kind: CallKind, guard: Guard) -> RecordedCall {
+pub(super) fn call(kind: CallKind, guard: Guard) -> RecordedCall {
     RecordedCall {
         id: "9f2c.1".into(),
         parent: Some("77ab.1".into()),

@@ -1,6 +1,7 @@
 //! A function as an SDK runs it, for the random test: branches that make calls side by side, whose inputs depend on the
 //! order in which earlier calls have ended.
 
+use super::client::{Asking, opening_of};
 use super::random::{Dice, Rules};
 use super::*;
 use crate::workflow::{
@@ -23,6 +24,8 @@ const APPROVED: usize = 4;
 const UNDONE: usize = 5;
 const CHILD: usize = 6;
 const KINDS: usize = 9;
+/// A request to a model, which comes before each other operation of a program with models.
+const MODEL: usize = KINDS;
 
 #[derive(Debug)]
 struct Branch {
@@ -30,6 +33,29 @@ struct Branch {
     /// The attempt of the local call whose body it is.
     body_of: Option<LocalStart>,
     awaits: Option<Call>,
+    /// Its request, while that has no answer.
+    asking: Option<Asking>,
+    /// The last answer of its model, on which its next call depends.
+    said: Option<String>,
+}
+
+impl Branch {
+    fn new(ops: Vec<Op>, body_of: Option<LocalStart>, rules: Rules) -> Self {
+        let with_request = |op: Op| {
+            let request = rules.models.map(|_| Op {
+                label: format!("{}_request", op.label),
+                kind: MODEL,
+            });
+            std::iter::once(op).chain(request)
+        };
+        Self {
+            ops: ops.into_iter().flat_map(with_request).collect(),
+            body_of,
+            awaits: None,
+            asking: None,
+            said: None,
+        }
+    }
 }
 
 /// An attempt of a function.
@@ -73,11 +99,7 @@ impl Function {
                 kinds,
                 &mut dice,
             );
-            Branch {
-                ops,
-                body_of: None,
-                awaits: None,
-            }
+            Branch::new(ops, None, rules)
         };
         Self {
             rules,
@@ -89,14 +111,20 @@ impl Function {
             has_read: false,
             has_raised: false,
             bodies: Vec::new(),
-            entry: Entry::default(),
+            entry: Entry {
+                proxy: rules.models.map(|models| opening_of(start.attempt, models)),
+                ..Entry::default()
+            },
             has_news: true,
         }
     }
 
-    fn call(&self, op: &Op, parent: Option<&LocalStart>) -> Call {
+    fn call(&self, op: &Op, branch: &Branch) -> Call {
+        let parent = branch.body_of.as_ref();
         // A finished local call is answered as a whole, so what happens inside of it must not show outside.
         let before = self.ended.last().filter(|_| parent.is_none());
+        // Answers of models have no recorded order.
+        let before = branch.said.as_ref().or(before);
         let rank = before.and(self.rules.has_races.then_some(self.ended.len()));
         let input = json!({"id": op.label, "before": before, "rank": rank, "nonce": self.nonce});
         let mut call = match op.kind {
@@ -125,12 +153,11 @@ impl Function {
             let branch = &self.branches[position];
             if branch.awaits.is_some() || self.has_raised {
                 continue;
+            } else if branch.ops.last().is_some_and(|op| op.kind == MODEL) {
+                self.branches[position].asking.get_or_insert(Asking::Unsent);
+                continue;
             }
-            let Some(call) = branch
-                .ops
-                .last()
-                .map(|op| self.call(op, branch.body_of.as_ref()))
-            else {
+            let Some(call) = branch.ops.last().map(|op| self.call(op, branch)) else {
                 if let Some(start) = self.branches[position].body_of.take() {
                     self.report(&start, None);
                 }
@@ -174,6 +201,44 @@ impl Function {
         }
     }
 
+    /// The label and the caller of a request that is to be sent, under this ticket.
+    pub(super) fn next_request(&mut self, ticket: u64) -> Option<(String, Option<Arc<str>>)> {
+        let mut branches = self.branches.iter_mut().filter(|_| !self.has_raised);
+        let branch = branches.find(|branch| branch.asking == Some(Asking::Unsent))?;
+        branch.asking = Some(Asking::Sent(ticket));
+        let parent = branch.body_of.as_ref().map(|start| start.id.clone());
+        Some((branch.ops.last()?.label.clone(), parent))
+    }
+
+    /// Continues the branch that has sent this ticket with the answer of its model, or lets it wait on.
+    pub(super) fn take_proxied(&mut self, ticket: u64, answer: Result<String, Asking>) {
+        let mut branches = self.branches.iter_mut();
+        let Some(branch) = branches.find(|branch| branch.asking == Some(Asking::Sent(ticket)))
+        else {
+            return;
+        };
+        branch.asking = answer.clone().err();
+        if let Ok(said) = answer {
+            branch.ops.pop();
+            self.ended
+                .extend(branch.body_of.is_none().then(|| said.clone()));
+            branch.said = Some(said);
+            self.run();
+            self.end_if_done();
+        }
+    }
+
+    /// Lets the requests of which `is_over` holds be sent again.
+    pub(super) fn repeat_requests(&mut self, is_over: impl Fn(&Asking) -> bool) {
+        let requests = self
+            .branches
+            .iter_mut()
+            .filter_map(|branch| branch.asking.as_mut());
+        requests
+            .filter(|asking| is_over(asking))
+            .for_each(|asking| *asking = Asking::Unsent);
+    }
+
     /// Ends the body of a local call.
     pub(super) fn report(&mut self, start: &LocalStart, error: Option<(RaisedKind, &str)>) {
         self.entry.results.push(CallResult {
@@ -197,7 +262,9 @@ impl Function {
 
     /// Whether it only waits for calls elsewhere.
     pub(super) fn is_idle(&self) -> bool {
+        let has_request = |branch: &Branch| branch.asking == Some(Asking::Unsent);
         self.has_read
+            && (self.has_raised || !self.branches.iter().any(has_request))
             && self.entry.calls.is_empty()
             && self.entry.results.is_empty()
             && self.entry.end.is_none()
@@ -266,11 +333,8 @@ impl Function {
             match call.read_options().unwrap().pure {
                 true => {
                     let ops = ops(label, 2, CHILD, &mut Dice(self.rules.seed));
-                    self.branches.push(Branch {
-                        ops,
-                        body_of: Some(start),
-                        awaits: None,
-                    });
+                    self.branches
+                        .push(Branch::new(ops, Some(start), self.rules));
                 }
                 false => self.bodies.push((start, label.to_owned())),
             }
@@ -299,6 +363,9 @@ impl Function {
                 error: Some(error),
             });
         } else if !self.has_raised && self.branches.iter().all(|branch| branch.ops.is_empty()) {
+            if self.rules.models.is_some() {
+                self.ended.sort();
+            }
             self.entry.end = Some(End {
                 output: Some(Json::from_value(&json!(self.ended))),
                 error: None,

@@ -1,6 +1,8 @@
 //! Random programs through lost workers, crashes, suspensions, pauses, cancels, retries and forks. No effect may happen
-//! twice, no function may hang, and one that is deterministic must never be held.
+//! twice, no function may hang, and one that is deterministic must never be held. No answer of a model may be paid twice,
+//! and no budget be passed.
 
+use super::client::{Asking, ModelRules};
 use super::function::Function;
 use super::*;
 use crate::run::Hold;
@@ -30,26 +32,34 @@ pub(super) struct Rules {
     pub(super) has_guard: bool,
     /// Whether ends are handed over in their recorded order.
     pub(super) keeps_order: bool,
+    /// Set if it asks a model before each call, under a tight budget.
+    pub(super) models: Option<ModelRules>,
 }
 
 /// What has gone wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wrong {
+pub(super) enum Wrong {
     Twice,
     Held,
+    PaidTwice,
+    Overshoot,
 }
 
-struct World {
-    flow: Flow,
+pub(super) struct World {
+    pub(super) flow: Flow,
     rules: Rules,
     dice: Dice,
     /// How many more faults may happen.
     faults: usize,
-    functions: BTreeMap<(StepIndex, Attempt), Function>,
+    pub(super) functions: BTreeMap<(StepIndex, Attempt), Function>,
     tasks: Vec<StartStep>,
     /// The key under which the effect of each label stands.
     effects: BTreeMap<String, String>,
-    wrong: Option<Wrong>,
+    /// The label of the request with each ticket.
+    pub(super) labels: BTreeMap<u64, String>,
+    /// The labels of the requests that a model has answered.
+    pub(super) paid: BTreeSet<String>,
+    pub(super) wrong: Option<Wrong>,
 }
 
 impl World {
@@ -63,6 +73,8 @@ impl World {
             functions,
             tasks: Vec::new(),
             effects,
+            labels: BTreeMap::new(),
+            paid: BTreeSet::new(),
             wrong: None,
         };
         world.flow.is_checked = false;
@@ -72,6 +84,7 @@ impl World {
 
     /// Hands out what the last turn has started, and takes away what it has ended.
     fn follow(&mut self) {
+        self.follow_requests();
         let (turn, run) = (&self.flow.last, &self.flow.bench.run);
         for start in starts(turn) {
             match run.is_code(start.step) {
@@ -109,14 +122,14 @@ impl World {
         }
     }
 
-    fn turn(&mut self, inputs: impl IntoIterator<Item = Input>) -> Option<Answer> {
+    pub(super) fn turn(&mut self, inputs: impl IntoIterator<Item = Input>) -> Option<Answer> {
         self.flow.try_turn(inputs);
         let answer = self.flow.last.answers.pop();
         self.follow();
         answer
     }
 
-    fn has_fault(&mut self, one_in: usize) -> bool {
+    pub(super) fn has_fault(&mut self, one_in: usize) -> bool {
         let has_fault = self.faults > 0 && self.dice.below(one_in) == 0;
         self.faults -= usize::from(has_fault);
         has_fault
@@ -135,6 +148,11 @@ impl World {
 
     fn work_on_task(&mut self) {
         let task = self.tasks.swap_remove(self.dice.below(self.tasks.len()));
+        if let Some(rules) = self.rules.models.filter(|_| task.proxied.is_some()) {
+            let outcome = self.provide(&task, rules);
+            self.turn([self.flow.bench.report(task.address.as_str(), outcome)]);
+            return;
+        }
         let label = task.input.to_value()["id"].as_str().unwrap().to_owned();
         match task.tool.as_str() {
             "orders.refund" => _ = self.effects.remove(&label),
@@ -154,6 +172,9 @@ impl World {
     }
 
     fn work_on_function(&mut self, task: (StepIndex, Attempt)) {
+        if self.send_requests(task) {
+            return;
+        }
         let errors = [
             (RaisedKind::Transient, "later"),
             (RaisedKind::Permanent, "handled"),
@@ -209,6 +230,9 @@ impl World {
             4 => {
                 assert_eq!(self.flow.bench.replayed(), self.flow.bench.run);
                 self.flow.crash();
+                for function in self.functions.values_mut() {
+                    function.repeat_requests(|asking| matches!(asking, Asking::Sent(_)));
+                }
                 self.follow();
             }
             5 => _ = self.turn([Input::Control(Control::Pause)]),
@@ -221,7 +245,7 @@ impl World {
         let run = &self.flow.bench.run;
         let asking = run
             .open_waits()
-            .find(|(step, _)| run.hold(*step) == Some(Hold::Approval));
+            .find(|(step, _)| matches!(run.hold(*step), Some(Hold::Approval | Hold::Raise(..))));
         let input = if run.is_paused() {
             Input::Control(Control::Resume)
         } else if run.status().is_reopenable() {
@@ -232,7 +256,8 @@ impl World {
                     .iter()
                     .any(|step| step.as_str().contains(&format!(".{label}.")))
             });
-            retry(json!({"repeat": unknown}))
+            let budget = self.rules.models.map(|_| json!({"tokens": 1_500}));
+            retry(json!({"repeat": unknown, "budget": budget}))
         } else if let Some((step, _)) = asking {
             answer(&run.name_of(step), json!({"approved": true}))
         } else if let Some(at) = run.wake_at() {
@@ -264,7 +289,7 @@ impl World {
                     .or((!self.rules.has_nonces && !has_undone && !is_for_unknown)
                         .then_some(Wrong::Held));
                 return;
-            } else if run.status() == RunStatus::Completed {
+            } else if run.status() == RunStatus::Completed || self.wrong == Some(Wrong::Overshoot) {
                 return;
             }
             let busy = self.functions.iter().filter(|(_, function)| {
@@ -308,7 +333,16 @@ fn run(rules: Rules) -> Option<Wrong> {
         parallel_steps: 2,
         ..Limits::default()
     };
-    let mut world = World::new(Flow::of(&order(json!({})), limits), rules, 6);
+    let mut plan = order(json!({}));
+    if rules.models.is_some() {
+        let action = if rules.seed.is_multiple_of(3) {
+            "fail"
+        } else {
+            "ask"
+        };
+        plan["budget"] = json!({"tokens": 2_300, "on_exhausted": action});
+    }
+    let mut world = World::new(Flow::of(&plan, limits), rules, 6);
     world.finish();
     let run = &world.flow.bench.run;
     if let Some(result) = run
@@ -319,7 +353,10 @@ fn run(rules: Rules) -> Option<Wrong> {
         let mut fork = World::new(world.flow.fork(&order(json!({})), &[]), rules, 0);
         fork.finish();
         assert_eq!(
-            (fork.flow.bench.run.result.as_ref(), fork.effects.len()),
+            (
+                fork.flow.bench.run.result.as_ref(),
+                fork.effects.len() + fork.paid.len()
+            ),
             (Some(&result), 0),
             "{rules:?}"
         );
@@ -337,6 +374,7 @@ fn rules(seed: u64) -> Rules {
         has_races: false,
         has_guard: true,
         keeps_order: true,
+        models: None,
     }
 }
 
@@ -350,7 +388,7 @@ fn random_programs_end_and_have_no_effect_twice() {
 #[test]
 #[ignore = "takes minutes"]
 fn many_random_programs() {
-    for rules in (100..2_000).map(rules) {
+    for rules in (100..2_000).flat_map(|seed| [rules(seed), with_models(seed, true, true)]) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
@@ -387,4 +425,34 @@ fn without_the_recorded_order_a_program_with_races_is_held() {
         ..with_races(seed)
     });
     assert!(all.any(|rules| run(rules) == Some(Wrong::Held)));
+}
+
+fn with_models(seed: u64, has_clock_rule: bool, obeys_limit: bool) -> Rules {
+    Rules {
+        has_nonces: false,
+        models: Some(ModelRules {
+            has_clock_rule,
+            obeys_limit,
+        }),
+        ..rules(seed)
+    }
+}
+
+#[test]
+fn programs_with_models_pay_no_answer_twice_and_keep_their_budgets() {
+    for rules in (0..60).map(|seed| with_models(seed, true, true)) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
+}
+
+#[test]
+fn without_the_clock_rule_an_answer_is_paid_twice() {
+    let mut all = (0..30).map(|seed| with_models(seed, false, true));
+    assert!(all.any(|rules| run(rules) == Some(Wrong::PaidTwice)));
+}
+
+#[test]
+fn without_the_limit_of_the_answer_a_budget_is_passed() {
+    let mut all = (0..30).map(|seed| with_models(seed, true, false));
+    assert!(all.any(|rules| run(rules) == Some(Wrong::Overshoot)));
 }

@@ -1,0 +1,65 @@
+//! Samples of the events of the model proxy, and of tracebacks.
+
+use std::sync::Arc;
+
+use crane_core::Event;
+use crane_core::event::{
+    CallKind, ErrorTrace, Guard, ProxySession, RememberedCall, RequestTerms, Stamp,
+};
+
+fn terms() -> Arc<RequestTerms> {
+    let stamp = Stamp {
+        text: "2027-01-31".into(),
+        is_now: true,
+    };
+    Arc::new(RequestTerms {
+        exact: 1,
+        masked: 2,
+        clocked: Some(3),
+        head: 4,
+        has_head: true,
+        base: Some("model.1".into()),
+        shared: 5,
+        links: vec![6],
+        time_count: 8,
+        times: vec![(7, stamp)],
+    })
+}
+
+pub(super) fn events() -> [Event; 5] {
+    let session = ProxySession {
+        key: 7,
+        started_ms: 100,
+        clock_offset_ms: -3,
+        utc_offset_s: 60,
+        exact: true,
+        refusal: Some("no".into()),
+    };
+    let trace = ErrorTrace {
+        traceback: Some("line 1".into()),
+        log: vec!["paid".into()],
+    };
+    [
+        Event::ProxyOpened(Arc::new(session)),
+        Event::ProxyClosed,
+        Event::RequestReceived {
+            id: Some(9),
+            terms: Some(terms()),
+        },
+        Event::ToolsUnrecorded {
+            names: vec!["refund".into()],
+        },
+        Event::ErrorTraced(Box::new(trace)),
+    ]
+}
+
+/// A proxied call that a fork takes over.
+pub(super) fn remembered() -> Event {
+    Event::CallRemembered(Box::new(RememberedCall {
+        key: None,
+        call: super::workflows::call(CallKind::Model, Guard::Ignored),
+        is_value: false,
+        detail: None,
+        terms: Some(terms()),
+    }))
+}
