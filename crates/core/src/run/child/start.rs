@@ -7,6 +7,7 @@ use crate::json::Json;
 use crate::limits::Limits;
 use crate::run::machine::report::cancelled;
 use crate::run::machine::spending::Shortfall;
+use crate::run::state::children::Child;
 use crate::run::{ChildOutcome, ChildReport, Decision, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -100,42 +101,13 @@ impl Run {
         {
             decision.note(self.about(step, Event::ChildAccepted));
         }
-        let ChildOutcome {
+        let Some(ChildOutcome {
             mut end,
             result,
             detail,
-        } = match report {
-            ChildReport::Ended(outcome) => *outcome,
-            ChildReport::Removed => {
-                let problem = format!(
-                    "child run {} was removed before its end was known, and is not repeated; fork the run to repeat it",
-                    child.run
-                );
-                ChildOutcome {
-                    end: ChildEnd {
-                        is_done: true,
-                        // Its undos are gone with it.
-                        not_undone: u32::from(child.command.0 == Command::Undo),
-                        ..ChildEnd::default()
-                    },
-                    result: Err(ToolError::new(ErrorKind::OutcomeUnknown, problem)),
-                    detail: None,
-                }
-            }
-            ChildReport::Refused(problem) if !child.exists => ChildOutcome {
-                end: ChildEnd {
-                    spent: Budget::of(|_| Some(0), None),
-                    ..ChildEnd::default()
-                },
-                result: Err(ToolError::permanent(format!(
-                    "the child run was refused: {problem}"
-                ))),
-                detail: None,
-            },
-            ChildReport::Refused(_)
-            | ChildReport::Unreached
-            | ChildReport::Missing
-            | ChildReport::Unfinished => return,
+        }) = outcome_of(child, report)
+        else {
+            return;
         };
         let tolerated = self.tolerate_items(step, &mut end);
         let result = result.and_then(|output| {
@@ -166,4 +138,41 @@ impl Run {
             }
         }
     }
+}
+
+/// How a child has ended by this report; `None` if it has not, or if that is unknown.
+fn outcome_of(child: &Child, report: ChildReport) -> Option<ChildOutcome> {
+    Some(match report {
+        ChildReport::Ended(outcome) => *outcome,
+        ChildReport::Removed => {
+            let problem = format!(
+                "child run {} was removed before its end was known, and is not repeated; fork the run to repeat it",
+                child.run
+            );
+            ChildOutcome {
+                end: ChildEnd {
+                    is_done: true,
+                    // Its undos are gone with it.
+                    not_undone: u32::from(child.command.0 == Command::Undo),
+                    ..ChildEnd::default()
+                },
+                result: Err(ToolError::new(ErrorKind::OutcomeUnknown, problem)),
+                detail: None,
+            }
+        }
+        ChildReport::Refused(problem) if !child.exists => ChildOutcome {
+            end: ChildEnd {
+                spent: Budget::of(|_| Some(0), None),
+                ..ChildEnd::default()
+            },
+            result: Err(ToolError::permanent(format!(
+                "the child run was refused: {problem}"
+            ))),
+            detail: None,
+        },
+        ChildReport::Refused(_)
+        | ChildReport::Unreached
+        | ChildReport::Missing
+        | ChildReport::Unfinished => return None,
+    })
 }
