@@ -23,6 +23,7 @@ mod sweep;
 mod upload;
 
 use std::fmt;
+use std::future::ready;
 
 use bytes::Bytes;
 use crane_core::file::FileId;
@@ -71,6 +72,29 @@ pub trait FileStore: Send + Sync {
 
     /// Removes the chunks of this file, or with `None` of all files, unless the file has a row.
     fn release_chunks(&self, file: Option<FileId>) -> BoxFuture<'_, Result<(), Error>>;
+}
+
+/// The chunks of a store that cannot keep any.
+pub(crate) struct NoChunks;
+
+impl FileStore for NoChunks {
+    fn put_chunk(&self, _: Chunk) -> BoxFuture<'_, Result<(), Error>> {
+        let problem = "this store does not keep files; implement RunStore::files for it";
+        Box::pin(ready(Err(Error::Unsuitable(problem.into()))))
+    }
+
+    fn chunk(&self, _: FileId, _: u32) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
+        Box::pin(ready(Ok(None)))
+    }
+
+    /// Only empty files can exist, and it cannot tell which of them may go.
+    fn named(&self, files: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
+        Box::pin(ready(Ok(files)))
+    }
+
+    fn release_chunks(&self, _: Option<FileId>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(ready(Ok(())))
+    }
 }
 
 /// What the checksums of a chunk cover beside its bytes: a valid chunk in a wrong place is damage.

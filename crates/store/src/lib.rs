@@ -334,8 +334,10 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         range: Range<usize>,
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>>;
 
-    /// The chunks of [`files`].
-    fn files(&self) -> &dyn files::FileStore;
+    /// The chunks of [`files`]. By default the store refuses them.
+    fn files(&self) -> &dyn files::FileStore {
+        &files::NoChunks
+    }
 
     /// The run's summary alone.
     fn summary(&self, run: RunId) -> BoxFuture<'_, Result<Option<Summary>, Error>>;

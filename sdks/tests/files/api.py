@@ -86,7 +86,9 @@ class Api:
 
     def result(self, run: str) -> Any:
         """Waits for the result of a run that must complete."""
-        state = self.send("GET", f"/runs/{run}?wait=60s").json()
+        # The stream of events ends with the run.
+        self.send("GET", f"/runs/{run}/events")
+        state = self.send("GET", f"/runs/{run}").json()
         assert state["status"] == "completed", state
         return state["result"]
 
