@@ -27,7 +27,7 @@ def lookup(customer: str, order: int) -> str:
 
 
 @worker.workflow(name="desk")
-def desk(ctx: crane.WorkflowContext, customer: str | None) -> str:
+def desk(ctx: crane.sync.Flow, customer: str | None) -> str:
     tools = [{"name": "orders.find", "input": {"customer": customer}}]
     return ctx.agent("chat", prompt="Help.", tools=tools)
 

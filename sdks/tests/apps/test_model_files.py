@@ -22,7 +22,7 @@ worker = crane.Worker()
 
 
 @worker.workflow(name="read")
-def read(ctx: crane.WorkflowContext, scan: crane.File) -> str:
+def read(ctx: crane.sync.Flow, scan: crane.File) -> str:
     return ctx.llm("read", prompt="Read.", files=[scan], temperature=0.25, reasoning="low")
 
 
