@@ -14,6 +14,14 @@ from apps.model import Answer, Model, Request, agent
 from harness import eventually
 
 pytestmark = pytest.mark.server_rule
+worker = crane.Worker()
+
+
+@worker.workflow(name="chat", concurrency={"key": "chat"})
+def reply(ctx: crane.sync.Flow, text: str, last: str | None) -> str:
+    if last is None:
+        return ctx.agent("reply", prompt=text)
+    return ctx.agent("reply", prompt=text, continue_={"run": last, "step": "chat.reply.1"})
 
 
 @dataclass
@@ -158,7 +166,7 @@ def asked(request: Request) -> list[str]:
 
 @pytest.fixture
 def chat() -> Iterator[Chat]:
-    with Model(lambda _: "") as model, crane.testing.server(config=model.config) as server:
+    with Model(lambda _: "") as model, crane.testing.server(worker, config=model.config) as server:
         chat = Chat(server, model)
         with chat.client:
             yield chat
@@ -192,3 +200,19 @@ def test_a_turn_does_not_overtake_one_that_is_still_running(chat: Chat) -> None:
         # Without the concurrency key it starts at once.
         early = chat.client.submit(agent(**{"continue": {"run": queued.run_id, "step": "chat"}}))
         assert f"run {chat.turns[0].run_id} has not ended" in str(chat.client.wait(early).error)
+
+
+def test_a_workflow_that_never_ran_is_a_visible_gap(chat: Chat) -> None:
+    def submit(text: str, last: crane.Run | None) -> crane.Run:
+        return chat.client.submit(workflow="chat", input={"text": text, "last": last and last.run_id})
+
+    def read(run: crane.Run) -> tuple[list[str], bool]:
+        assert chat.client.wait(run).status == "completed"
+        calls = [event for event in chat.client.events(run) if event.type == "model_called"]
+        return asked(chat.model.requests[-1]), calls[0].data.get("history_lost", False)
+
+    second = submit("two", submit("one", None))
+    assert read(second) == (["one", "two"], False)
+    with chat.held():
+        cancelled = chat.client.cancel(submit("oops", second))
+    assert read(submit("three", cancelled)) == (["three"], True)

@@ -100,6 +100,26 @@ impl Run {
         Json::from_trusted(format!(r#"{{"turn":{}}}"#, self.turn_of(step)))
     }
 
+    /// The messages that come before those of a model step's agent; `None` if it has to ask for them first.
+    fn history(
+        &self,
+        step: StepIndex,
+        task: &ModelTask,
+        decision: &mut Decision,
+    ) -> Result<Option<Arc<History>>, ToolError> {
+        let agent = self
+            .agent_of(step)
+            .filter(|agent| self.last_summary(*agent).is_none());
+        let Some((agent, earlier)) = agent.zip(task.earlier.clone()) else {
+            return Ok(Some(Arc::default()));
+        };
+        let recalled = self.live.recalled.get(&agent).cloned();
+        if recalled.is_none() {
+            decision.effects.push(Effect::Recall(agent, earlier));
+        }
+        recalled.transpose()
+    }
+
     /// Starts an attempt of a model step, unless it has to wait for an earlier conversation. Returns the limit that keeps
     /// it from starting, if there is one.
     pub(in crate::run) fn start_model(
@@ -115,18 +135,8 @@ impl Run {
                 .check_task(LLM, &input.to_value())
                 .and_then(|()| read_task(&input))?,
         };
-        let agent = self
-            .agent_of(step)
-            .filter(|agent| self.last_summary(*agent).is_none());
-        let earlier = match agent.zip(task.earlier.clone()) {
-            None => Arc::<History>::default(),
-            Some((agent, earlier)) => match self.live.recalled.get(&agent) {
-                Some(recalled) => recalled.clone()?,
-                None => {
-                    decision.effects.push(Effect::Recall(agent, earlier));
-                    return Ok(None);
-                }
-            },
+        let Some(earlier) = self.history(step, &task, decision)? else {
+            return Ok(None);
         };
         let candidates = self.candidates(step, &task, None, now)?;
         let specs = &self.catalog()?.models().specs;
