@@ -29,14 +29,13 @@ python_environment() {
     install_once "$directory" install_python "$@" && echo "$directory"
 }
 
+install_conda() {
+    rm -rf "$1" && micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "$2"
+}
+
 conda_environment() {
     local directory=$HOME/.cache/crane-ci/${1/=/-}
-    if [[ ! -f $directory/complete ]]; then
-        rm -rf "$directory"
-        micromamba create --quiet --yes --prefix "$directory" --override-channels --channel conda-forge "$1" >&2 || return
-        touch "$directory/complete"
-    fi
-    echo "$directory"
+    install_once "$directory" install_conda "$1" && echo "$directory"
 }
 
 install_pyright() {
