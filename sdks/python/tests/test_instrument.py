@@ -233,6 +233,52 @@ def test_a_function_is_not_suspended_while_a_model_answers(model: Model, monkeyp
     assert start(program).result() == ["said slowly", 1]
 
 
+def test_the_guard_waits_for_a_branch_that_asks_a_model(
+    model: Model, server: crane.testing.Server, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr(upkeep, "GUARD_SECONDS", 0.3)
+    model.midway = lambda: time.sleep(1)
+
+    @crane.step
+    async def book(room: int) -> int:
+        return room
+
+    async def slowly() -> int:
+        await ask(model.url, "slowly")
+        return await book(1)
+
+    async def program(ctx: crane.Flow) -> object:
+        if ctx.attempt == 1:
+            raise crane.Transient(f"has booked {await book(1)}", retry_after=0.01)
+        return await asyncio.gather(book(2), slowly())
+
+    types = (item.type for item in start(program).stream())
+    assert next(type for type in types if type in ("code_diverged", "run_completed")) == "run_completed"
+
+
+def test_a_worker_that_stops_sends_no_further_request(model: Model):
+    leaving, said = crane.Worker(), list[str]()
+
+    @leaving.workflow
+    async def talk() -> None:
+        for turn in range(3):
+            said.append(await ask(model.url, str(turn)))
+
+    async def main() -> None:
+        has_begun = threading.Event()
+        model.midway = lambda: (has_begun.set(), time.sleep(0.3))
+        async with leaving.running():
+            handle = await talk.start_async()
+            await asyncio.to_thread(has_begun.wait)
+        assert len(model.requests) == 1
+        model.midway = lambda: None
+        async with leaving.running():
+            await handle.result()
+
+    asyncio.run(main())
+    assert (said[-3:], len(model.requests)) == (["said 0", "said 1", "said 2"], 3)
+
+
 def test_the_token_is_in_no_log_and_no_error(
     model: Model, server: crane.testing.Server, caplog: pytest.LogCaptureFixture
 ):

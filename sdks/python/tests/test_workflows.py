@@ -323,10 +323,16 @@ def test_steps_may_be_made_first_and_awaited_later():
         task = asyncio.create_task(held)
         results += [await double(6), await task, *await asyncio.gather(limited(double(7)), limited(double(8)))]
         double(9).close()
-        return results
+        shared = double(10)
+
+        async def later() -> int:
+            return await shared
+
+        task = asyncio.create_task(later())
+        return [*results, await double(11), await task]
 
     assert inspect.iscoroutinefunction(double) and inspect.isfunction(double) and copy.deepcopy(double) is double
-    assert run(program) == [2, 4, 6, 0, 8, 0, 12, 10, 14, 16]
+    assert run(program) == [2, 4, 6, 0, 8, 0, 12, 10, 14, 16, 22, 20]
 
 
 class Account:

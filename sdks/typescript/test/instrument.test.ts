@@ -7,7 +7,7 @@ import { EventEmitter, once } from 'node:events'
 import type { ClientRequest } from 'node:http'
 import { beforeEach, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { current, instrument, modelEnv, modelUrl, step, Transient } from 'crane-runtime'
+import { current, instrument, modelEnv, modelUrl, step, Transient, Worker } from 'crane-runtime'
 import { caught, prepare } from './flows.js'
 import { startModel } from './model.js'
 
@@ -135,16 +135,40 @@ it('lets a budget end a function that swallows errors, after its payment', async
   assert.equal(await client.output(ended, 'limited.pay.1'), 'paid')
 })
 
+it('lets the guard wait for a branch that asks a model', async () => {
+  const book = step('book', (room: number) => room)
+  model.midway = () => sleep(1_600)
+  const rooms = await run(async (ctx) => {
+    if (ctx.attempt === 1) throw new Transient(`has booked ${await book(1)}`, { retryAfter: 10 })
+    return Promise.all([book(2), ask('slowly').then(() => book(1))])
+  })
+  assert.deepEqual(rooms, [2, 1])
+})
+
+it('sends no further request from a worker that stops', async () => {
+  const leaving = new Worker({ server: node.url, proxy: '', log() {} })
+  const talk = leaving.workflow('talk', { run: async () => [await ask('0'), await ask('1'), await ask('2')] })
+  const begun = once(events, 'begun')
+  model.midway = () => (events.emit('begun'), sleep(300))
+  const first = await leaving.running()
+  const handle = await talk.start()
+  await begun
+  await first.stop()
+  assert.equal(model.requests.length, 1)
+  model.midway = () => {}
+  const second = await leaving.running()
+  assert.deepEqual([await handle.result(), model.requests.length], [['said 0', 'said 1', 'said 2'], 3])
+  await second.stop()
+})
+
 it('passes an abort on to the client', async () => {
-  const back = once(events, 'back')
-  model.midway = () => back
   for (const plain of [fetch, keptFetch]) {
+    const back = once(events, 'back')
+    model.midway = () => back
     const stop = new AbortController()
     const send: typeof fetch = (url, init) => plain(url, { ...init, signal: stop.signal })
-    const name = await run(async () => (await caught(ask('long', { send, onPiece: () => stop.abort() }))).name)
-    assert.equal(name, 'AbortError')
-    events.emit('back')
-    model.midway = () => sleep(200)
+    const aborted = () => caught(ask('long', { send, onPiece: () => stop.abort() })).finally(() => events.emit('back'))
+    assert.equal(await run(async () => (await aborted()).name), 'AbortError')
   }
 })
 

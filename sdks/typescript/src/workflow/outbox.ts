@@ -44,6 +44,8 @@ export class Entry {
     const bytes = Buffer.byteLength(piece.json) + 1
     const count = this.pieces.length
     if (count && (count >= this.mostPieces || this.#bytes + bytes > ENTRY_BYTES)) return false
+    // The node takes a key even from an entry whose output it does not store as it was sent.
+    if (piece.list === 'proxy' && this.pieces.some((one) => one.list === 'results' && one.isAhead)) return false
     this.#bytes += bytes
     this.pieces.push(piece)
     return true

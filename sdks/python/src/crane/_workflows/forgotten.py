@@ -38,15 +38,26 @@ def check(scope: Scope, is_end: bool = False) -> None:
     starting = next((place for place, note in enumerate(notes) if note.coroutine.cr_running), len(notes))
     callers = {*_stack(), *(note.frame for note in notes[starting : starting + 1])}
     for place, note in enumerate(notes):
-        if inspect.getcoroutinestate(note.coroutine) != inspect.CORO_CREATED:
+        if _has_begun(note):
             continue
-        variables = sum(value is note.coroutine for value in note.frame.f_locals.values())
-        if sys.getrefcount(note.coroutine) > _OWN_REFERENCES + variables * _VARIABLE_REFERENCES:
+        variables = _variables(note)
+        # Another thread may have run it meanwhile.
+        if sys.getrefcount(note.coroutine) > _OWN_REFERENCES + variables * _VARIABLE_REFERENCES or _has_begun(note):
             continue
         if not variables or is_end or (place < starting and note.frame in callers):
             _fail(scope, note)
         if note.frame in callers:
             scope.unstarted.append(note)
+
+
+def _has_begun(note: Unstarted) -> bool:
+    return inspect.getcoroutinestate(note.coroutine) != inspect.CORO_CREATED
+
+
+def _variables(note: Unstarted) -> int:
+    """How many variables of its maker have the coroutine. One that a closure shares counts as another reference."""
+    shared = (*note.frame.f_code.co_cellvars, *note.frame.f_code.co_freevars)
+    return sum(value is note.coroutine and name not in shared for name, value in note.frame.f_locals.items())
 
 
 def _fail(scope: Scope, note: Unstarted) -> None:

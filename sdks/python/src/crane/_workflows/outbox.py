@@ -111,6 +111,9 @@ class Outbox:
             self._fill(entry, parts)
             if self.results or self.values or self.is_careful:
                 return
+            # The node takes a key even from an entry whose output it does not store as it was sent.
+            if any(result.call.is_ahead for result in entry.results):
+                return
         entry.notes, self.notes = self.notes, {}
         if "proxy" in entry.notes:
             entry.notes["proxy"]["now_ms"] = int(time.time() * 1000) + 1
