@@ -26,16 +26,20 @@ def read(ctx: crane.sync.Flow, scan: crane.File) -> str:
     return ctx.llm("read", prompt="Read.", files=[scan], temperature=0.25, reasoning="low")
 
 
+def acknowledge(_: Request) -> str:
+    return "seen"
+
+
 @pytest.fixture(scope="module")
 def shared_model() -> Iterator[Model]:
-    with Model(lambda _: "") as model:
+    with Model(acknowledge) as model:
         yield model
 
 
 @pytest.fixture
 def model(shared_model: Model) -> Model:
     shared_model.requests.clear()
-    shared_model.answer = lambda _: "seen"
+    shared_model.answer = acknowledge
     return shared_model
 
 
