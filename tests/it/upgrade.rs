@@ -5,6 +5,7 @@
     reason = "helpers of a test may panic like the test"
 )]
 
+mod applications;
 pub(crate) mod format1;
 mod workflows;
 

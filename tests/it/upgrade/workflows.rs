@@ -9,7 +9,7 @@ use crate::program::serving::Serving;
 const STORES: [&str; 1] = ["workflows"];
 
 /// Sends the `n`th entry of a task, and returns its answer.
-fn send(node: &Serving, task: &Value, n: u32, mut entry: Value) -> Value {
+pub(super) fn send(node: &Serving, task: &Value, n: u32, mut entry: Value) -> Value {
     (entry["task"], entry["n"]) = (task["task"].clone(), json!(n));
     let request = json!({ "session": "new", "entries": [entry] });
     node.post("/work/calls", &request).json()["entries"][0].take()
