@@ -23,6 +23,8 @@ pytestmark = pytest.mark.server_rule
 
 worker = crane.Worker()
 uploads: list[str] = []
+# They need more than one request.
+PIECES = [f"{n:110}😀" for n in range(2000)]
 VALUE = {"$file": {"id": "0" * 32, "name": "a.pdf", "type": "application/pdf", "bytes": 3}}
 
 
@@ -63,8 +65,8 @@ def orders(customer: str, ctx: crane.Context) -> str:
 def count(signal: str, ctx: crane.Context) -> None:
     while not os.path.exists(signal):
         ctx.wait_cancelled(0.01)
-    for n in range(2000):
-        ctx.text(f"{n}😀")
+    for piece in PIECES:
+        ctx.text(piece)
 
 
 @crane.step
@@ -194,7 +196,7 @@ def test_streamed_text_arrives_whole_before_the_end(client: Client, tmp_path: Pa
             text += item.text
         elif item.type == "step_completed":
             break
-    assert text == "".join(f"{n}😀" for n in range(2000))
+    assert text == "".join(PIECES)
 
 
 def test_a_failed_attempt_keeps_its_traceback_and_its_last_lines(client: Client):

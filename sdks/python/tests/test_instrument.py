@@ -18,7 +18,7 @@ from scripted_model import Model
 
 import crane
 from crane._instrument import routes
-from crane._transport import Incoming
+from crane._transport import Incoming, Transport
 from crane._workflows import upkeep
 
 pytestmark = pytest.mark.server_rule
@@ -138,19 +138,25 @@ def test_every_kind_of_client_is_answered_from_the_record(model: Model, server: 
     assert model.requests[-1]["authorization"] == "Bearer own"
 
 
-def test_an_output_is_stored_before_a_request_leaves(model: Model, server: crane.testing.Server):
+def test_an_output_is_stored_before_a_request_leaves(
+    model: Model, server: crane.testing.Server, monkeypatch: pytest.MonkeyPatch
+):
     stored: list[object] = []
+    open = Transport.open
 
     @crane.step
     def draw() -> str:
         return uuid.uuid4().hex
 
-    async def program(ctx: crane.Flow) -> object:
+    def looking(*args: Any) -> Any:
+        stored.append(client.output(crane.current().run_id, "asking.draw.1"))
+        return open(*args)
+
+    async def program(_: crane.Flow) -> object:
         async with httpx.AsyncClient(verify=False) as http:
             await http.post(f"{model.url}/chat/completions", json=question("first"))
-            model.midway = lambda: stored.append(client.output(ctx.run_id, "asking.draw.1"))
-            prompt = draw()
-            await http.post(f"{model.url}/chat/completions", json=question(prompt))
+            monkeypatch.setattr(Transport, "open", looking)
+            await http.post(f"{model.url}/chat/completions", json=question(prompt := draw()))
             return prompt
 
     with server.client() as client:

@@ -16,7 +16,8 @@ import { startModel } from './model.js'
 const model = await startModel()
 const { worker, serve, run, start } = prepare({ logger: { ...console, info() {} } })
 const events = new EventEmitter()
-const PIECES = Array.from({ length: 2_000 }, (_, n) => `${n}😀`)
+// They need more than one request.
+const PIECES = Array.from({ length: 2_000 }, (_, n) => `${n}😀`.padStart(112))
 const UNKNOWN = { $file: { id: '0'.repeat(32), name: 'a.pdf', type: 'application/pdf', bytes: 3 } }
 
 const shout = worker.tool('shout', {
