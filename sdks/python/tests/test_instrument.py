@@ -149,7 +149,10 @@ def test_an_output_is_stored_before_a_request_leaves(
         return uuid.uuid4().hex
 
     def looking(*args: Any) -> Any:
-        stored.append(client.output(crane.current().run_id, "asking.draw.1"))
+        try:
+            stored.append(client.output(crane.current().run_id, "asking.draw.1"))
+        except crane.ApiError as error:
+            stored.append(error)
         return open(*args)
 
     async def program(_: crane.Flow) -> object:
