@@ -72,14 +72,35 @@ export const json = (value) => undisguised(JSON.stringify(value ?? null, null, 2
 /** Any value as a string. `String` throws on some objects that JSON can describe. */
 export const asText = (value) => (typeof value === "object" ? json(value) : String(value));
 
+/** The JSON of a file, as it stands in a text. */
+const FILE = /(\{"\$file":\{(?:"(?:[^"\\]|\\.){0,1024}"|[^{}"]){0,128}\}\})/;
+
+function fileValue(written) {
+  try {
+    const value = JSON.parse(written);
+    return ["id", "name", "type"].every((key) => typeof value.$file[key] === "string") && value;
+  } catch {
+    return false;
+  }
+}
+
+/** A question with the names of files in place of their JSON and without those at its end, and the files' values. */
+export function withFileNames(question) {
+  const pieces = question.split(FILE).map((text, index) => ({ text, value: index % 2 === 1 && fileValue(text) }));
+  const end = pieces.findLastIndex(({ text, value }) => !value && text.trim()) + 1 || pieces.length;
+  const shown = pieces.slice(0, end).map(({ text, value }) => (value ? `“${value.$file.name}”` : text));
+  return { text: shown.join("").trimEnd(), values: pieces.map(({ value }) => value).filter(Boolean) };
+}
+
 /** What a run or step waits for. */
 export function waiting({ kind, text, tool, model, origin, until, next_call_at: nextCall }) {
   const name = model ? `the model ${model}` : (origin ?? tool ?? "the tool");
+  const asked = withFileNames(text ?? "").text;
   const reasons = {
     time: "Waits for a time",
     signal: `Waits for the signal ${text}`,
-    approval: `Needs approval: ${text}`,
-    ask: `Needs an answer: ${text}`,
+    approval: `Needs approval: ${asked}`,
+    ask: `Needs an answer: ${asked}`,
     diverged: line("Held, since its code differs from what it has recorded", text),
     paused: "Paused",
     child: "Waits for a child run",

@@ -76,6 +76,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::BudgetSet { budget, .. } => format!("the budget is {}", spending::limits(budget)),
         Event::ChildRequested { child_run, .. } => format!("waits for the child run {child_run}"),
         Event::StepSkipped => paint.step(StepStatus::Skipped),
+        Event::StepRetryRequested if run.has_skipped_wait(step) => "its wait is skipped".to_owned(),
         Event::StepRetryRequested => "the next attempt is due now".to_owned(),
         Event::StepCancelled { .. } => paint.step(StepStatus::Cancelled),
         // The events before and after them have the news.

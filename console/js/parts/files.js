@@ -18,8 +18,6 @@ const IMAGES = ["image/png", "image/jpeg", "image/gif", "image/webp"];
 const MOST_SHOWN = 12;
 const MOST_IMAGE_BYTES = 20 << 20;
 const MOST_KEPT = 64;
-/** The JSON of a file, as it stands in a text. */
-const IN_TEXT = /\{"\$file": ?\{(?:"(?:[^"\\]|\\.){0,1024}"|[^{}"]){0,128}\}\}/g;
 
 /**
  * The attributes of each image that was asked for, by its id, the oldest first.
@@ -43,26 +41,6 @@ export function filesIn(value) {
     else if (one && typeof one === "object") for (const inner of Object.values(one)) open.push(inner);
   }
   return [...found.values()];
-}
-
-/**
- * A text with the name of each file in place of its JSON, and these files.
- * @param {string} text
- */
-export function withFileNames(text) {
-  /** @type {unknown[]} */
-  const values = [];
-  const named = text.replace(IN_TEXT, (written) => {
-    try {
-      const value = JSON.parse(written);
-      if (!isFile(value.$file)) return written;
-      values.push(value);
-      return `“${value.$file.name}”`;
-    } catch {
-      return written;
-    }
-  });
-  return { text: named, files: filesIn(values) };
 }
 
 /**

@@ -2,9 +2,9 @@
 
 import { may, path, post, session } from "../api.js";
 import { h } from "../dom.js";
-import { json, parse } from "../format.js";
+import { json, parse, withFileNames } from "../format.js";
 import { choices, comparison } from "./divergence.js";
-import { filesIn, gallery, withFileNames } from "./files.js";
+import { filesIn, gallery } from "./files.js";
 import { budgetFields, dialog, field, form, jsonField, schemaFields, submit } from "./forms.js";
 import { code } from "./value.js";
 import { button, note } from "./widgets.js";
@@ -51,8 +51,8 @@ export function question(wait) {
     return [...warning, h("p.asked", {}, words), input(wait.edited || call.input)];
   }
   if (wait.kind === "signal") return h("p.asked", {}, "Waits for the signal ", h("code", {}, wait.text));
-  const { text, files } = withFileNames(wait.text);
-  return [h("p.asked", {}, text), gallery(files)];
+  const { text, values } = withFileNames(wait.text);
+  return [h("p.asked", {}, text), gallery(filesIn(values))];
 }
 
 /** The buttons or the form for an entry of `GET /waits`. Calls `done` when the answer is saved. */

@@ -250,7 +250,7 @@ fn form(
 ) {
     for Finding { path, message } in refused.findings {
         let text = match path.as_str() {
-            "" => message.clone(),
+            path if message.starts_with(&format!("{path} ")) || path.is_empty() => message.clone(),
             path => format!("{path}: {message}"),
         };
         html.classed("p", "wrong", &text);

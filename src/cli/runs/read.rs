@@ -75,8 +75,8 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
         (Some(step), format) => {
             let read = one.id.read(&target, async |client, id| {
                 let run = Box::pin(with_step(client, id, &step, format)).await?;
-                // An unknown step gets a better error from the run.
-                Ok((run, client.step(id, &step).await.ok().map(Box::new)))
+                let detail = Box::pin(show::traces::attempts(&run, client, &step)).await;
+                Ok((run, detail.map(Box::new)))
             });
             let (run, detail) = read.await?;
             return show::print_step(&run, &step, detail.as_deref(), format);

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use crane_client::{Client, Error, RunQuery, StepFilter};
 use crane_core::breaker::State;
 use crane_core::event::{Divergence, WaitKind};
+use crane_core::file::{FileId, files_in};
 use crane_core::limits::{PAGE_RUNS, STEP_TIMEOUT};
 use crane_core::plan::nearest;
 use crane_core::run::StepState;
@@ -249,10 +250,24 @@ async fn rate_causes(run: &Run, client: &Client, option: &str) -> BTreeSet<Strin
     hints.collect()
 }
 
+/// A file that an open question names.
+fn asked_file(run: &Run) -> Option<FileId> {
+    let waiting = run
+        .steps
+        .iter()
+        .filter(|state| state.status == StepStatus::Waiting);
+    waiting
+        .filter_map(|state| state.question.as_deref())
+        .find_map(|question| files_in(question).pop_first())
+}
+
 /// Where to look next. A request that fails only makes a hint less exact.
 pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<String> {
     let mut hints = Vec::from_iter(held(run).map(|(step, why)| {
         watch::how_to_end_hold(run.id, &step, &divergence::choices(why), option)
+    }));
+    hints.extend(asked_file(run).map(|id| {
+        format!("hint: to save a file of a question: crane files get {id} PATH{option}")
     }));
     let unserved = held_up_tools(run, WaitKind::NoWorker);
     if !unserved.is_empty() && watch::is_of_script(run) {

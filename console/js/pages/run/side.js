@@ -27,13 +27,19 @@ export function sidePanel({ run, url, signal, chosen }) {
 
   async function readStep(step) {
     const stepUrl = url + path`/steps/${step.id}`;
-    const [detail, messages, child] = await Promise.all([get(stepUrl, signal), messagesOf(step), childOf(step)]);
+    const [detail, messages, child, code] = await Promise.all([
+      get(stepUrl, signal),
+      messagesOf(step),
+      childOf(step),
+      // The traceback of a workflow is that of its function.
+      step.status === "failed" && run.byId.has(`${step.id}:code`) && get(stepUrl + path`${":code"}`, signal),
+    ]);
     return [
       [
         stepFacts(detail, step.parent, run.view, child),
         conversation("Conversation", messages, detail, run.children.get(step.id)),
       ],
-      stepValues({ ...step, ...detail }, stepUrl),
+      [lastFailure(code || detail), stepValues({ ...step, ...detail }, stepUrl)],
     ];
   }
 
@@ -183,7 +189,6 @@ function stepValues(step, url) {
       value(step.edited ? "Input, changed by a person" : "Input", step.tool_input, `${url}/input`),
   ];
   return [
-    lastFailure(step),
     // The conversation has the same in a form that people can read.
     isProxied(step) ? h("details", {}, h("summary", {}, "As it is stored"), h(".stack", {}, values)) : values,
     attempts(step),

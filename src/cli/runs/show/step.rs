@@ -63,6 +63,11 @@ pub(in super::super) fn print_step(
     {
         output::note(&text);
     }
+    if format == Format::Table && run.is_proxied(step) {
+        output::note(
+            "hint: `crane runs messages` shows this request and its answer as a conversation",
+        );
+    }
     Ok(code)
 }
 

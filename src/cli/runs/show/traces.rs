@@ -5,7 +5,7 @@ use crane_client::Client;
 use crane_core::{Run, StepStatus};
 
 use crate::cli::watch;
-use crate::output::COLORS;
+use crate::output::{self, Paint};
 
 /// Most attempts whose tracebacks are printed.
 const SHOWN: usize = 3;
@@ -13,6 +13,17 @@ const SHOWN: usize = 3;
 /// Whether a worker has sent a traceback or a log for the attempt.
 pub(super) fn has_trace(attempt: &StepAttempt) -> bool {
     attempt.traceback.is_some() || !attempt.log.is_empty()
+}
+
+/// The step with this address and its attempts, if the request succeeds. Those of a workflow are its function's.
+pub(in crate::cli::runs) async fn attempts(
+    run: &Run,
+    client: &Client,
+    address: &str,
+) -> Option<StepDetail> {
+    let step = run.find(address)?;
+    let address = run.address(run.code_of(step).unwrap_or(step))?;
+    client.step(run.id, address.as_str()).await.ok()
 }
 
 /// A text for each of the last failures, oldest first. Of attempts that failed in the same place, the last one counts.
@@ -56,7 +67,10 @@ fn of_attempt(attempt: &StepAttempt) -> String {
 /// The text is indented, so that it cannot pose as a message of Crane.
 fn block(title: &str, text: &str) -> String {
     let text = text.trim_end().replace('\n', "\n  ");
-    format!("\n{}\n  {text}", COLORS.bold(title))
+    format!(
+        "\n{}\n  {text}",
+        Paint::new(output::is_colored()).bold(title)
+    )
 }
 
 /// The command that shows the traceback of the step that has failed last, if that has one and the request succeeds.
@@ -68,6 +82,6 @@ pub(in crate::cli::runs) async fn hint(run: &Run, client: &Client, option: &str)
         counts.then_some((!run.is_code(step), state.attempted_at, step))
     });
     let address = run.address(failed.max()?.2)?;
-    let step = client.step(run.id, address.as_str()).await.ok()?;
+    let step = attempts(run, client, address.as_str()).await?;
     (!texts(run, &step).is_empty()).then(|| watch::how_to_see_traceback(run.id, &address, option))
 }
