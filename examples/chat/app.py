@@ -1,0 +1,51 @@
+"""A shop's chat. It streams its answers, sees only the orders of its customer, and asks before a refund."""
+
+from collections.abc import AsyncIterator
+from typing import Annotated
+
+import crane
+import shop
+from fastapi import Body, Depends, FastAPI, HTTPException
+from fastapi.responses import StreamingResponse
+from fastapi.staticfiles import StaticFiles
+
+worker, client = crane.Worker(), crane.Client()
+app = FastAPI(lifespan=lambda _: worker.running())
+orders, refund = worker.tool(shop.orders), worker.tool(idempotent=False)(shop.refund)
+Customer = Annotated[str, Depends(shop.signed_in)]
+
+
+@worker.workflow(concurrency={"key": "${input.customer}"}, budget={"usd": 0.50})
+async def chat(ctx: crane.Flow, customer: str, text: str, last: str | None) -> str:
+    own = {"customer": customer}  # The model neither sees this argument nor can set it.
+    tools = [orders.for_agent(input=own), refund.for_agent(input=own, approve="always", approve_timeout="1h")]
+    earlier = {"run": last, "step": "chat.reply.1"} if last else None
+    return await ctx.agent("reply", instructions="Help with orders.", prompt=text, tools=tools, continue_=earlier)
+
+
+@app.post("/messages")
+async def send(customer: Customer, text: Annotated[str, Body()]) -> None:
+    runs = await client.list(labels={"customer": customer}, limit=1)
+    await chat.options(labels={"customer": customer}).start_async(customer, text, str(runs[0].run_id) if runs else None)
+
+
+@app.get("/messages/last")
+async def follow(customer: Customer) -> StreamingResponse:
+    async def lines() -> AsyncIterator[str]:
+        for run in await client.list(labels={"customer": customer}, limit=1):
+            async for item in client.stream(run):
+                if item.type in ("run_accepted", "step_delta", "step_waiting", "signal_received", "run_completed"):
+                    yield item.model_dump_json(by_alias=True) + "\n"
+
+    return StreamingResponse(lines(), media_type="application/x-ndjson")
+
+
+@app.post("/approvals/{run}/{step}")
+async def decide(customer: Customer, run: str, step: str, approved: Annotated[bool, Body()]) -> None:
+    own = {(str(wait.run_id), wait.step) for wait in await client.waits(labels={"customer": customer})}
+    if (run, step) not in own:
+        raise HTTPException(404, "This question is not open.")
+    await (client.approve if approved else client.reject)(run, step)
+
+
+app.mount("/", StaticFiles(directory="page", html=True))
