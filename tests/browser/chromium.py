@@ -1,0 +1,127 @@
+"""A real browser, through chromedriver. Tests wait for what a person would see in it."""
+
+import base64
+import json
+import os
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+PATIENCE = 90
+HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+ARGUMENTS = [
+    "--headless=new",
+    "--disable-gpu",
+    "--disable-dev-shm-usage",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--no-first-run",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    *(["--no-sandbox"] if os.geteuid() == 0 else []),
+]
+AUDIT = """
+    const root = document.documentElement;
+    if (root.scrollWidth > root.clientWidth) return ['too wide'];
+    const { violations } = await axe.run({ resultTypes: ['violations'], preload: false });
+    return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`)"""
+
+
+def eventually(look: Callable[[], T], seen: Callable[[], object] = str) -> T:
+    """Returns the first result of `look` that is true. `seen` explains a failure."""
+    deadline = time.monotonic() + PATIENCE
+    while not (found := look()):
+        assert time.monotonic() < deadline, f"still waiting: {seen()}"
+        time.sleep(0.1)
+    return found
+
+
+class Browser:
+    def __init__(self, driver: str, downloads: Path) -> None:
+        self.url, self.downloads = f"{driver}/session", downloads
+        wanted = {"goog:chromeOptions": {"args": ARGUMENTS}, "timeouts": {"script": PATIENCE * 1000}}
+        self.url += "/" + self.send("", {"capabilities": {"alwaysMatch": wanted}})["sessionId"]
+        self.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(downloads))
+        self.show("light", 1280)
+
+    def send(self, path: str, body: object = None, method: str | None = None) -> Any:
+        request = urllib.request.Request(self.url + path, None if body is None else json.dumps(body).encode())
+        request.method = method or request.get_method()
+        try:
+            with HTTP.open(request, timeout=2 * PATIENCE) as response:
+                return json.load(response)["value"]
+        except urllib.error.HTTPError as error:
+            raise RuntimeError(json.load(error)["value"]["message"]) from None
+
+    def devtools(self, command: str, **parameters: object) -> None:
+        self.send("/goog/cdp/execute", {"cmd": command, "params": parameters})
+
+    def open(self, url: str) -> None:
+        self.send("/url", {"url": url})
+
+    def run(self, script: str) -> Any:
+        """Runs the body of an async function in the page."""
+        return self.send("/execute/sync", {"script": f"return (async () => {{ {script} }})()", "args": []})
+
+    def until(self, expression: str) -> Any:
+        """Evaluates an expression until it is true, also while pages load."""
+
+        def look() -> Any:
+            try:
+                return self.run(f"return {expression}")
+            except RuntimeError:
+                return None
+
+        return eventually(look, lambda: (expression, self.text(), self.errors()))
+
+    def text(self) -> str:
+        return self.run("return document.body.innerText")
+
+    def see(self, selector: str, text: str = "") -> None:
+        self.until(f"Boolean({element(selector, text)})")
+
+    def click(self, selector: str, text: str = "") -> None:
+        self.until(f"({element(selector, text)}.click(), true)")
+
+    def fill(self, selector: str, value: str) -> None:
+        self.until(f"({element(selector, '')}.value = {json.dumps(value)})")
+
+    def downloaded(self, name: str) -> bytes:
+        """Waits for a download, and removes it."""
+        path = self.downloads / name
+        eventually(lambda: path.exists() and path.stat().st_size, lambda: list(self.downloads.iterdir()))
+        content = path.read_bytes()
+        path.unlink()
+        return content
+
+    def errors(self) -> list[str]:
+        """Returns the exceptions and violations of policies since the last call."""
+        log = self.send("/se/log", {"type": "browser"})
+        return [entry["message"] for entry in log if entry["level"] == "SEVERE" and entry["source"] != "network"]
+
+    def show(self, scheme: str, width: int) -> None:
+        self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
+        self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=900, deviceScaleFactor=1, mobile=False)
+
+    def barriers(self) -> list[str]:
+        """Returns what axe finds, or that the page is wider than the screen."""
+        if not self.run("return 'axe' in window"):
+            self.send("/execute/sync", {"script": Path(os.environ["AXE_CORE"]).read_text(), "args": []})
+        return self.run(AUDIT)
+
+    def audit(self, name: str) -> None:
+        """Checks the page on a dark phone and on a light desktop. SCREENSHOTS names a folder for pictures of both."""
+        for scheme, width in [("dark", 375), ("light", 1280)]:
+            self.show(scheme, width)
+            if folder := os.environ.get("SCREENSHOTS"):
+                Path(folder, f"{name}-{width}.png").write_bytes(base64.b64decode(self.send("/screenshot")))
+            assert self.barriers() == []
+
+
+def element(selector: str, text: str) -> str:
+    """An expression for the first visible element that matches the selector and contains the text."""
+    has_text = f"one.checkVisibility() && one.textContent.includes({json.dumps(text)})"
+    return f"[...document.querySelectorAll({json.dumps(selector)})].find((one) => {has_text})"

@@ -1,0 +1,117 @@
+"""What the console and the command line show of model calls, failures, text and waits."""
+
+import json
+import signal
+from http.server import BaseHTTPRequestHandler
+from pathlib import Path
+
+import pytest
+from chromium import Browser
+from programs import Node, Process, crane, serving
+
+
+@pytest.mark.parametrize("model, cost", [("priced", "$0.000"), ("unpriced", "unknown")])
+def test_a_proxied_call_shows_like_one_of_an_agent(browser: Browser, node: Node, model: str, cost: str) -> None:
+    ended = node.crane("run", "--workflow", "support", "--input", f"model={model}", "-o", "json")
+    run = json.loads(ended.stdout)["run_id"]
+    shown = node.crane("runs", "show", run)
+    for text in (ended.stderr, shown.stdout + shown.stderr):
+        assert all(part in text for part in (f"model {model}", cost, "the calls of orders", "@crane.step")), text
+    assert "| You have no orders." in ended.stderr
+    messages = node.crane("runs", "messages", run).stdout
+    assert all(part in messages for part in ("Be brief.", "<b>order</b>", "orders {}", "You have no orders."))
+
+    browser.open(f"{node.url}/#/runs/{run}")
+    browser.see(".unrecorded", "orders")
+    browser.see("#side .message", "You have no orders.")
+    browser.click("#timeline .step", "model.2")
+    for selector, text in [("dd", model), ("dd", "25 out"), ("dd", cost), (".message", "<b>order</b>")]:
+        browser.see(f"#side {selector}", text)
+    if model == "priced":
+        browser.audit("console-proxied")
+
+
+def test_a_failed_tool_shows_its_traceback_and_log(browser: Browser, node: Node) -> None:
+    run = node.submit({"id": "sum", "tool": "add_up", "retry": {"max_attempts": 2, "initial": "1ms"}})
+    node.until(run, "failed")
+    assert f"crane runs show {run} --step sum" in node.crane("runs", "show", run).stderr
+    text = node.crane("runs", "show", run, "--step", "sum", code=1).stderr
+    assert 'return {"net": 1}["total"]' in text and "reading page <b>2</b>" in text and "\x1b" not in text
+    step = json.loads(node.crane("runs", "show", run, "--step", "sum", "-o", "json").stdout)
+    assert ["KeyError" in attempt["traceback"] for attempt in step["history"]] == [True, True]
+
+    browser.open(f"{node.url}/#/runs/{run}")
+    browser.see(".traceback", "in add_up")
+    browser.see(".traceback", "reading page <b>2</b>")
+    browser.audit("console-traceback")
+    browser.click("summary", "Traceback and log")
+    browser.see(".traceback", "reading page <b>1</b>")
+
+
+def test_a_failed_workflow_shows_the_traceback_of_its_function(browser: Browser, node: Node) -> None:
+    ended = node.crane("run", "--workflow", "support", "--input", "model=unknown", "-o", "json", code=1)
+    run = json.loads(ended.stdout)["run_id"]
+    assert f"crane runs show {run} --step support:code --server" in ended.stderr
+    assert ", in support" in node.crane("runs", "show", run, "--step", "support", code=1).stderr
+    browser.open(f"{node.url}/#/runs/{run}")
+    browser.see(".traceback", ", in support")
+
+
+def test_the_text_of_a_tool_shows_while_it_runs(browser: Browser, node: Node, tmp_path: Path) -> None:
+    run = node.submit({"id": "read", "tool": "narrate", "timeout": "5m"})
+    watch = Process(tmp_path, node.command[0], "runs", "watch", run, "--server", node.url)
+    try:
+        watch.printed(r"read \| page 1 of 2 is read")
+        browser.open(f"{node.url}/#/runs/{run}")
+        browser.see(".writing", "page 1 of 2 is read")
+    finally:
+        watch.stop(signal.SIGKILL)
+        (node.folder / "go on").touch()
+
+
+def test_a_chat_shows_that_its_beginning_is_lost(browser: Browser, node: Node) -> None:
+    gone = {"run": "0199d3a0-1f2e-7c3b-9a4d-5e6f708192a3", "step": "chat"}
+    run = node.submit({"id": "chat", "tool": "agent", "input": {"model": "priced", "prompt": "Hi", "continue": gone}})
+    node.until(run, "completed")
+    for verb in ("show", "messages"):
+        assert "earlier turns" in node.crane("runs", verb, run).stderr
+    browser.open(f"{node.url}/#/runs/{run}")
+    browser.see("#side .callout", "Earlier turns")
+
+
+def test_a_step_shows_how_long_its_child_was_queued(browser: Browser, node: Node) -> None:
+    child = {"concurrency": {"key": "one"}, "steps": [{"id": "nap", "wait": "700ms"}]}
+    steps = [{"id": name, "plan": "child", "child_runs": True} for name in "ab"]
+    run = node.submit(*steps, plans={"child": child})
+    node.until(run, "completed")
+    later = max(node.api(f"/runs/{run}")["execution_log"], key=lambda step: step["completed_at"])
+    browser.open(f"{node.url}/#/runs/{run}?step={later['id']}")
+    browser.see("#side dd", "its child run was queued for")
+
+
+class Broken(BaseHTTPRequestHandler):
+    """A provider whose answer breaks off before its usage."""
+
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200)
+        self.send_header("Content-Type", "text/event-stream")
+        self.end_headers()
+        self.wfile.write(b'data: {"choices": [{"index": 0, "delta": {"content": "Dear"}}]}\n\n')
+
+
+def test_the_list_marks_a_cost_with_a_reservation_and_figures_since_a_start(browser: Browser, tmp_path: Path) -> None:
+    (tmp_path / "plan.yaml").write_text("steps: [{id: a, tool: llm, input: {prompt: Hi}, retry: {max_attempts: 1}}]")
+    with serving(Broken) as url:
+        settings = f'[models.m]\nwire = "openai"\nurl = "{url}"\nmodel = "m"\nprice = {{ input = 3, output = 15 }}'
+        (tmp_path / "crane.toml").write_text(settings)
+        assert "includes the reservation" in crane(tmp_path, "run", "plan.yaml", code=1).stderr
+    node = Node(tmp_path, settings)
+    try:
+        browser.open(node.url)
+        browser.see(".runs abbr", "≈ $0.06")
+        browser.see(".tile", "Runs, since the start at")
+        browser.audit("console-list")
+    finally:
+        browser.open("about:blank")
+        node.stop()

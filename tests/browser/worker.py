@@ -1,0 +1,61 @@
+"""The tools and workflows of the tests' node. It runs in that node's folder."""
+
+import json
+import time
+import urllib.request
+from pathlib import Path
+
+import crane
+
+worker = crane.Worker()
+
+
+@worker.tool
+def tell(run: str, link: str) -> None:
+    Path(f"link-{run}").write_text(link)
+
+
+@worker.tool
+def add_up(ctx: crane.Context) -> int:
+    ctx.logger.warning("reading page <b>%s</b>\x1b[2J", ctx.attempt)
+    return {"net": 1}["total"]
+
+
+@worker.tool
+def narrate(ctx: crane.Context) -> str:
+    ctx.text("page 1 of 2 is read")
+    while not Path("go on").exists():
+        time.sleep(0.05)
+    return "done"
+
+
+@worker.workflow
+def measure(scan: crane.File) -> str:
+    return size_of(scan)
+
+
+@crane.step
+def size_of(scan: crane.File) -> str:
+    return f"{scan.name} has {len(scan.read())} bytes"
+
+
+@worker.workflow
+def support(model: str) -> str:
+    """Does what a framework does with a tool that is no step."""
+    tools = [{"type": "function", "function": {"name": "orders", "parameters": {"type": "object"}}}]
+    call = {"id": "call", "type": "function", "function": {"name": "orders", "arguments": "{}"}}
+    messages = [
+        {"role": "system", "content": "Be brief."},
+        {"role": "user", "content": "What did I <b>order</b>?"},
+        {"role": "assistant", "tool_calls": [call]},
+        {"role": "tool", "tool_call_id": "call", "content": "[]"},
+    ]
+    url = f"{crane.model_url('openai')}/chat/completions"
+    for count in (2, 4):
+        body = json.dumps({"model": model, "messages": messages[:count], "tools": tools, "stream": True}).encode()
+        with urllib.request.urlopen(urllib.request.Request(url, body, {"content-type": "application/json"})) as answer:
+            answer.read()
+    return "answered"
+
+
+worker.run()
