@@ -187,6 +187,11 @@ impl Run {
         let is_refused = self.error_detail(step).is_some() && !self.is_kept(step);
         let proxy = self.proxy_mut(workflow)?;
         proxy.held = proxy.held + u32::from(is_held) - u32::from(was_held);
+        let (runs, ran) = (stage == Stage::Open, before == Stage::Open);
+        proxy.running = proxy.running + u32::from(runs) - u32::from(ran);
+        if runs || ran {
+            proxy.changed = seq;
+        }
         proxy.unread.extend(is_refused.then_some(step));
         self.index_answer(workflow, step);
         was_held.then_some(stage)

@@ -34,6 +34,10 @@ pub(in crate::run) struct Proxy {
     pub(in crate::run) unanswered: BTreeSet<(u128, StepIndex)>,
     /// The calls with a recorded error behind which the function has made no call.
     pub(in crate::run) unread: Vec<StepIndex>,
+    /// How many calls run.
+    pub(in crate::run) running: u32,
+    /// The latest event that has started or ended one.
+    pub(in crate::run) changed: Seq,
     /// How many calls wait until a person raises a budget.
     pub(in crate::run) held: u32,
     /// Whether a budget has cut the latest answer off.

@@ -144,5 +144,12 @@ fn the_members_of_views_and_their_order() {
     ];
     let compact = serde_json::to_string(&run_view(run, "n").compact());
     assert_eq!(compact.as_ref().unwrap(), lines[0].as_ref().unwrap());
-    assert_lines(&lines.map(Result::unwrap), include_str!("pinned/views.txt"));
+    let mut lines = lines.map(Result::unwrap);
+    // Clients that were written for the file do not know this member of failed steps.
+    for kind in ["permanent", "invalid_input"] {
+        let member = format!(r#","error_kind":"{kind}""#);
+        assert!(lines[2].contains(&member), "{member}");
+        lines[2] = lines[2].replace(&member, "");
+    }
+    assert_lines(&lines, include_str!("pinned/views.txt"));
 }

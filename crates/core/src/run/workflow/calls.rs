@@ -71,7 +71,7 @@ impl Deciding<'_> {
     }
 
     /// Whether nothing new may begin in the workflow.
-    fn is_stopped(&self) -> bool {
+    pub(super) fn is_stopped(&self) -> bool {
         self.run.part_of(self.reply.code).is_stopped
     }
 

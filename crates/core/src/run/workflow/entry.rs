@@ -11,6 +11,7 @@ use crate::event::{Event, Fact};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::{self, Limits};
+use crate::plan::Delivery;
 use crate::run::machine::advance::failed;
 use crate::run::machine::report::cancelled;
 use crate::run::state::workflows::{Slot, Stage, Unanswered, Workflow};
@@ -18,7 +19,7 @@ use crate::run::{Decision, Outcome, Phase, Run, StepStatus, Turn};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 use crate::workflow::{
-    AnswerStatus, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue,
+    AnswerStatus, Call, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue,
 };
 
 /// An entry while it is decided.
@@ -126,6 +127,9 @@ impl Deciding<'_> {
             self.reply.status = AnswerStatus::Replay;
             return Err(Dropped);
         }
+        if self.is_stopped() {
+            self.end_stranded(entry)?;
+        }
         entry
             .values
             .iter()
@@ -137,7 +141,7 @@ impl Deciding<'_> {
         self.take_calls(entry)?;
         match &entry.end {
             Some(end) => self.end(end, entry),
-            None if entry.suspend => self.suspend(entry),
+            None if entry.suspend && !self.has_requests(entry) => self.suspend(entry),
             None => Ok(()),
         }
     }
@@ -237,6 +241,45 @@ impl Deciding<'_> {
         }
     }
 
+    /// Ends the local calls of a stopped workflow that wait for a call which will not be made. One that is at most once
+    /// keeps its chance to finish until it asks for such a call.
+    fn end_stranded(&mut self, entry: &Entry) -> Result<(), Dropped> {
+        let (run, record) = (&*self.run, self.record()?);
+        let is_refused = |call: &&Call| {
+            let recorded = record.find(&call.id);
+            recorded.is_none_or(|(_, call)| !matches!(call.stage, Stage::Open | Stage::Ended))
+        };
+        let refused = entry.calls.iter().filter(is_refused);
+        let parents = refused.filter_map(|call| Some(record.find(call.parent.as_ref()?)?.0));
+        let mut stranded =
+            BTreeSet::from_iter(parents.flat_map(|step| run.callers(step).chain([step])));
+        for (_, slot) in record.changed_after(entry.after) {
+            if let Slot::Call(step) = slot
+                && run.status_of(step) == Some(StepStatus::Cancelled)
+            {
+                let may_repeat =
+                    |caller: &StepIndex| run.delivery(*caller) == Delivery::AtLeastOnce;
+                stranded.extend(run.callers(step).take_while(may_repeat));
+            }
+        }
+        stranded.retain(|step| record.running.contains(step));
+        let mut inside_out = stranded.into_iter().rev();
+        inside_out.try_for_each(|step| self.report(step, Outcome::Released))
+    }
+
+    /// Whether the function is at work with a model, which its SDK cannot see of a child process. The end of such a call
+    /// would not wake it.
+    fn has_requests(&self, entry: &Entry) -> bool {
+        let proxy = self.run.proxy(self.workflow).filter(|_| !self.is_stopped());
+        proxy.is_some_and(|proxy| proxy.running > 0 || proxy.changed > entry.after)
+            || self
+                .run
+                .live
+                .requests
+                .waiting
+                .contains_key(&self.reply.code)
+    }
+
     /// Nobody is asked for what the function does not wait for any more.
     fn suspend(&mut self, entry: &Entry) -> Result<(), Dropped> {
         entry
@@ -255,9 +298,7 @@ impl Deciding<'_> {
         let open = record
             .calls
             .iter()
-            .filter(|(step, call)| call.stage.is_open() && !record.running.contains(step))
-            // The end of a model call wakes nobody.
-            .filter(|(step, call)| call.stage != Stage::Open || !self.run.is_proxied(**step));
+            .filter(|(step, call)| call.stage.is_open() && !record.running.contains(step));
         let callers = open.flat_map(|(step, _)| self.run.callers(*step));
         ignored.extend(callers.filter_map(|step| Some(self.run.recorded_call(step)?.id.clone())));
         let ahead = entry.results.iter().filter(|result| result.ahead);

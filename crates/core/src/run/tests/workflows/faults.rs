@@ -243,3 +243,18 @@ fn the_timeout_of_a_workflow_covers_everything() {
     assert_eq!(aborts.count(), 2);
     assert_eq!(flow.say(json!({}))["reason"], "timeout");
 }
+
+#[test]
+fn a_stopped_workflow_does_not_wait_for_a_local_call_whose_own_call_it_refuses() {
+    let plan =
+        json!({"steps": [{"id": "order", "workflow": "order"}, {"id": "other", "tool": "http"}]});
+    let mut flow = Flow::of(&plan, Limits::default());
+    let wait = |id, parent| json!({"id": id, "parent": parent, "wait": {"for": "3d"}});
+    flow.say(json!({"calls": [local("a", "x"), once("b", "pay"), wait("c", "a"), wait("d", "b")]}));
+    flow.report("other", failed(ErrorKind::Permanent));
+    flow.say(json!({}));
+    let statuses = ["order.x.1", "order.pay.1"].map(|step| flow.status(step));
+    assert_eq!(statuses, [StepStatus::Cancelled, StepStatus::Running]);
+    flow.say(json!({"calls": [wait("d", "b")]}));
+    assert_eq!(flow.bench.run.status(), RunStatus::Failed);
+}

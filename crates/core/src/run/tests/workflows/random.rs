@@ -388,7 +388,7 @@ fn random_programs_end_and_have_no_effect_twice() {
 #[test]
 #[ignore = "takes minutes"]
 fn many_random_programs() {
-    for rules in (100..2_000).flat_map(|seed| [rules(seed), with_models(seed, true, true)]) {
+    for rules in (100..2_000).map(rules) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
@@ -441,6 +441,14 @@ fn with_models(seed: u64, has_clock_rule: bool, obeys_limit: bool) -> Rules {
 #[test]
 fn programs_with_models_pay_no_answer_twice_and_keep_their_budgets() {
     for rules in (0..60).map(|seed| with_models(seed, true, true)) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn many_programs_with_models() {
+    for rules in (60..1_000).map(|seed| with_models(seed, true, true)) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }

@@ -124,13 +124,15 @@ fn a_pause_ends_the_attempt_unless_the_request_is_in_a_step_that_is_at_most_once
 }
 
 #[test]
-fn a_suspension_beside_a_running_request_does_not_sleep_for_ever() {
+fn a_function_is_not_suspended_until_it_has_been_idle_since_its_last_answer() {
     let mut flow = opened();
-    flow.say(json!({"calls": [local("a", "agent")]}));
-    let request = flow.request_in("a", question("Hi"));
+    flow.say(json!({"calls": [{"id": "a", "wait": {"for": "1h"}}]}));
+    let request = flow.request(question("Hi"));
     flow.begin(&request);
-    flow.say(json!({"suspend": true}));
-    assert_eq!(flow.started(), ["order:code"]);
+    let suspend = |flow: &mut Flow| flow.say(json!({"suspend": true}))["status"].clone();
+    assert_eq!([suspend(&mut flow), suspend(&mut flow)], ["ok", "ok"]);
+    flow.report("order.model.1", reply(""));
+    assert_eq!([suspend(&mut flow), suspend(&mut flow)], ["ok", "over"]);
 }
 
 #[test]
