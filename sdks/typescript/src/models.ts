@@ -133,6 +133,10 @@ export interface components {
             duration_ms?: number | null;
             /** @description Why it failed. */
             error?: string | null;
+            /** @description The kind of that error, such as `timeout`. */
+            error_kind?: string | null;
+            /** @description Whether it continues a conversation whose earlier turns are gone. */
+            history_lost?: boolean;
             /**
              * @description Its address: its name in the plan, inside of a group or loop with those around it, such as
              *     `page.3.fetch`.
@@ -622,6 +626,11 @@ export interface components {
             unknown_outcomes?: string[];
             /** @description The addresses of guarded calls that a workflow has recorded and its last attempt has not made, if there are any. */
             unmatched_calls?: string[];
+            /**
+             * @description The tools whose results a model has read although no step has recorded them, and the addresses of model calls
+             *     that have missed the proxy, if there are any. They run again in each attempt.
+             */
+            unrecorded_tools?: string[];
             /** @description The number of signals that no wait has taken, by name, if there are any. */
             unused_signals?: {
                 [key: string]: number;
@@ -767,6 +776,8 @@ export interface components {
         };
         /** @description What a run or a step has used, up to its last event. A model call that was lost counts with its reservation. */
         Spent: {
+            /** @description Whether the amounts include the reservation of a call whose usage is not known. */
+            estimated?: boolean;
             /**
              * Format: int64
              * @description Requests to models, without those that a provider has refused.

@@ -153,6 +153,10 @@ class Spent(BaseModel):
         extra="allow",
         protected_namespaces=(),
     )
+    estimated: Annotated[
+        bool | None,
+        Field(description="Whether the amounts include the reservation of a call whose usage is not known."),
+    ] = None
     model_calls: Annotated[
         int, Field(description="Requests to models, without those that a provider has refused.", ge=0)
     ]
@@ -298,6 +302,10 @@ class ExecutedStep(BaseModel):
     divergence: Divergence | None = None
     duration_ms: Annotated[float | None, Field(description="The duration of its last attempt.")] = None
     error: Annotated[str | None, Field(description="Why it failed.")] = None
+    error_kind: Annotated[str | None, Field(description="The kind of that error, such as `timeout`.")] = None
+    history_lost: Annotated[
+        bool | None, Field(description="Whether it continues a conversation whose earlier turns are gone.")
+    ] = None
     id: Annotated[
         str,
         Field(
@@ -560,6 +568,12 @@ class Run(BaseModel):
         list[str] | None,
         Field(
             description="The addresses of guarded calls that a workflow has recorded and its last attempt has not made, if there are any."
+        ),
+    ] = None
+    unrecorded_tools: Annotated[
+        list[str] | None,
+        Field(
+            description="The tools whose results a model has read although no step has recorded them, and the addresses of model calls\nthat have missed the proxy, if there are any. They run again in each attempt."
         ),
     ] = None
     unused_signals: Annotated[
