@@ -156,11 +156,15 @@ impl ShardState {
         if run.status().is_ended() || self.budgets.contains_key(&id) {
             self.services.hub.look_again(id);
         }
-        let mut inputs = std::mem::take(&mut hold.buffer);
+        // A request of the model proxy starts its call at once, so it has to follow the recovery.
+        let (mut requests, mut inputs): (VecDeque<_>, VecDeque<_>) =
+            std::mem::take(&mut hold.buffer)
+                .into_iter()
+                .partition(|queued| matches!(queued.input, Input::Proxy(_)));
         for input in Sweeper::new(&self.services, &self.shards).adopt(&run, hold.term()) {
             inputs.push_front(Queued::silent(input));
         }
-        if run.status().is_ended() && inputs.is_empty() {
+        if run.status().is_ended() && inputs.is_empty() && requests.is_empty() {
             self.leave(hold);
             return None;
         }
@@ -176,6 +180,7 @@ impl ShardState {
             self.services.metrics.queue_wait.record(waited);
             inputs.insert(place + 1, Queued::silent(Input::Start));
         }
+        inputs.append(&mut requests);
         // Without a slot it starts nothing, and is loaded again.
         let release = (run.suspect(alone, &self.services.limits))
             .filter(|_| !has_failed && hold.permit.is_some())

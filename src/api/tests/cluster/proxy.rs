@@ -243,6 +243,14 @@ async fn a_call_that_a_moving_shard_has_cut_off_is_made_again_for_its_repeat() {
 }
 
 #[tokio::test]
+async fn a_request_that_finds_its_run_not_loaded_is_not_taken_for_a_lost_call() {
+    let agent = Agent::start(Value::Null, |_| Scripted::text("Hello")).await;
+    agent.pair.moves(&agent.run).await;
+    let answer = agent.ask("hi").await;
+    assert_eq!(text_of(&answer.text), "Hello", "{answer:?}");
+}
+
+#[tokio::test]
 async fn secrets_reach_neither_the_client_nor_the_record() {
     let script = |prompt: &str| match prompt {
         "error" => Scripted::fault(ProviderFault::Status(400, format!("wrong key {SECRET}"))),
