@@ -76,7 +76,7 @@ def test_sends_files_and_settings_in_types_of_official_sdk(sent: Bodies, wire: s
     [
         ("openai", '"file_data"', '"data"', "messages"),
         ("openai", '"reasoning_effort": "none"', '"reasoning_effort": "off"', "reasoning_effort"),
-        ("openai-responses", ', "detail": "auto"', "", "input"),
+        ("openai-responses", '"input_image"', '"image"', "input"),
         ("openai-responses", '"effort": "none"', '"effort": 0', "reasoning"),
         ("anthropic", '"media_type": "image/png"', '"media_type": "image/tiff"', "messages"),
         ("anthropic", '"budget_tokens"', '"budget"', "thinking"),
