@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::HttpModel;
 use crate::failure::{self, check_size, free};
 use crate::proxy::answer::Answer;
-use crate::proxy::edits::{Edits, asks_for_usage};
+use crate::proxy::edits::{Edits, lacks_usage};
 use crate::proxy::route::{RESPONSE_HEADERS, Route, passes};
 
 /// A response with the status of a success.
@@ -62,7 +62,7 @@ impl HttpModel {
             let response = self.receive(sent.send(), false).await?;
             if response.status().is_success() {
                 let mut answer = Answer::new(&route);
-                answer.hides_usage = body["stream"] == true && !asks_for_usage(body);
+                answer.hides_usage = lacks_usage(&route, body);
                 return Ok(Box::new(Success {
                     model: self,
                     response,

@@ -35,7 +35,7 @@ impl Edits {
         if route.kind != Kind::Answer {
             return edits;
         }
-        if route.wire == Wire::OpenAi && body["stream"] == true && !asks_for_usage(body) {
+        if lacks_usage(route, body) {
             let options = with(&body["stream_options"], "include_usage", true.into());
             edits.set(body, "stream_options", options);
         }
@@ -99,9 +99,11 @@ fn with(object: &Value, name: &str, value: Value) -> Value {
     members.into()
 }
 
-/// Whether the caller expects the usage at the end of a stream of Chat Completions.
-pub(crate) fn asks_for_usage(body: &Value) -> bool {
-    body["stream_options"]["include_usage"] == true
+/// Whether the request is for a stream of Chat Completions without its usage. The other wires always report it.
+pub(crate) fn lacks_usage(route: &Route<'_>, body: &Value) -> bool {
+    route.wire == Wire::OpenAi
+        && body["stream"] == true
+        && body["stream_options"]["include_usage"] != true
 }
 
 /// The caller's limit of each answer, in tokens; the higher one if it has written two.

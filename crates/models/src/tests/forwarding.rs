@@ -153,6 +153,25 @@ async fn passes_on_a_request_with_the_entrys_key_and_reads_its_answer() {
 }
 
 #[tokio::test]
+async fn the_caller_gets_the_bytes_of_a_direct_request() {
+    let client = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    let client = client.build().unwrap();
+    for (wire, path) in ROUTES {
+        // Each provider numbers its responses.
+        let [near, far] = [(); 2].map(|()| always(rich().tokens(100, 20)));
+        let mut body = request(wire);
+        if wire == Wire::OpenAi {
+            body["stream_options"] = json!({"include_usage": true});
+        }
+        let proxied = forward(&HttpModel::new(far.provider("m", wire)), path, &body).await;
+        let sent = far.requests()[0].body.clone();
+        let direct = client.post(near.provider("m", wire).endpoint()).body(sent);
+        let direct = direct.send().await.unwrap().text().await.unwrap();
+        assert_eq!(text(&proxied.pieces), direct, "{wire:?}");
+    }
+}
+
+#[tokio::test]
 async fn only_a_caller_that_asks_gets_the_event_with_the_usage() {
     let fake = always(Scripted::text("hi").tokens(7, 3));
     let model = HttpModel::new(fake.provider("m", Wire::OpenAi));
