@@ -9,7 +9,7 @@ worker = crane.Worker()
 
 
 @function_tool
-@crane.step
+@crane.step(pure=True)
 def get_order(order: str) -> str:
     """Looks up an order."""
     return f"{order} is a teapot for 4200 cents"

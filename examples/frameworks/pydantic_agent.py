@@ -11,7 +11,7 @@ desk = Agent("openai-responses:gpt-5-mini", deps_type=str)
 
 
 @desk.tool
-@crane.step
+@crane.step(pure=True)
 def get_order(context: RunContext[str], order: str) -> str:
     """Looks up an order."""
     return f"{order} of {context.deps} is a teapot for 4200 cents"

@@ -14,7 +14,7 @@ worker = crane.Worker()
 client = OpenAI()
 
 
-@crane.step
+@crane.step(pure=True)
 def get_order(order: str) -> str:
     return f"{order} is a teapot for 4200 cents"
 

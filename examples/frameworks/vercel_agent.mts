@@ -12,7 +12,7 @@ const tools = {
   get_order: tool({
     description: 'Looks up an order.',
     inputSchema: z.object({ order: z.string() }),
-    execute: step('get_order', ({ order }: { order: string }) => `${order} is a teapot for 4200 cents`),
+    execute: step('get_order', ({ order }: { order: string }) => `${order} is a teapot for 4200 cents`, { pure: true }),
   }),
   refund: tool({
     description: 'Pays money back.',

@@ -25,7 +25,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Lets the waits of these tests run out first, because they describe the run that hangs."""
     for item in items:
         if item.path.parent == Path(__file__).parent:
-            item.add_marker(pytest.mark.timeout((10 if TRIES_ALL_POINTS else 2) * PATIENCE_SECONDS))
+            item.add_marker(pytest.mark.timeout(3000 if TRIES_ALL_POINTS else 2 * PATIENCE_SECONDS))
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

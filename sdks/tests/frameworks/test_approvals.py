@@ -28,7 +28,7 @@ def test_asks_once_and_refunds_once_when_everything_restarts(lab: Lab, flow: str
     assert not ticket.get().get("unrecorded_tools"), ticket.describe()
 
 
-@pytest.mark.parametrize("flow", ["openai_agents.desk", "vercel_agent.desk"])
+@pytest.mark.parametrize("flow", ["langgraph_agent.desk", "vercel_agent.desk"])
 def test_tells_model_when_person_says_no(lab: Lab, flow: str):
     lab.hire(flow, approve=True)
     ticket = lab.start(flow, "model, insist: working")

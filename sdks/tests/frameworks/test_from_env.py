@@ -1,4 +1,4 @@
-"""A server takes its models from the providers' usual variables only when it is told to."""
+"""A node takes its models from the providers' usual variables. test_examples.py shows the embedded node's default."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -36,8 +36,8 @@ def test_serves_all_providers_but_no_budget_in_dollars(lab: Lab):
     assert "price" in ticket.end("failed")["error"] and not ticket.account.requests
 
 
-@pytest.mark.parametrize("lab", [""], indirect=True)
-def test_ignores_variables_by_default(lab: Lab):
+@pytest.mark.parametrize("lab", ["models.from_env = false"], indirect=True)
+def test_ignores_variables_when_told_to(lab: Lab):
     lab.hire(FLOWS[0])
     ticket = lab.start(FLOWS[0])
     assert ticket.end("completed")["unrecorded_tools"]

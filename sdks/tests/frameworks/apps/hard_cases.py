@@ -100,4 +100,4 @@ async def hidden_customers(ticket: str) -> dict[str, str]:
         _name.set(name)
         return await loop("Help.", text, {"balance": balance})
 
-    return await customers.serve_both(ticket, serve)
+    return await customers.serve_both(ticket, serve, lead=300)

@@ -1,5 +1,6 @@
 // Vercel AI SDK: Responses, streamed, with structured output and an agent on Chat Completions inside a tool.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { openai } from '@ai-sdk/openai'
 import { generateText, Output, stepCountIs, streamText, tool } from 'ai'
 import { step } from 'crane-runtime'
@@ -39,11 +40,12 @@ const balance = tool({
 
 /** The twin of customers.py. */
 export async function two_customers(ticket) {
-  const answers = {}
+  const answers = []
   for (const name of shop.settings.number % 2 ? ['ada', 'bob'] : ['bob', 'ada']) {
     const prompt = `I am ${name}, ${ticket}. USE<balance>`
     const request = { model: openai('desk'), prompt, tools: { balance }, stopWhen: stepCountIs(3) }
-    answers[name] = (await generateText({ ...request, experimental_context: name })).text
+    answers.push(generateText({ ...request, experimental_context: name }).then(({ text }) => [name, text]))
+    await Promise.race([answers.at(-1), sleep(200)])
   }
-  return answers
+  return Object.fromEntries(await Promise.all(answers))
 }
