@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 import time
+import urllib.request
 import uuid
 from collections.abc import Awaitable, Callable, Iterator
 from types import SimpleNamespace
@@ -230,12 +231,23 @@ def test_a_budget_ends_a_function_that_swallows_errors_after_its_payment(model: 
         assert "budget" in str(run.error) and client.output(run, "asking.pay.1") == "paid"
 
 
-def test_a_function_is_not_suspended_while_a_model_answers(model: Model, monkeypatch: pytest.MonkeyPatch):
+def ask_unseen(prompt: str) -> str:
+    """Like a child process, urllib is out of the SDK's sight."""
+    url, body = f"{crane.model_url('openai')}/chat/completions", json.dumps(question(prompt)).encode()
+    request = urllib.request.Request(url, body, {"content-type": "application/json"})
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
+        return text_of(response.read().decode().splitlines())
+
+
+@pytest.mark.parametrize("is_seen", [True, False])
+def test_a_function_is_not_suspended_while_a_model_answers(
+    model: Model, monkeypatch: pytest.MonkeyPatch, is_seen: bool
+):
     monkeypatch.setattr(upkeep, "WAITS_SECONDS", 0.3)
     model.midway = lambda: time.sleep(1)
 
     async def program(ctx: crane.Flow) -> object:
-        answer = asyncio.create_task(ask(model.url, "slowly"))
+        answer = asyncio.create_task(ask(model.url, "slowly") if is_seen else asyncio.to_thread(ask_unseen, "slowly"))
         await asyncio.wait([answer, asyncio.ensure_future(ctx.sleep("3s"))], return_when=asyncio.FIRST_COMPLETED)
         return [await answer, ctx.attempt]
 

@@ -11,7 +11,16 @@ export { instrument, type InstrumentOptions, modelEnv, modelUrl } from './instru
 export type { Handle } from './link/handle.js'
 export type { YamlPlan } from './plans.js'
 export { step, type StepFunction, type StepSettings } from './step.js'
-export type { Context, StepInput, StepOptions, Tool, ToolContext, ToolOptions, WorkerTool } from './tool.js'
+export type {
+  Context,
+  StepInput,
+  StepOptions,
+  Tool,
+  ToolContext,
+  ToolDefinition,
+  ToolOptions,
+  WorkerTool,
+} from './tool.js'
 export type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
 export type { Schedule, TextEvent } from './values.js'
 export { type Running, Worker, type WorkerOptions } from './worker.js'

@@ -59,6 +59,11 @@ export interface ToolOptions<S extends z.ZodType, O> {
   rateLimit?: number
   /** Settings of the circuit breaker, as in the API. */
   breaker?: Record<string, unknown>
+  run: (input: z.output<S>, context: Context) => O | Promise<O>
+}
+
+/** What `worker.tool` takes: `ToolOptions` whose function may use all of a `ToolContext`. */
+export interface ToolDefinition<S extends z.ZodType, O> extends Omit<ToolOptions<S, O>, 'run'> {
   run: (input: z.output<S>, context: ToolContext) => O | Promise<O>
 }
 
@@ -106,7 +111,7 @@ export function testContext(): ToolContext {
 /** Makes a tool of a function and its settings. */
 export function defineTool<S extends z.ZodType, O>(
   name: string,
-  options: ToolOptions<S, O>,
+  options: ToolDefinition<S, O>,
 ): WorkerTool<z.input<S>, O> {
   const { input, output, run, description = name, timeout, lease, maxParallel, rateLimit, ...rest } = options
   if (!(input instanceof z.core.$ZodType)) {

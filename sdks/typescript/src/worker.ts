@@ -5,7 +5,7 @@ import type { Client } from './client.js'
 import { CraneError, type ErrorClass } from './errors.js'
 import type { Connection } from './http.js'
 import { Link, links } from './link.js'
-import { defineTool, type Tool, type ToolOptions, type WorkerTool } from './tool.js'
+import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from './tool.js'
 import { unreachable } from './tool/declaration.js'
 import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from './workflow.js'
 import type { Logger } from './workflow/logger.js'
@@ -53,7 +53,7 @@ export class Worker {
   }
 
   /** Makes a function a tool. */
-  tool<S extends z.ZodType, O>(name: string, options: ToolOptions<S, O>): WorkerTool<z.input<S>, O> {
+  tool<S extends z.ZodType, O>(name: string, options: ToolDefinition<S, O>): WorkerTool<z.input<S>, O> {
     this.#checkFree('tool', name)
     const tool = defineTool(name, options)
     for (const problem of unreachable(options.input)) this.#link.log(`warning: tool "${name}": ${problem}`)

@@ -197,7 +197,7 @@ it('lists a call past the node, and logs it once', async () => {
 })
 
 it('counts the id of a call unless the framework has invented it', async () => {
-  const balance = step('balance', (_input: object, ..._context: object[]) => 1)
+  const balance = step('balance', (...args: object[]) => args.length)
   const tool = { type: 'function', function: { name: 'balance' } }
   const handle = await start(async () => {
     await ask('hi', { more: { tools: [tool, tool] } })

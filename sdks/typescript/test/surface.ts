@@ -50,6 +50,12 @@ function isListedElsewhere(type: ts.Type, isInput: boolean): boolean {
   return exported.has(type) && (!isInput || type.isClass())
 }
 
+/** A program that gets a value of a type also gets one of each type that it extends. */
+function names(type: ts.Type, isInput: boolean): Tree {
+  const bases = (isInput ? [] : (type.getBaseTypes() ?? [])).filter((base) => exported.has(base))
+  return Object.assign({ [exported.get(type)!]: {} }, ...bases.map((base) => names(base, false))) as Tree
+}
+
 /** `isInput` is whether programs make such values. Only then does a new required member break them. */
 function describe(type: ts.Type, isInput: boolean, parents: ts.Type[]): Tree {
   if (type.isUnion()) {
@@ -60,7 +66,7 @@ function describe(type: ts.Type, isInput: boolean, parents: ts.Type[]): Tree {
   if (type.isLiteral()) return { [`=${checker.typeToString(type)}`]: {} }
   if (type.flags & (ts.TypeFlags.String | ts.TypeFlags.Number)) return { [checker.typeToString(type)]: {} }
   if (!(type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) || parents.includes(type)) return {}
-  if (parents.length && isListedElsewhere(type, isInput)) return { [exported.get(type)!]: {} }
+  if (parents.length && isListedElsewhere(type, isInput)) return names(type, isInput)
   const inside = [...parents, type]
   if (checker.isArrayType(type) || ['Promise', 'AsyncGenerator'].includes(type.symbol?.name)) {
     const [item] = checker.getTypeArguments(type as ts.TypeReference)
