@@ -10,7 +10,7 @@ use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
 use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 
-use super::text::TaskTexts;
+use super::text::OpenTexts;
 use crate::metrics::tasks::TaskOutcome;
 use crate::secrets::GivenSecret;
 use crate::term::ShardTerm;
@@ -37,7 +37,7 @@ pub(crate) struct Task {
     pub(crate) is_fetching: bool,
     /// An event of its run at which it was running.
     pub(crate) running_at: Seq,
-    pub(crate) texts: TaskTexts,
+    pub(crate) texts: OpenTexts,
     /// `None` while its input is being read or filled in.
     pub(crate) content: Option<TaskContent>,
     /// When the attempt started.
@@ -117,7 +117,7 @@ impl Task {
             last_entry: 0,
             is_fetching: false,
             running_at: Seq(0),
-            texts: TaskTexts::default(),
+            texts: OpenTexts::default(),
             content: None,
             since,
             timeout: None,

@@ -13,7 +13,7 @@ use crate::workers::token::TaskId;
 
 /// The open texts of a task, by the id of their local call.
 #[derive(Debug, Default)]
-pub(crate) struct TaskTexts(HashMap<Option<Arc<str>>, OpenText>);
+pub(crate) struct OpenTexts(HashMap<Option<Arc<str>>, OpenText>);
 
 #[derive(Debug)]
 struct OpenText {
@@ -44,7 +44,7 @@ pub(crate) enum Streamed {
     NoTask,
 }
 
-impl TaskTexts {
+impl OpenTexts {
     /// Ends all of them, which passes on what they have held back.
     pub(crate) fn close(&mut self) {
         self.0.clear();

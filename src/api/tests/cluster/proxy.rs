@@ -7,9 +7,9 @@ use crane_models::testing::{FakeProvider, Hold, ProviderFault, Scripted};
 use super::*;
 use crate::config::Sources;
 
-const SECRET: &str = "sk-very-secret";
-/// Two keys of functions, each with its SHA-256.
-const KEYS: [(&str, &str); 2] = [
+const SECRET: &str = "sk-ripe-plum";
+/// Keys of functions, each with its SHA-256.
+const KEYS: [(&str, &str); 3] = [
     (
         "one",
         "7692c3ad3540bb803c020b3aee66cd8887123234ea0c6e7143c0add73ff431ed",
@@ -17,6 +17,10 @@ const KEYS: [(&str, &str); 2] = [
     (
         "two",
         "3fc4ccfe745870e2c0d99f71f30ff0656c8dedd41cc1d7d3d376b0dbe685e2f3",
+    ),
+    (
+        "three",
+        "8b5b9db0c13db24256c829aa364aa90c6d2eba318b9232a4ab9313b954d3555f",
     ),
 ];
 const CHAT: &str = "openai/v1/chat/completions";
@@ -27,8 +31,8 @@ struct Agent {
     provider: FakeProvider,
     run: String,
     task: String,
-    key: usize,
-    entries: u64,
+    /// How many keys it has used.
+    keys: usize,
 }
 
 fn config(provider: &FakeProvider) -> Config {
@@ -61,7 +65,7 @@ fn base64url(text: &str) -> String {
 }
 
 fn chat(prompt: &str) -> Value {
-    json!({ "model": "m", "stream": true, "messages": [{ "role": "user", "content": prompt }] })
+    json!({ "model": "m", "stream": true, "max_tokens": 100, "messages": [{ "role": "user", "content": prompt }] })
 }
 
 /// The text that a client makes of a stream.
@@ -105,25 +109,24 @@ impl Agent {
             provider,
             run,
             task,
-            key: 0,
-            entries: 0,
+            keys: 0,
         };
-        agent.open(0).await;
+        agent.open().await;
         agent
     }
 
-    /// Runs the function from the top, with this key.
-    async fn open(&mut self, key: usize) {
-        (self.key, self.entries) = (key, self.entries + 1);
-        let proxy = json!({ "key_sha256": KEYS[key].1, "started_ms": 0, "now_ms": 0 });
-        let entry = json!({ "task": self.task, "n": self.entries, "proxy": proxy });
+    /// Runs the function from the top, with the next key.
+    async fn open(&mut self) {
+        self.keys += 1;
+        let proxy = json!({ "key_sha256": KEYS[self.keys - 1].1, "started_ms": 0, "now_ms": 0 });
+        let entry = json!({ "task": self.task, "n": self.keys, "proxy": proxy });
         let entries = json!({ "session": "s", "entries": [entry] });
         let answer = self.pair.a.post("/work/calls", &entries).await.json();
         assert_eq!(answer["entries"][0]["status"], "ok", "{answer}");
     }
 
     fn request(&self, route: &str, body: &Value) -> Request<Body> {
-        let token = format!("{}.{}", KEYS[self.key].0, base64url(&self.task));
+        let token = format!("{}.{}", KEYS[self.keys - 1].0, base64url(&self.task));
         let mut request = post(&format!("/proxy/{token}/-/{route}"), body);
         let headers = request.headers_mut();
         headers.insert("authorization", "Bearer placeholder".parse().unwrap());
@@ -157,7 +160,7 @@ async fn a_call_outlives_its_client_and_is_joined_and_replayed_at_any_node() {
     let first = agent.pair.b.send(agent.request(CHAT, &chat("hi"))).await;
     read_until(&mut first.into_body(), "Hello").await;
 
-    agent.open(1).await;
+    agent.open().await;
     let (head, mut joined) = agent
         .pair
         .a
@@ -170,7 +173,7 @@ async fn a_call_outlives_its_client_and_is_joined_and_replayed_at_any_node() {
     assert_eq!(text_of(&stream), "Hello world");
     assert!(stream.trim_end().ends_with("[DONE]"), "{stream}");
 
-    agent.open(0).await;
+    agent.open().await;
     let replayed = agent.ask("hi").await;
     assert_eq!(replayed.text, stream);
     assert_eq!(
@@ -254,11 +257,11 @@ async fn a_request_that_finds_its_run_not_loaded_is_not_taken_for_a_lost_call() 
 async fn secrets_reach_neither_the_client_nor_the_record() {
     let script = |prompt: &str| match prompt {
         "error" => Scripted::fault(ProviderFault::Status(400, format!("wrong key {SECRET}"))),
-        _ => Scripted::pieces(["It is sk-", "very", "-secret."]),
+        _ => Scripted::pieces(["It is sk-", "ripe", "-plum."]),
     };
     let mut agent = Agent::start(Value::Null, script).await;
-    for key in [1, 0] {
-        agent.open(key).await;
+    for _ in 0..2 {
+        agent.open().await;
         let answer = agent.ask(SECRET).await;
         assert_eq!(text_of(&answer.text), "It is ***.");
         let refused = agent.ask("error").await;
@@ -275,7 +278,7 @@ async fn secrets_reach_neither_the_client_nor_the_record() {
         .call(events(&agent.run, "application/json", None))
         .await;
     assert!(
-        events.text.contains("It is") && !events.text.contains("very"),
+        events.text.contains("***") && !events.text.contains("plum"),
         "{events:?}"
     );
 }
@@ -301,7 +304,7 @@ async fn failures_of_the_provider_are_passed_on_and_not_recorded() {
         broken.text.contains("\"error\"") && !broken.text.contains("[DONE]"),
         "{broken:?}"
     );
-    agent.open(1).await;
+    agent.open().await;
     agent.ask("overloaded").await;
     assert_eq!(agent.provider.count(), 4);
 }
