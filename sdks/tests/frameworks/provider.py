@@ -196,7 +196,7 @@ class _Handler(BaseHTTPRequestHandler):
             reply = script.Reply(f"{reply.stage}, cut off", "As I was about to")
         answer = _WIRES[route](body, reply, usage)
         if route == "responses" or "thread" in body:
-            provider.conversations[answer.id] = said, tools
+            provider.conversations[answer.id] = said + json.dumps(reply.calls), tools
         with account.lock:
             account.paid.append(reply.stage)
             account.tokens += usage.total
