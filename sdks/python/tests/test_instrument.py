@@ -334,6 +334,17 @@ def test_a_call_past_the_node_is_listed_and_logged_once(model: Model, caplog: py
     assert caplog.text.count("past Crane") == 1
 
 
+def test_an_approval_does_not_show_the_context(model: Model, server: crane.testing.Server):
+    @crane.step(approve=True)
+    async def refund(context: Any, cents: int) -> None:
+        pass
+
+    handle = start(lambda _: refund(SimpleNamespace(tool_call_id="call-1"), 5))
+    text = str(server.question(handle).text)
+    handle.cancel()
+    assert "cents" in text and "call-1" not in text
+
+
 def test_an_id_that_the_framework_has_invented_does_not_count(model: Model, server: crane.testing.Server):
     @crane.step
     async def balance(context: Any) -> None:

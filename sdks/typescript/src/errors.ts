@@ -87,6 +87,9 @@ for (const base of [Permanent, Transient, OutcomeUnknown, CallFailed]) {
   })
 }
 
+/** The nodes that this process keeps running itself. */
+export const embeddedUrls = new Set<string>()
+
 /** No complete response arrived. If `sent` is true, the request may still have had its effect. */
 export class Unreachable extends CraneError {
   override name = 'Unreachable'
@@ -97,9 +100,15 @@ export class Unreachable extends CraneError {
     cause: Error & { code?: string },
     readonly sent = true,
   ) {
-    super(`cannot reach ${url}: ${cause.message || cause.code}; check CRANE_SERVER and that Crane runs`, { cause })
+    super(`cannot reach ${url}: ${cause.message || cause.code}; ${adviceFor(url)}`, { cause })
     this.code = cause.code
   }
+}
+
+function adviceFor(url: string): string {
+  return embeddedUrls.has(url)
+    ? 'the embedded node is started again, and attach/node.log in its data folder says why it has ended'
+    : 'check CRANE_SERVER and that Crane runs'
 }
 
 interface ErrorBody {

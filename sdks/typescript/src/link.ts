@@ -243,7 +243,7 @@ export class Link implements Starter {
       const session = embedded ? embedded.session + (embedded.sessions++ ? `.${embedded.sessions}` : '') : randomUUID()
       const group =
         embedded?.group ?? (isWorkProcess() && !isTest ? process.env.CRANE_WORKER_GROUP || undefined : undefined)
-      const setup = { ...connection, name, slots, declarations, session, group, isQuiet }
+      const setup = { ...connection, name, slots, declarations, session, group, isQuiet, isEmbedded: !!embedded }
       return new Instance(hasWorkflows ? { ...setup, workflowSlots } : setup, {
         call(task, context, nodes) {
           const call = () => tools.get(task.tool)!(task.input as never, context)

@@ -87,7 +87,8 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
 
   function request(self: unknown, args: unknown[]): Request {
     const input = inputOf(fn, args, ignore, isStable)
-    const json = encodeArguments(input, place)
+    // To the person who approves a call, the id from a framework's context would look like an argument.
+    const json = encodeArguments(settings.approve ? inputOf(fn, args, ignore, () => false) : input, place)
     if (self !== undefined) usesThis ??= /\bthis\b/.test(String(fn))
     return {
       kind: 'step',

@@ -44,7 +44,7 @@ const limited = worker.workflow('limited', {
     }
   },
 })
-const { node, client } = await serve({ config: model.config })
+const { node, client, waitOf } = await serve({ config: model.config })
 
 beforeEach(() => {
   model.requests.length = 0
@@ -208,6 +208,14 @@ it('counts the id of a call unless the framework has invented it', async () => {
   await handle.result()
   const inputs = await Promise.all([1, 2, 3].map((n) => client.input(handle, `any.balance.${n}`)))
   assert.deepEqual(inputs, [{ tool_call_id: 'call-1' }, {}, { tool_call_id: 'call-1' }])
+})
+
+it('does not show the context in an approval', async () => {
+  const refund = step('refund', (...args: object[]) => args.length, { approve: true })
+  const handle = await start(() => refund({ cents: 5 }, { toolCallId: 'call-1' }))
+  const { text } = await waitOf(handle, 'approval')
+  await handle.cancel()
+  assert.ok(text?.includes('cents') && !text.includes('call-1'))
 })
 
 it('repeats an MCP call only if its hints allow that', async () => {

@@ -5,6 +5,11 @@ from typing import Any
 
 from ._values import Duration, duration
 
+_EMBEDDED_ADVICE = "the embedded node is started again, and attach/node.log in its data folder says why it has ended"
+
+embedded_urls: set[str] = set()
+"""The nodes that this process keeps running itself."""
+
 
 class Permanent(Exception):
     """Raised by a tool to fail its step without another attempt."""
@@ -64,7 +69,8 @@ class Unreachable(Error):
 
     def __str__(self) -> str:
         url, cause, _ = self.args
-        return f"cannot reach {url}: {str(cause) or type(cause).__name__}; check CRANE_SERVER and that Crane runs"
+        advice = _EMBEDDED_ADVICE if url in embedded_urls else "check CRANE_SERVER and that Crane runs"
+        return f"cannot reach {url}: {str(cause) or type(cause).__name__}; {advice}"
 
 
 class ApiError(Error):

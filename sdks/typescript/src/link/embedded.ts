@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
-import { CraneError } from '../errors.js'
+import { CraneError, embeddedUrls } from '../errors.js'
 import { program } from '../program.js'
 
 // How a program that handles SIGINT or SIGTERM itself says that one has ended it.
@@ -80,6 +80,7 @@ async function keep(directory: string, log: (message: string) => void): Promise<
   }
   const greeting = await connect()
   process.on('exit', (code) => detach(child, !isInterrupted && !SIGNAL_CODES.includes(code)))
+  embeddedUrls.add(greeting.server)
   log(`the console is at ${greeting.console}`)
   return { ...greeting, attachedAt: Date.now(), sessions: 0, occurrences: new Map() }
 }

@@ -12,7 +12,6 @@ const POLL_MS = 300
 const PROMPTS: Record<string, string | undefined> = {
   approval: 'y or n, and a comment if you like: ',
   ask: 'answer: ',
-  diverged: 'keep, repeat or fail: ',
 }
 
 type DivergentCall = NonNullable<OpenWait['divergence']>['recorded'][number]
@@ -83,7 +82,7 @@ export class Questions {
       const over = new AbortController()
       this.#shown.set(key, over)
       const show = () => this.log(`${describe(wait)}\n  ${command(wait, this.place.flag)}`)
-      if (!PROMPTS[wait.kind] || !process.stdin.isTTY || !process.stderr.isTTY) show()
+      if (!prompt(wait) || !process.stdin.isTTY || !process.stderr.isTTY) show()
       else
         this.#asking = this.#asking.then(() =>
           over.signal.aborted ? undefined : (show(), this.#ask(wait, over.signal)),
@@ -115,7 +114,7 @@ export class Questions {
     const closed = new Promise<undefined>((resolve) => terminal.once('close', () => resolve(undefined)))
     try {
       while (!over.aborted) {
-        const line = await Promise.race([terminal.question(PROMPTS[wait.kind]!, { signal: over }), closed])
+        const line = await Promise.race([terminal.question(prompt(wait)!, { signal: over }), closed])
         if (line === undefined) return
         const problem = await this.#answer(wait, line.trim()).catch((error: Error) => error.message)
         if (!problem) return
@@ -163,15 +162,30 @@ function describe({ run_id, step, kind, text, divergence }: OpenWait): string {
   return lines.join('\n').replace(/(?!\n)\p{Cc}/gu, ' ')
 }
 
-function command({ run_id, step, kind, text }: OpenWait, flag: string): string {
+/** The answers that a held run accepts, and when to give each. An unknown outcome has no result to keep. */
+function choices({ divergence }: OpenWait): Record<string, string> {
+  const fail = 'to fail the workflow'
+  if (divergence?.error) return { fail }
+  if (!divergence?.call) return { repeat: 'to let the code end without the recorded calls', fail }
+  return divergence.may_keep === false
+    ? { fail, repeat: 'to make the new call, once you know that the earlier one had no effect' }
+    : { keep: 'to use the recorded result', repeat: 'to make the new call as well', fail }
+}
+
+function prompt(wait: OpenWait): string | undefined {
+  return wait.kind === 'diverged' ? `${Object.keys(choices(wait)).join(' or ')}: ` : PROMPTS[wait.kind]
+}
+
+function command(wait: OpenWait, flag: string): string {
+  const { run_id, step, kind, text } = wait
   const where = `${run_id} ${word(kind === 'signal' ? (text ?? '') : step)}${flag}`
   if (kind === 'approval') return `to answer: crane runs approve ${where}   # or reject, in place of approve`
   if (kind === 'signal') return `to continue: crane runs signal ${where} --data JSON`
   if (kind !== 'diverged') return `to answer: crane runs answer ${where} --data JSON`
-  return (
-    `to use the recorded result: crane runs answer ${where} --data keep   # or repeat, or fail\n` +
-    `  after a fix of the code: crane runs try-now ${where}`
+  const lines = Object.entries(choices(wait)).map(
+    ([answer, why]) => `${why}: crane runs answer ${where} --data ${answer}`,
   )
+  return [...lines, `after a fix of the code: crane runs try-now ${where}`].join('\n  ')
 }
 
 /** A text as one word for a shell. */

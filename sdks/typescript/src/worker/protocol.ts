@@ -64,6 +64,7 @@ export interface Setup extends Connection {
   /** Missing without workflows, since older servers refuse it. */
   workflowSlots?: number
   group?: string
+  isEmbedded?: boolean
   /** Whether the start is not logged. */
   isQuiet?: boolean
   /** The encoded declaration of each tool. */

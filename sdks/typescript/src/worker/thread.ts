@@ -1,7 +1,7 @@
 // The program of the session's thread: it declares the tools, and then connects a session to the tools' thread.
 
 import { parentPort, workerData } from 'node:worker_threads'
-import { ApiError } from '../errors.js'
+import { ApiError, embeddedUrls } from '../errors.js'
 import { endpoints, path } from '../http.js'
 import { Ledger } from './ledger.js'
 import { Nodes } from './nodes.js'
@@ -31,6 +31,7 @@ function handle(session: Session, command: Command): void {
 }
 
 async function serve(setup: Setup): Promise<void> {
+  if (setup.isEmbedded && setup.server) embeddedUrls.add(setup.server)
   const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }))
   const tools: { name: string; schema: string }[] = []
   const identity = { worker: setup.name, session: setup.session, group: setup.group, tools }

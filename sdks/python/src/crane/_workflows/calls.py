@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from .. import _exceptions
 from . import bodies, forgotten
-from .identity import Parameters, digest
+from .identity import Parameters, context_member, digest
 from .options import Form
 from .returns import Returns
 from .scope import Abandoned, Call, Scope, running_loop
@@ -24,8 +24,10 @@ def prepare(
 ) -> Call:
     """A call of a function with bound arguments. `advice` is for an argument that has no JSON form."""
     arguments = parameters.with_defaults(given) if form.undo or form.needs_approval else _NO_ARGUMENTS
-    # Who approves a call has to see the defaults too.
+    # Who approves a call has to see the defaults too, and no framework's context.
     input, hashed = parameters.encode(arguments if form.needs_approval else given, advice)
+    if form.needs_approval and any(map(context_member, arguments.values())):
+        input, _ = parameters.encode({name: one for name, one in arguments.items() if not context_member(one)}, advice)
     return Call(scope, form, digest(scope.id, form.stem, hashed), form.members(b"input", input, arguments), returns)
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from .. import _http
 from .._binary import binary
-from .._errors import Error
+from .._errors import Error, embedded_urls
 
 _CLOSING_SECONDS = 10
 _RESTART_SECONDS = 0.2
@@ -122,6 +122,7 @@ def attach(directory: Path | None) -> Attachment:
         if directory not in _attachments:
             node = _attachments[directory] = Attachment(directory)
             _http.Embedded.node = _http.Embedded.node or (node.server, node.token)
+            embedded_urls.add(node.server)
             print(f"crane: the console is at {node.console}", file=sys.stderr, flush=True)
         return _attachments[directory]
 

@@ -98,8 +98,7 @@ class Parameters:
 
     def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any]:
         refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
-        if not isinstance(value, BaseModel):
-            value = _without_context(value)
+        value = _without_context(value)
         try:
             data = _json_form(value)
             return data, _canonical(value, data)
@@ -110,10 +109,16 @@ class Parameters:
             raise TypeError(f"{problem}; {advice.replace('NAME', name)}") from None
 
 
+def context_member(value: object) -> str | None:
+    """If the value is the context that a framework passes to a tool, the attribute with the id of the model's call."""
+    if isinstance(value, BaseModel):
+        return None
+    return next((name for name in ("tool_call_id", "function_call_id") if hasattr(value, name)), None)
+
+
 def _without_context(value: Any) -> object:
-    """The context that a framework passes to a tool counts as the id of the model's call."""
-    name = next((name for name in ("tool_call_id", "function_call_id") if hasattr(value, name)), None)
-    if name is None:
+    """A framework's context counts as that id."""
+    if (name := context_member(value)) is None:
         return value
     scope = current.get()
     traffic = scope.attempt.traffic if scope else None

@@ -134,12 +134,8 @@ class Prompts:
         if wait["kind"] == "signal":
             return f"to continue: {program} runs signal {wait['run_id']} {shlex.quote(wait['text'])}{where} --data JSON"
         if wait["kind"] == "diverged":
-            first, *others = _choices(wait)
-            remark = "   # " + ", ".join(f"or {other}" for other in others) if others else ""
-            return (
-                f"to decide: {program} runs answer {target} --data {first}{remark}\n"
-                f"  after a fix of the code: {program} runs try-now {target}"
-            )
+            lines = [f"{why}: {program} runs answer {target} --data {word}" for word, why in _choices(wait).items()]
+            return "\n  ".join([*lines, f"after a fix of the code: {program} runs try-now {target}"])
         if wait["kind"] == "ask":
             return f"to answer: {program} runs answer {target} --data JSON"
         return f"to answer: {program} runs approve {target}   # or reject, in place of approve"
@@ -180,12 +176,17 @@ def _refuse_holds(waits: list[_Wait]) -> None:
             raise CallFailed(f"{_describe(wait)}\n{advice}", kind="diverged", step=wait["step"])
 
 
-def _choices(wait: _Wait) -> list[str]:
-    """What a held run accepts. An unknown outcome has no result to keep, and a function that raises has no call."""
+def _choices(wait: _Wait) -> dict[str, str]:
+    """The answers that a held run accepts, and when to give each. An unknown outcome has no result to keep."""
     divergence: dict[str, Any] = wait.get("divergence") or {}
+    fail = {"fail": "to fail the workflow"}
+    if divergence.get("error"):
+        return fail
+    if not divergence.get("call"):
+        return {"repeat": "to let the code end without the recorded calls", **fail}
     if divergence.get("may_keep", True):
-        return ["keep", "repeat", "fail"]
-    return ["fail"] if divergence.get("error") else ["repeat", "fail"]
+        return {"keep": "to use the recorded result", "repeat": "to make the new call as well", **fail}
+    return {**fail, "repeat": "to make the new call, once you know that the earlier one had no effect"}
 
 
 def _describe(wait: _Wait) -> str:
