@@ -6,15 +6,13 @@ use std::sync::Arc;
 use crane_core::proxy::ProxyAnswer;
 use crane_core::run::{Effect, StartStep};
 use crane_core::tool::ErrorKind;
-use crane_core::{Event, Record};
+use crane_core::{Attempt, Event, Record, StepIndex};
 use tokio::sync::oneshot;
 
 use super::live::LiveResponse;
 use super::messages::RefusalKind;
 use super::port::{ParsedRequest, Wires};
 use crate::memory::Charge;
-use crate::queued::Reply;
-use crate::step::AttemptId;
 
 /// A request while it is in memory.
 #[derive(Debug)]
@@ -55,7 +53,7 @@ pub(crate) struct ProxyWork {
 #[derive(Debug, Default)]
 pub(crate) struct ProxyCalls {
     asking: HashMap<u64, Asking>,
-    running: HashMap<AttemptId, RunningCall>,
+    running: HashMap<(StepIndex, Attempt), RunningCall>,
 }
 
 #[derive(Debug)]
@@ -77,12 +75,12 @@ impl ProxyCalls {
         self.asking.insert(asking.ticket, asking);
     }
 
-    /// Follows a turn: pairs the calls that it starts with their requests, and returns the replies for its answers.
+    /// Follows a turn: pairs the calls that it starts with their requests, and returns its answers with those who wait.
     pub(crate) fn decided(
         &mut self,
         effects: &[Effect],
         answers: Vec<(u64, ProxyAnswer)>,
-    ) -> Vec<Reply> {
+    ) -> Vec<(oneshot::Sender<Decided>, Decided)> {
         for effect in effects {
             if let Effect::StartStep(start) = effect {
                 self.start(start);
@@ -98,7 +96,7 @@ impl ProxyCalls {
                 | ProxyAnswer::Refused(_) => None,
             };
             let response = call.map(|call| call.response.clone());
-            Some(Reply::Proxied(sender, Box::new(Some((answer, response)))))
+            Some((sender, Some((answer, response))))
         });
         replies.collect()
     }
@@ -120,7 +118,7 @@ impl ProxyCalls {
     }
 
     /// Takes what the step actor of an attempt needs.
-    pub(crate) fn work(&mut self, id: AttemptId) -> Option<Box<ProxyWork>> {
+    pub(crate) fn work(&mut self, id: (StepIndex, Attempt)) -> Option<Box<ProxyWork>> {
         self.running.get_mut(&id)?.work.take()
     }
 

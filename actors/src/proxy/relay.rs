@@ -9,7 +9,7 @@ use super::calls::ProxyWork;
 use super::hiding::PieceFilter;
 use super::live::ResponseHead;
 use super::port::Piece;
-use crate::models::{Model, ModelContext, OnText};
+use crate::models::port::{Model, ModelContext, OnText};
 use crate::services::Services;
 
 /// A response that has arrived completely.

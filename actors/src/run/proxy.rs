@@ -24,7 +24,9 @@ impl RunState {
             return false;
         };
         let decided = calls.decided(&turn.effects, std::mem::take(&mut turn.proxied));
-        replies.extend(decided.into_iter().map(|reply| (reply, Ok(()))));
+        for (sender, decided) in decided {
+            replies.push((Reply::Proxied(sender, Box::new(decided)), Ok(())));
+        }
         calls.awaits(&turn.records)
     }
 }
