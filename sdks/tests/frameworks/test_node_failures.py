@@ -82,8 +82,10 @@ def test_continues_at_other_node_when_node_of_worker_is_killed(
 ):
     flows = ["openai_loop.desk", "anthropic_loop.desk", "vercel_agent.desk"]
     cluster = Cluster(stack, config)
-    lab = stack.enter_context(closing(Lab(provider, launcher, cluster.join("owner"))))
-    lab.hire(*flows, url=f"{cluster.join('door').url},{lab.site.server.url}")
+    # Shards keep moving to the younger node for a while, so only its runs stay where they are.
+    door, owner = cluster.join("door"), cluster.join("owner")
+    lab = stack.enter_context(closing(Lab(provider, launcher, owner)))
+    lab.hire(*flows, url=f"{door.url},{owner.url}")
     tickets = [lab.start(flow, "model, report: streaming", node="owner") for flow in flows]
     for ticket in tickets:
         ticket.await_stop()
