@@ -104,7 +104,9 @@ def report(provider: str) -> None:
         for prompt_bytes in (100, 8_000):
             direct, synced, proxied = measure.run(provider, prompt_bytes)
             times = {"direct": direct, "sync": synced, "proxied": proxied, "added": proxied - direct - synced}
-            print(json.dumps({"prompt_bytes": prompt_bytes} | {f"{name}_ms": round(ms, 2) for name, ms in times.items()}))
+            print(
+                json.dumps({"prompt_bytes": prompt_bytes} | {f"{name}_ms": round(ms, 2) for name, ms in times.items()})
+            )
 
 
 def main() -> None:
