@@ -10,7 +10,7 @@ use super::secrets::Variables;
 use super::telemetry::Standard;
 use super::value::Value;
 use super::{Config, DEFAULT_FILE, Loaded, Purpose, Sources, host_name};
-use super::{certificates, cluster, proxy, relations, sections};
+use super::{certificates, cluster, models, proxy, relations, sections};
 use crate::telemetry::Format;
 
 impl Config {
@@ -80,6 +80,8 @@ impl Config {
             flags,
         });
         let (mut config, mut warnings) = sections::read(&mut reader, &variables);
+        let unusable = models::environment::add(&mut reader, &variables, purpose, &mut config);
+        warnings.extend(unusable);
         warnings.extend(unusable_proxy);
         let unusable = standard.unusable.into_iter();
         let unusable = unusable.filter(|(setting, _)| !reader.is_set(setting));

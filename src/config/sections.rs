@@ -53,11 +53,9 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
     }
     let http = http(reader.section("tools.http"), &limits);
     let breaker = breaker(reader.section("tools.http.breaker"));
-    let (mut secrets, recipients, unusable) = secrets::read(reader, variables);
+    let (secrets, recipients, unusable) = secrets::read(reader, variables);
     warnings.extend(unusable);
-    let mut models = super::models::read(reader);
-    let unusable = super::models::environment::add(reader, variables, &mut models, &mut secrets);
-    warnings.extend(unusable);
+    let models = super::models::read(reader);
     let http = HttpConfig {
         breaker,
         recipients,

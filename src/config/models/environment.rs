@@ -9,10 +9,12 @@ use crane_models::{Provider, Wire};
 
 use super::super::reader::Reader;
 use super::super::secrets::Variables;
-use super::ModelsConfig;
+use super::super::{Config, Purpose};
 
 /// Sets the default of `from_env`. The SDKs give it to the nodes that they start.
 const DEFAULT_VARIABLE: &str = "CRANE_MODELS_FROM_ENV";
+/// What such a node leaves in its data directory.
+const SDK_FOLDER: &str = "attach";
 /// A shorter key is a placeholder such as `test` or `ollama`. As a secret, that word would vanish from all outputs.
 const SHORTEST_KEY: usize = 12;
 
@@ -50,10 +52,16 @@ const KNOWN: [Known; 3] = [
 pub(in crate::config) fn add(
     reader: &mut Reader,
     variables: &Variables,
-    config: &mut ModelsConfig,
-    secrets: &mut BTreeMap<String, Secret>,
+    purpose: Purpose,
+    config: &mut Config,
 ) -> Vec<String> {
-    let default = value(variables, DEFAULT_VARIABLE) == Some("true");
+    let default = match value(variables, DEFAULT_VARIABLE) {
+        Some(given) => given == "true",
+        // A command that continues the runs of an SDK's node needs its models, or their requests would go past the
+        // record and the budget.
+        None => purpose == Purpose::Work && config.node.data.join(SDK_FOLDER).is_dir(),
+    };
+    let (config, secrets) = (&mut config.models, &mut config.secrets);
     // A table of that name is a model.
     if reader
         .tables("models")

@@ -112,6 +112,20 @@ fn the_file_counts_more_than_the_environment() {
     assert_eq!(names(own, &KEYS), ["anthropic", "own"]);
 }
 
+#[test]
+fn a_command_on_the_data_of_an_sdk_has_the_models_of_its_node() {
+    let data = tempfile::tempdir().unwrap();
+    let count = |purpose| {
+        let text = format!("[node]\ndata = {:?}", data.path());
+        let key = [KEYS[1]].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let loaded = Config::read(file(&text), Vec::new(), purpose, key).unwrap();
+        loaded.config.models.models.len()
+    };
+    assert_eq!(count(Purpose::Work), 0);
+    std::fs::create_dir(data.path().join("attach")).unwrap();
+    assert_eq!([count(Purpose::Work), count(Purpose::Serve)], [1, 0]);
+}
+
 #[tokio::test]
 async fn a_secret_is_what_its_command_prints_and_no_error_has_that() {
     let value = async |script: &str| {
