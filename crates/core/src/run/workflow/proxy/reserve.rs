@@ -15,6 +15,7 @@ use crate::run::state::ledger::BudgetOwner;
 use crate::tool::ToolError;
 
 /// A request that fits into its budgets.
+#[derive(Clone, Copy)]
 pub(super) struct Allowance {
     estimate: TokenUsage,
     price: Option<Price>,
