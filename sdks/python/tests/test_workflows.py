@@ -248,32 +248,6 @@ async def dropped_before_wait(ctx: crane.Flow) -> object:
     return await ctx.signal("never")
 
 
-@crane.step
-async def pay_later() -> None:
-    ran["pay"] += 1
-
-
-async def dropped_step(_: crane.Flow) -> object:
-    double(1)  # pyright: ignore[reportUnusedCoroutine]
-    return await asyncio.gather(pay_later())
-
-
-async def kept_step(_: crane.Flow) -> object:
-    doubled = double(1)
-    await pay_later()
-    return bool(doubled)
-
-
-async def step_kept_to_end(_: crane.Flow) -> object:
-    paid = pay_later()
-    return bool(paid)
-
-
-async def dropped_call(ctx: crane.Flow) -> object:
-    ctx.call(shout, "a")  # pyright: ignore[reportUnusedCoroutine]
-    return await pay_later()
-
-
 async def run_in_workflow(_: crane.Flow) -> object:
     return await blocking.run_async("x")
 
@@ -284,10 +258,6 @@ ADVICE: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {
     r'"approval" at .*test_workflows.py:\d+ is not awaited': dropped_wait,
     '"sleep" at .* is not awaited': dropped_before_wait,
     "is not awaited; put `await` before it": kept_wait,
-    r'step "double" at .*test_workflows.py:\d+ is not awaited': dropped_step,
-    'step "double" at .* is not awaited; put `await`': kept_step,
-    'step "pay_later" at .* is not awaited': step_kept_to_end,
-    'tool "shout" at .* is not awaited': dropped_call,
     r"call blocking\(...\) like a function": run_in_workflow,
     "make @crane.step its outermost decorator": lambda ctx: ctx.call(functools.wraps(nap)(lambda: None)),
     "is a call of double that is not awaited": lambda _: double(double(1)),  # pyright: ignore
@@ -322,7 +292,8 @@ def test_steps_may_be_made_first_and_awaited_later():
         held = double(5)
         task = asyncio.create_task(held)
         results += [await double(6), await task, *await asyncio.gather(limited(double(7)), limited(double(8)))]
-        double(9).close()
+        later_on = double(9)
+        results += [await double(12), await later_on]
         shared = double(10)
 
         async def later() -> int:
@@ -332,7 +303,16 @@ def test_steps_may_be_made_first_and_awaited_later():
         return [*results, await double(11), await task]
 
     assert inspect.iscoroutinefunction(double) and inspect.isfunction(double) and copy.deepcopy(double) is double
-    assert run(program) == [2, 4, 6, 0, 8, 0, 12, 10, 14, 16, 22, 20]
+    assert run(program) == [2, 4, 6, 0, 8, 0, 12, 10, 14, 16, 24, 18, 22, 20]
+
+
+def test_python_warns_of_a_step_that_is_never_awaited():
+    async def program(_: crane.Flow) -> object:
+        double(1)  # pyright: ignore[reportUnusedCoroutine]
+        return await double(2)
+
+    with pytest.warns(RuntimeWarning, match="coroutine 'double' was never awaited"):
+        assert run(program) == 4
 
 
 class Account:

@@ -14,7 +14,6 @@ How a call travels:
     attempt              decides, with the `record` that it has read and the `outbox` that it fills
     link, lanes          send the entries of all attempts, and `answers` applies what comes back
     bodies               runs a step when the node has recorded its start; `returns` writes and reads outputs
-    forgotten            finds a call that lacks its `await`
     traffic              the requests to the model proxy, which `crane._instrument` makes beside the entries
 
 What keeps that going:

@@ -251,7 +251,6 @@ class Attempt:
         self.fresh.clear()
         self.ended.clear()
         self.root.twins.clear()
-        self.root.unstarted = []
         self.root.task = None
         self.root = Scope(weakref.proxy(self), None, self.task)
         self.root.is_closed = True

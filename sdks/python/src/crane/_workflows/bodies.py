@@ -17,7 +17,6 @@ from .._ledger import UNKNOWN
 from .._outputs import Unwritable
 from .._traces import trace
 from .._values import encode
-from . import forgotten
 from .attempt import Attempt
 from .identity import refuse_coroutine
 from .scope import Abandoned, Call, Scope, current, running_loop
@@ -73,7 +72,6 @@ async def _await_function(attempt: Attempt) -> None:
         finally:
             if sent := _unsent_text(attempt.root):
                 await asyncio.wrap_future(sent)
-        _check_awaited(attempt.root)
     except (KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:
@@ -91,7 +89,6 @@ def _run_function(attempt: Attempt) -> None:
         finally:
             if sent := _unsent_text(attempt.root):
                 sent.result()
-        _check_awaited(attempt.root)
     except BaseException as error:
         _conclude(attempt, None, error)
     else:
@@ -101,11 +98,6 @@ def _run_function(attempt: Attempt) -> None:
 def _unsent_text(scope: Scope) -> Future[None] | None:
     """Streamed text has to reach the node before the result that ends its attempt."""
     return scope.text.sent if scope.text and not scope.is_closed else None
-
-
-def _check_awaited(scope: Scope) -> None:
-    if scope.unstarted:
-        forgotten.check(scope, is_end=True)
 
 
 def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> None:
@@ -166,8 +158,6 @@ async def _await_body(call: Call, scope: Scope) -> None:
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 await asyncio.wrap_future(sent)
-        if scope.unstarted:
-            forgotten.check(scope, is_end=True)
         outcome = _written(call, value)
     except (KeyboardInterrupt, GeneratorExit):
         raise
@@ -199,8 +189,6 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 sent.result()
-        if scope.unstarted:
-            forgotten.check(scope, is_end=True)
         outcome = _written(call, value)
     except KeyboardInterrupt:
         raise

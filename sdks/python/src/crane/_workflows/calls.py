@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, cast
 
 from .. import _exceptions
-from . import bodies, forgotten
+from . import bodies
 from .identity import Parameters, context_member, digest
 from .options import Form
 from .returns import Returns
@@ -44,7 +44,7 @@ def perform(call: Call) -> Any:
     if not is_async_code(call.scope):
         return block(call)
     coroutine = wait(call)
-    return Wait(call, coroutine) if call.form.is_wait else forgotten.watched(call.scope, coroutine, call.form.what)
+    return Wait(call, coroutine) if call.form.is_wait else coroutine
 
 
 def captured(method: Callable[[], object]) -> Call:
@@ -168,16 +168,12 @@ def _block_on(call: Call) -> None:
 
 
 def check_awaited(scope: Scope) -> None:
-    """Fails the workflow if it is about to ask a model, and has gone on without a call or a wait."""
-    if scope.unstarted:
-        forgotten.check(scope)
+    """Fails the workflow if it is about to ask a model, and has gone on without awaiting a wait."""
     if scope.attempt.unawaited:
         _check_waits(scope, running_loop() is scope.attempt.host.loop)
 
 
 def _make(call: Call) -> None:
-    if call.scope.unstarted:
-        forgotten.check(call.scope)
     if call.owner is not None or call.function is not None:
         _check_twins(call)
     attempt = call.scope.attempt

@@ -7,7 +7,7 @@ from pydantic_core import from_json
 
 from .._context import Context
 from .._values import encode
-from . import calls, forgotten
+from . import calls
 from .identity import Unlisted, canonical, digest
 from .options import CallOptions, Form, Kind, check
 from .returns import Returns, typed
@@ -43,7 +43,7 @@ class Remote:
     def call(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Calls it as its own kind of function: one with `async` returns a coroutine."""
         call = self.prepare(scope, args, kwargs)
-        return forgotten.watched(scope, calls.wait(call), self.form.what) if self._tool.is_async else calls.block(call)
+        return calls.wait(call) if self._tool.is_async else calls.block(call)
 
 
 def named(scope: Scope, kind: Kind, target: str, input: object, output: Any, options: Mapping[str, Any]) -> Call:

@@ -5,8 +5,6 @@ import contextvars
 import os
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
-from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -38,16 +36,6 @@ class Abandoned(asyncio.CancelledError):
     """Unwinds code whose attempt is over, as after a suspension. `except Exception` does not catch it."""
 
 
-@dataclass(slots=True)
-class Unstarted:
-    """The coroutine of a call, and the place that has made it."""
-
-    coroutine: "CoroutineType[Any, Any, Any]"
-    what: str
-    frame: FrameType
-    instruction: int
-
-
 class Scope:
     """The function, or the body of a step. Equal calls are counted within one scope."""
 
@@ -70,7 +58,6 @@ class Scope:
         "task",
         "text",
         "twins",
-        "unstarted",
     )
 
     def __init__(self, attempt: "Attempt", call: "Call | None", start: dict[str, Any]) -> None:
@@ -83,7 +70,6 @@ class Scope:
         self.counts: dict[str, int] = {}
         self.twins: dict[str, tuple[object, list[Call]]] = {}
         """By digest: the `self` of equal calls, and those with a closure that may still be open."""
-        self.unstarted: list[Unstarted] = []
         self.open: dict[Call, None] = {}
         self.running = 0
         """How many bodies run directly inside."""

@@ -7,7 +7,7 @@ from types import MethodType
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
 
 from .._callables import Described
-from . import calls, forgotten
+from . import calls
 from .identity import Parameters
 from .options import Form, StepOptions, StepSettings, check
 from .returns import Returns, returns_of
@@ -149,15 +149,7 @@ class LocalStep:
                 return await plain(*args, **kwargs)
             return await calls.wait(self.prepare(scope, args, kwargs))
 
-        def begin(*args: Any, **kwargs: Any) -> Any:
-            coroutine = call_async(*args, **kwargs)
-            scope = current.get()
-            return coroutine if scope is None else forgotten.watched(scope, coroutine, self.source.what)
-
-        # A coroutine gets the name of its function.
-        call_async.__name__ = getattr(plain, "__name__", self.source.name)
-        call_async.__qualname__ = getattr(plain, "__qualname__", self.source.name)
-        function = forgotten.as_async(begin) if self.source.is_async else call
+        function = call_async if self.source.is_async else call
         functools.update_wrapper(function, plain, updated=())
         members = vars(plain) if inspect.isfunction(plain) else {}
         vars(function).update(members, __wrapped__=plain, function=plain, options=self.options)
