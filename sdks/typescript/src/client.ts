@@ -348,7 +348,7 @@ export class Client {
     return this.#json('GET', runPath(run, 'steps', step, 'input'))
   }
 
-  /** Stores a file from a path, a buffer or a stream, piece by piece. Its type follows from its name. */
+  /** Stores a file from a path, a buffer, a `Blob` or a stream, piece by piece. Its type follows from its name. */
   upload(source: Source, options: UploadOptions = {}): Promise<File> {
     return uploadBy({ nodes: this.#transport }, source, options)
   }

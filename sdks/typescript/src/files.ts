@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { createWriteStream } from 'node:fs'
+import { Stream } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { z } from 'zod'
@@ -11,9 +12,11 @@ import { endpoints } from './http.js'
 import { step } from './step.js'
 import { Transport } from './transport.js'
 import { workers } from './workers.js'
+import { checkOptions } from './workflow/requests.js'
 import { currentScope, currentTool } from './workflow/scope.js'
 
 const RETRY_MS = 15_000
+const UPLOAD_OPTIONS = ['name', 'type']
 
 const ways = new WeakMap<object, Way>()
 let schema: z.ZodType<File, FileValue> | undefined
@@ -43,16 +46,23 @@ export class File implements FileValue {
   }
 
   /** Uploads a file. Directly in a workflow, the upload is a step, so a replay gets the same file. */
-  static fromPath(path: string | URL, options: UploadOptions = {}): Promise<File> {
+  static async fromPath(path: string | URL, options: UploadOptions = {}): Promise<File> {
+    checkOptions(options, UPLOAD_OPTIONS, 'File.fromPath')
     return store(path, () => String(path), options)
   }
 
   /** Like `fromPath`, for content in memory. */
-  static async fromBytes(content: Uint8Array, name: string, { type }: { type?: string } = {}): Promise<File> {
-    if (!(content instanceof Uint8Array)) {
+  static async fromBytes(
+    content: Uint8Array | ArrayBuffer,
+    name: string,
+    options: { type?: string } = {},
+  ): Promise<File> {
+    checkOptions(options, ['type'], 'File.fromBytes')
+    const bytes = content instanceof ArrayBuffer ? new Uint8Array(content) : content
+    if (!(bytes instanceof Uint8Array)) {
       throw new TypeError('invalid content of a file; pass a Buffer, or use File.fromPath for a path')
     }
-    return store(content, () => createHash('sha256').update(content).digest('hex'), { name, type })
+    return store(bytes, () => createHash('sha256').update(bytes).digest('hex'), { name, type: options.type })
   }
 
   get id(): string {
@@ -106,6 +116,9 @@ files.File = File
 
 /** Uploads a file through a client, through which it is also read. */
 export async function uploadBy(way: Way, source: Source, options: UploadOptions): Promise<File> {
+  // An error without a listener would end the process. The stream keeps it, and throws it when it is read.
+  if (source instanceof Stream) source.on('error', () => {})
+  checkOptions(options, UPLOAD_OPTIONS, 'client.upload')
   const file = new File(await upload(way, source, options))
   ways.set(file, way)
   return file

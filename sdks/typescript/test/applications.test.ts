@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
+import { createReadStream } from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -82,6 +83,35 @@ it('streams a large file, also across a restart, and says why it refuses one', a
   assert.equal((await (await client.upload(Buffer.alloc(0))).read()).length, 0)
   await assert.rejects(client.upload(Buffer.alloc(20_000_000)), /payload_bytes/)
   await assert.rejects(client.upload(join(node.directory, 'missing')), /ENOENT/)
+})
+
+it('rejects the upload of a stream that fails before it is read', async () => {
+  await assert.rejects(client.upload(createReadStream(join(node.directory, 'missing'))), /ENOENT.*missing/)
+  await assert.rejects(client.upload(new Readable().destroy(new Error('torn'))), /torn/)
+})
+
+it('refuses a directory and an unknown option of an upload', async () => {
+  await assert.rejects(File.fromPath('.'), /cannot upload "\.": it is a directory/)
+  const [content, options] = [Buffer.from('a'), { contentType: 'text/plain' } as object]
+  await assert.rejects(client.upload(content, options), /unknown option "contentType" of client.upload; use name, type/)
+  await assert.rejects(File.fromPath('a.txt', options), /unknown option "contentType" of File.fromPath/)
+  await assert.rejects(File.fromBytes(content, 'a.txt', options), /unknown option "contentType" of File.fromBytes/)
+})
+
+it('uploads a web File, a Blob and an ArrayBuffer', async () => {
+  const { buffer: content } = new Uint8Array([104, 105])
+  const files = [
+    await client.upload(new globalThis.File(['hi'], 'a.txt', { type: 'text/csv' })),
+    await client.upload(new Blob(['h', 'i']), { name: 'b.pdf' }),
+    await client.upload(content, { name: 'c.pdf' }),
+    await File.fromBytes(content, 'd.pdf'),
+  ]
+  assert.deepEqual(await Promise.all(files.map(async (file) => `${file.name} ${file.type} ${await file.read()}`)), [
+    'a.txt text/csv hi',
+    'b.pdf application/pdf hi',
+    'c.pdf application/pdf hi',
+    'd.pdf application/pdf hi',
+  ])
 })
 
 it('gives a file to a person and to a model', async () => {

@@ -16,13 +16,13 @@ const SILENCE_MS = 60_000
 const RETRY_MS = 15_000
 
 /** The path of a file, its content, or a stream of it. */
-export type Source = string | URL | Uint8Array | AsyncIterable<Uint8Array>
+export type Source = string | URL | Uint8Array | ArrayBuffer | Blob | AsyncIterable<Uint8Array>
 
 /** The options of an upload. */
 export interface UploadOptions {
-  /** Default: the name of the path. */
+  /** Default: the name of the path, or of a web `File`. */
   name?: string
-  /** The media type. By default it follows from the name. */
+  /** The media type. By default it is that of a `Blob`, or follows from the name. */
   type?: string
 }
 
@@ -34,10 +34,15 @@ export interface Way {
 
 /** Stores a file. A repeat is harmless, since the node removes a copy that no run names, but a stream has none. */
 export async function upload({ nodes, task }: Way, source: Source, { name, type }: UploadOptions): Promise<FileValue> {
+  if (source instanceof ArrayBuffer) source = new Uint8Array(source)
+  if (source instanceof Blob) {
+    name ??= (source as { name?: string }).name
+    type ??= source.type || undefined
+  }
   const file = source instanceof URL ? fileURLToPath(source) : typeof source === 'string' ? source : undefined
-  const size = file === undefined ? (source instanceof Uint8Array ? source.length : undefined) : await sizeOf(file)
+  const size = file === undefined ? lengthOf(source) : await sizeOf(file)
   if (file === undefined && size === undefined && !(Symbol.asyncIterator in Object(source))) {
-    throw new TypeError('invalid content of a file; pass a path, a Buffer or a stream')
+    throw new TypeError('invalid content of a file; pass a path, a Buffer, a Blob or a stream')
   }
   const target = `/files${query({ name: name ?? (file && basename(file)), task })}`
   const failed = retries(nodes)
@@ -46,7 +51,7 @@ export async function upload({ nodes, task }: Way, source: Source, { name, type 
     const headers: Record<string, string> = { 'content-type': type ?? 'application/octet-stream' }
     if (size !== undefined) headers['content-length'] = String(size)
     if ((size ?? Infinity) > ANNOUNCED_BYTES && !node.proxy) headers.expect = '100-continue'
-    const body = pieces(file ?? (source as Exclude<Source, URL>), size, digest)
+    const body = pieces(file ?? (source as Exclude<Source, URL | ArrayBuffer>), size, digest)
     try {
       const response = await node.request({ method: 'POST', path: target, headers, body, timeoutMs: SILENCE_MS })
       const value = JSON.parse(response.body) as FileValue
@@ -97,18 +102,25 @@ function retries(nodes: Way['nodes']): (node: Endpoint, error: unknown) => Promi
   }
 }
 
+/** A stream has none. */
+function lengthOf(source: Source): number | undefined {
+  return source instanceof Uint8Array ? source.length : source instanceof Blob ? source.size : undefined
+}
+
 /** A pipe or a device has none. */
 async function sizeOf(file: string): Promise<number | undefined> {
   const found = await stat(file)
+  if (found.isDirectory()) throw new TypeError(`cannot upload "${file}": it is a directory; pass the path of a file`)
   return found.isFile() ? found.size : undefined
 }
 
 async function* pieces(
-  source: Exclude<Source, URL>,
+  source: Exclude<Source, URL | ArrayBuffer>,
   size: number | undefined,
   digest: Hash,
 ): AsyncGenerator<Uint8Array> {
   if (size === 0) return
+  if (source instanceof Blob) source = source.stream()
   const all = typeof source === 'string' ? createReadStream(source, { end: size && size - 1 }) : source
   let sent = 0
   for await (const piece of all instanceof Uint8Array ? [all] : (all as AsyncIterable<Uint8Array>)) {
