@@ -15,18 +15,25 @@ orders, refund = worker.tool(shop.orders), worker.tool(idempotent=False)(shop.re
 Customer = Annotated[str, Depends(shop.signed_in)]
 
 
+@crane.step
+async def last_turn(customer: str, before: str) -> dict[str, str] | None:
+    while runs := await client.list(labels={"customer": customer}, before=before, limit=1):
+        before = runs[0].run_id
+        if runs[0].spent.model_calls:  # A message that was cancelled in the queue has no conversation.
+            return {"run": before, "step": "chat.reply.1"}
+
+
 @worker.workflow(concurrency={"key": "${input.customer}"}, budget={"usd": 0.50})
-async def chat(ctx: crane.Flow, customer: str, text: str, last: str | None) -> str:
+async def chat(ctx: crane.Flow, customer: str, text: str) -> str:
     own = {"customer": customer}  # The model neither sees this argument nor can set it.
     tools = [orders.for_agent(input=own), refund.for_agent(input=own, approve="always", approve_timeout="1h")]
-    earlier = {"run": last, "step": "chat.reply.1"} if last else None
+    earlier = await last_turn(customer, ctx.run_id)
     return await ctx.agent("reply", instructions="Help with orders.", prompt=text, tools=tools, continue_=earlier)
 
 
 @app.post("/messages")
 async def send(customer: Customer, text: Annotated[str, Body()]) -> None:
-    runs = await client.list(labels={"customer": customer}, limit=1)
-    await chat.options(labels={"customer": customer}).start_async(customer, text, str(runs[0].run_id) if runs else None)
+    await chat.options(labels={"customer": customer}).start_async(customer, text)
 
 
 @app.get("/messages/last")

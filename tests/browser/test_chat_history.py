@@ -1,0 +1,45 @@
+"""The chats of examples/chat and docs/chats.md keep their history. These tests start no browser."""
+
+import asyncio
+import runpy
+from pathlib import Path
+from typing import Any
+
+import crane
+import pytest
+from programs import ROOT, serving
+
+EXAMPLE = ROOT / "examples/chat"
+SOURCES = {
+    "example": (EXAMPLE / "app.py").read_text(),
+    "page": (ROOT / "docs/chats.md").read_text().split("```python\n")[1].split("```")[0],
+}
+
+
+async def converse(app: dict[str, Any]) -> crane.Run:
+    """Cancels two queued messages between the first and the last, and returns the last turn."""
+    async with app["worker"].running(), app["client"] as client:
+
+        async def send(customer: str, text: str) -> crane.Run:
+            await app["send"](customer, text)
+            return (await client.list(labels={"customer": customer}, limit=1))[0]
+
+        await client.wait(await send("ada", "Hello"), timeout=60)
+        await client.wait(await send("ben", "Good day"), timeout=60)
+        holder = await client.submit({"concurrency": {"key": "ada"}, "steps": [{"id": "hold", "wait": "1h"}]})
+        *queued, last = [await send("ada", text) for text in ("Oops", "Oh no", "What did I say first?")]
+        for run in [*queued, holder]:
+            await client.cancel(run)
+        return await client.wait(last, timeout=60)
+
+
+@pytest.mark.parametrize("source", SOURCES)
+def test_cancelled_messages_leave_the_history(source: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(EXAMPLE)
+    monkeypatch.syspath_prepend(EXAMPLE)
+    (tmp_path / "app.py").write_text(SOURCES[source])
+    with serving(runpy.run_path("fake_model.py")["Model"]) as url:
+        config = (EXAMPLE / "crane.toml").read_text().replace("http://127.0.0.1:8092", url)
+        with crane.testing.server(config=config):
+            last = asyncio.run(converse(runpy.run_path(str(tmp_path / "app.py"))))
+    assert last.result == "Your first message was “Hello”.", last.error
