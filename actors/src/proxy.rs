@@ -35,6 +35,8 @@ pub(crate) struct Proxy {
     readers: Arc<readers::RemoteReaders>,
     /// Counts the requests that were sent to runs.
     tickets: AtomicU64,
+    /// Each request that is at its provider holds a clone.
+    relays: Arc<()>,
 }
 
 impl Proxy {
@@ -43,6 +45,12 @@ impl Proxy {
             wires,
             readers: readers::RemoteReaders::new(),
             tickets: AtomicU64::new(0),
+            relays: Arc::default(),
         }
+    }
+
+    /// Whether a request is at its provider.
+    pub(crate) fn is_relaying(&self) -> bool {
+        Arc::strong_count(&self.relays) > 1
     }
 }

@@ -124,6 +124,11 @@ impl Runtime {
         Desk(Sweeper::new(&self.services, &self.shards))
     }
 
+    /// Whether the model proxy is waiting for a provider. The timeout of each model limits that.
+    pub fn has_proxied_calls(&self) -> bool {
+        self.services.proxy.is_relaying()
+    }
+
     /// How many unfinished runs the store held at the start.
     pub fn unfinished_at_start(&self) -> usize {
         self.unfinished

@@ -31,6 +31,7 @@ pub(crate) async fn relay(
     context: ModelContext<'_>,
     on_text: OnText<'_>,
 ) -> Result<Relayed, ModelFailure> {
+    let _counted = services.proxy.relays.clone();
     let copied = tokio::time::timeout(
         model.timeout(),
         copy(services, model, work, context, on_text),

@@ -3,8 +3,14 @@
 //! It resumes all runs and keeps schedules as `crane serve` does, but it listens only on a port of its own, with the
 //! token that its starter has chosen.
 
-use tokio::task::spawn_blocking;
+use std::fs::File;
+use std::io;
+use std::sync::Arc;
 
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::LOOK;
 use crate::cli::endpoint::LocalEndpoint;
 use crate::cli::failure::Failure;
 use crate::cli::folder::Folder;
@@ -30,8 +36,7 @@ pub(super) async fn serve(data: &Data) -> Result<u8, Failure> {
         let endpoint = endpoint
             .map_err(|error| Failure::failed(format!("cannot listen on 127.0.0.1: {error}")))?;
         runtime.set_public_url(config.api.public_url.as_deref().unwrap_or(endpoint.url()));
-        // The system releases the lock when this process has ended.
-        let unused = spawn_blocking(move || users.lock().map(|()| std::mem::forget(users)));
+        let unused = until_unused(users, || runtime.has_proxied_calls());
         tokio::select! {
             _ = unused => {}
             () = life.reached(Phase::Leaving) => {}
@@ -41,4 +46,26 @@ pub(super) async fn serve(data: &Data) -> Result<u8, Failure> {
     };
     let workers = WorkOptions::default();
     Box::pin(session::with_node(data, Access::ResumeAll, &workers, work)).await
+}
+
+/// Returns with the lock `users` when no process needs the node, and no model call of a script is running. Such a call
+/// is paid for already, and the script's next process can join it.
+async fn until_unused(users: File, has_calls: impl Fn() -> bool) -> io::Result<()> {
+    let users = Arc::new(users);
+    loop {
+        let waiting = users.clone();
+        spawn_blocking(move || waiting.lock()).await??;
+        if !has_calls() {
+            // The system releases the lock when this process has ended.
+            std::mem::forget(users);
+            return Ok(());
+        }
+        // The node is its own user meanwhile, so that scripts can come, and the last one does not wait for its end.
+        users.unlock()?;
+        users.lock_shared()?;
+        while has_calls() {
+            sleep(LOOK).await;
+        }
+        users.unlock()?;
+    }
 }
