@@ -17,6 +17,9 @@ use crate::services::Services;
 /// How many times its size a file takes during a call: as base64 in the request, in its JSON, and in its body.
 const COPIES: usize = 4;
 
+/// The true type of a file and its base64, or why no model gets it.
+type Content = Result<(String, Arc<str>), String>;
+
 /// A call whose request names no stored file.
 pub(crate) struct Loaded {
     pub(crate) call: ModelCall,
@@ -63,21 +66,35 @@ pub(crate) async fn load(
     if let Some(room) = &room {
         Box::pin(room.cover(COPIES * bytes)).await;
     }
-    let mut contents: HashMap<FileId, Arc<str>> = HashMap::new();
-    let ids: Vec<FileId> = call.request.files().filter_map(stored).collect();
-    for id in ids {
-        let Some(record) = records.remove(&id) else {
+    let mut contents: HashMap<FileId, Content> = HashMap::new();
+    let files: Vec<Attachment> = call.request.files().cloned().collect();
+    for file in files {
+        let Some(record) = stored(&file).and_then(|id| records.remove(&id)) else {
             continue;
         };
         let content = store.read(&record).await.map_err(|error| failure(&error))?;
-        contents.insert(record.id, STANDARD.encode(content).into());
+        let found = file.type_by_content(&content);
+        let found = found.map(|media_type| (media_type, STANDARD.encode(content).into()));
+        contents.insert(record.id, found);
     }
-    for file in call.request.files_mut() {
-        if let Some(content) = stored(file).and_then(|id| contents.get(&id)) {
-            file.content = FileContent::Base64(content.clone());
+    for message in &mut call.request.messages {
+        if let Message::Tool(_) = message {
+            message.retain_files(|file| fill(file, &contents).is_ok());
+        }
+        for file in message.files_mut() {
+            fill(file, &contents).map_err(ToolError::invalid_input)?;
         }
     }
     Ok(Some(Loaded { call, _room: room }))
+}
+
+/// Gives a stored file its content, and the type that this shows.
+fn fill(file: &mut Attachment, contents: &HashMap<FileId, Content>) -> Result<(), String> {
+    if let Some(content) = stored(file).and_then(|id| contents.get(&id)) {
+        let (media_type, data) = content.clone()?;
+        (file.media_type, file.content) = (media_type, FileContent::Base64(data));
+    }
+    Ok(())
 }
 
 /// Checks a file value against the store, since the reservation and the limits of the request have relied on it.

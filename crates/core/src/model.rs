@@ -7,6 +7,7 @@
 pub(crate) mod attachment;
 pub(crate) mod conversation;
 mod fixed;
+mod format;
 pub(crate) mod grant;
 pub(crate) mod media;
 pub(crate) mod part;

@@ -118,9 +118,7 @@ class Chat:
         self.ended(self.submit("refuse"))
 
     def fail_before_the_start(self) -> None:
-        turn = self.submit("say", instructions="${input.missing}")
-        turn.has_begun = False
-        self.ended(turn)
+        self.ended(self.submit("say", instructions="${input.missing}"))
 
     def cancel_at_the_model(self) -> None:
         with self.held() as turn:

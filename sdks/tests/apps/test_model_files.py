@@ -131,3 +131,39 @@ def test_a_wrong_file_fails_its_turn_and_not_the_chat(
     assert problem in str(wrong.error) and len(model.requests) == 1
     assert turn(wrong).status == "completed"
     assert files(model.requests[1]) == [url("image/png", PNG)]
+
+
+def test_the_first_bytes_decide_what_a_file_is(client: crane.sync.Client, model: Model) -> None:
+    jpeg = b"\xff\xd8\xff\xe0"
+    uploads = [
+        client.upload(PDF[:99], name="scan"),
+        client.upload(jpeg, name="a.jfif"),
+        client.upload(jpeg, name="a", type="image/jpg"),
+        client.upload(PNG, name="a.jpg"),
+        client.upload(b"lamp,3", name="a.csv", type="application/vnd.ms-excel"),
+    ]
+    run = client.wait(client.submit(agent(files=[file.to_json() for file in uploads])))
+    assert run.status == "completed", run.error
+    photo = url("image/jpeg", jpeg)
+    assert files(model.requests[0]) == [url("application/pdf", PDF[:99]), photo, photo, url("image/png", PNG)]
+    assert "lamp,3" in json.dumps(model.requests[0])
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "problem"),
+    [
+        ("a.docx", b"PK", "wordprocessingml.document; if that is wrong"),
+        ("a.zip", b"PK", 'no model can read "a.zip"'),
+        ("e.png", b"", "is empty"),
+        ("a.pdf", b"<html>", "is not a PDF"),
+    ],
+)
+def test_an_unreadable_file_is_not_sent_and_its_message_stays(
+    name: str, content: bytes, problem: str, client: crane.sync.Client, model: Model
+) -> None:
+    file = client.upload(content, name=name).to_json()
+    wrong = client.wait(client.submit(agent(prompt="See this.", files=[file])))
+    assert problem in str(wrong.error) and not model.requests
+    after = client.wait(client.submit(agent(**{"continue": {"run": wrong.run_id, "step": "chat"}})))
+    assert after.status == "completed", after.error
+    assert "cannot be shown them.]\nSee this." in model.requests[0]["messages"][0]["content"]

@@ -15,6 +15,9 @@ use super::{Message, ModelRequest};
 use crate::file::{FileId, FileKind, FileRef, essence};
 use crate::limits;
 
+/// The ends of the names of texts whose type often says otherwise: browsers on Windows give a CSV file that of Excel.
+const TEXT_EXTENSIONS: [&str; 8] = ["csv", "json", "jsonl", "log", "md", "tsv", "txt", "yaml"];
+
 /// A part of a user's message that has files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -63,13 +66,22 @@ impl fmt::Debug for FileContent {
 impl Attachment {
     /// What it is to a model.
     pub fn kind(&self) -> FileKind {
-        FileKind::of(&self.media_type)
+        let is_named_as_text = || {
+            let extension = self.name.rsplit_once('.').map_or("", |(_, end)| end);
+            TEXT_EXTENSIONS
+                .iter()
+                .any(|known| known.eq_ignore_ascii_case(extension))
+        };
+        match FileKind::of(&self.media_type) {
+            FileKind::Other if is_named_as_text() => FileKind::Text,
+            kind => kind,
+        }
     }
 
     /// The text that stands in its place where a model cannot be shown it.
     pub fn note(&self) -> String {
         let (bytes, kind) = (self.bytes, &self.media_type);
-        format!("[{bytes} bytes of {kind:.64} are left out: you cannot be shown them.]")
+        format!("[{bytes} bytes of {kind:.100} are left out: you cannot be shown them.]")
     }
 
     /// As users see it in a conversation: a stored file as its value, any other without its content.

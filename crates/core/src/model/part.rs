@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 
 use super::{Attachment, ContentPart, FileContent, Message, media};
-use crate::file::{FileKind, FileRef, essence};
+use crate::file::{FileRef, essence};
 use crate::json::kind;
 
 /// The `type` of the parts that hold a file.
@@ -103,12 +103,10 @@ pub(crate) fn file_of(value: &Value) -> Result<Option<Attachment>, String> {
 }
 
 fn readable(file: Attachment) -> Result<Attachment, String> {
-    match file.kind() {
-        FileKind::Other => Err(format!(
-            "no model can read \"{:.100}\", which has the type {:.64}; convert it to a PDF, an image or text",
-            file.name, file.media_type
-        )),
-        _ => Ok(file),
+    match file.content {
+        // Its first bytes decide, when it is loaded.
+        FileContent::Stored(_) => Ok(file),
+        FileContent::Base64(_) | FileContent::Url(_) => file.check_kind().map(|()| file),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::attachment::leave_out_files;
 use super::grant::Grant;
 use super::part::{joined, listed_file, text_of, text_part, user_message};
 use super::{ContentPart, Message, Models, Reasoning, Reply};
@@ -15,6 +16,12 @@ use crate::plan::nearest;
 
 /// What is wrong with an input that has no question.
 pub(crate) const NO_PROMPT: &str = "missing prompt: add \"prompt\" or \"messages\"";
+
+/// The fields of an input that make its messages.
+pub(crate) const MESSAGE_FIELDS: [&str; 3] = ["messages", "prompt", "files"];
+
+/// What stands in front of a message in place of `files` that are not valid.
+const UNREAD_FILES: &str = "[The files of this message are left out: you cannot be shown them.]\n";
 
 /// The step of a run whose conversation another one continues.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +63,7 @@ struct WrittenTask {
     max_output: Option<u64>,
     tools: Vec<Grant>,
     max_turns: Option<u32>,
-    r#continue: Option<EarlierStep>,
+    r#continue: Option<Value>,
 }
 
 impl ModelTask {
@@ -98,8 +105,30 @@ impl ModelTask {
             reasoning: written.reasoning,
             tools: written.tools,
             max_turns: written.max_turns.unwrap_or(limits::AGENT_TURNS),
-            earlier: written.r#continue,
+            earlier: written.r#continue.as_ref().map(earlier_step).transpose()?,
         })
+    }
+
+    /// The messages of an input that has failed its step, without their files; `None` if they cannot be read either.
+    pub(crate) fn opening_of_failed(input: &Json) -> Option<Vec<Message>> {
+        let input = input.to_value();
+        let read = |fields: &[&str]| {
+            let given = fields.iter().filter(|field| !input[**field].is_null());
+            let given = given.map(|field| (*field, input[*field].clone()));
+            Self::read(&Json::from_value(&given.collect::<Value>())).ok()
+        };
+        if let Some(mut task) = read(&MESSAGE_FIELDS) {
+            task.opening.iter_mut().for_each(leave_out_files);
+            return Some(task.opening);
+        }
+        let mut opening = read(&["messages", "prompt"])?.opening;
+        match opening.last_mut()? {
+            Message::User(text) => text.insert_str(0, UNREAD_FILES),
+            Message::Parts(parts) => parts.insert(0, ContentPart::Text(UNREAD_FILES.to_owned())),
+            Message::Assistant(_) | Message::Tool(_) => return None,
+        }
+        opening.iter_mut().for_each(leave_out_files);
+        Some(opening)
     }
 
     /// The tool with this name, if the agent has it.
@@ -118,6 +147,16 @@ impl ModelTask {
             .or_else(|error| inner().map_or(Err(error), crate::json::parse))
             .map_err(|error| format!("the answer is not valid JSON: {error}"))
     }
+}
+
+/// Reads `continue`, whose shape the schema of the input has checked.
+fn earlier_step(written: &Value) -> Result<EarlierStep, String> {
+    EarlierStep::deserialize(written).map_err(|_| {
+        format!(
+            "continue.run: {:.100} is not the id of a run; use the whole run_id of the previous turn",
+            written["run"].to_string()
+        )
+    })
 }
 
 /// Puts `files` in front of the user's last message, where models make the best use of them.

@@ -23,7 +23,7 @@ use crate::expr::{Compiler, Uses};
 use crate::ids::{BodyIndex, ToolName};
 use crate::limits::{self, Limits};
 use crate::model::grant::Grantable;
-use crate::model::task::NO_PROMPT;
+use crate::model::task::{MESSAGE_FIELDS, NO_PROMPT};
 use crate::model::{AGENT, LLM, Models};
 use crate::tool::ToolCatalog;
 
@@ -53,12 +53,21 @@ impl Reader<'_> {
         let tool = ToolName::new(AGENT);
         let tool_call = reading.lists.add(call(Action::Call(tool.clone())));
         // What is wrong with it was found with the whole input.
-        let continued = step.written_input.get("continue").map(|written| {
+        let compile = |written: &Value| {
             let (mut uses, mut findings) = (Uses::default(), Findings::default());
             Compiler::new(reading.here).template(written, &input, &mut uses, &mut findings)
-        });
+        };
+        let continued = step.written_input.get("continue").map(compile);
+        let field = |name: &'static str| Some((name, step.written_input.get(name)?.clone()));
+        let message = compile(
+            &MESSAGE_FIELDS
+                .into_iter()
+                .filter_map(field)
+                .collect::<Value>(),
+        );
         let kind = BodyKind::Agent(Box::new(AgentBodies {
             continued,
+            message,
             tool,
             tool_call,
             plans,

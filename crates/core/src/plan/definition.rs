@@ -76,6 +76,8 @@ pub struct AgentBodies {
     pub(crate) plans: BTreeMap<Box<str>, BodyIndex>,
     /// Its `continue` alone, which may have a value when the rest of its input has none.
     pub(crate) continued: Option<Template>,
+    /// Likewise the fields that make its messages.
+    pub(crate) message: Template,
 }
 
 /// A plan that steps can carry out.

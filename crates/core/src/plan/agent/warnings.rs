@@ -1,6 +1,6 @@
 //! Warnings about the `llm` and `agent` steps of a valid plan.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::entries;
 use crate::limits;
@@ -40,6 +40,12 @@ impl Plan {
             for message in grants.iter().flat_map(|grant| grantable.doubts(grant)) {
                 warn("tools", message);
             }
+            for (position, entry) in entries(input).iter().enumerate() {
+                if grantable.has_idle_timeout(entry, &grants) {
+                    let message = "approve_timeout has no effect, since no call of this entry waits for an approval; add approve: always";
+                    warn(&format!("tools[{position}]"), message.to_owned());
+                }
+            }
             let (count, most) = (grants.len(), limits::CHAT_COMPLETIONS_TOOLS);
             let models = catalog.models().named(&input["model"]).ok();
             if count > most && models.is_none_or(|names| names.iter().any(|name| has_tool_limit(name))) {
@@ -52,6 +58,16 @@ impl Plan {
 }
 
 impl Grantable<'_> {
+    /// Whether an entry has an `approve_timeout` although none of its tools ever asks. `all` are those of all entries.
+    fn has_idle_timeout(&self, entry: &Value, all: &[Grant]) -> bool {
+        let never_asks = |own: &Grant| {
+            let merged = all.iter().find(|grant| grant.name == own.name);
+            merged.is_some_and(|grant| !grant.needs_approval(&json!({"method": "POST"}), false))
+        };
+        !entry["approve_timeout"].is_null()
+            && self.one(entry).is_ok_and(|own| own.iter().all(never_asks))
+    }
+
     /// The arguments of a tool that its author seems to take for fixed, while the model can set them.
     fn doubts(&self, grant: &Grant) -> Vec<String> {
         let Some(name) = &grant.plan else {

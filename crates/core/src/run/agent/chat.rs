@@ -8,10 +8,12 @@ use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits;
 use crate::model::attachment::{leave_out_files, limit_files};
+use crate::model::conversation::bytes;
 use crate::model::task::ModelTask;
 use crate::model::{Conversation, EarlierStep, FileContent, Message};
 use crate::plan::Step;
 use crate::run::{Run, RunStatus, StepStatus};
+use crate::tool::ErrorKind;
 
 /// What an agent that has not begun was to continue.
 enum Predecessor {
@@ -84,7 +86,11 @@ impl Run {
             .planned_predecessor(address)
             .or_else(|| could_have_it().then_some(Predecessor::Unknown));
         let has_ended = self.status().is_ended();
-        self.unless_missing(predecessor.map(|predecessor| predecessor.passed_on(has_ended)))
+        let mut conversation = predecessor.map(|predecessor| predecessor.passed_on(has_ended));
+        if let Some(conversation) = &mut conversation {
+            conversation.history_lost |= self.status() == RunStatus::Failed;
+        }
+        self.unless_missing(conversation)
     }
 
     /// The conversation of an `llm` or `agent` step, or of the agent of a model step; `None` for any other. It
@@ -112,7 +118,7 @@ impl Run {
             Err(_) if self.step(step).is_some_and(|state| state.input.is_some()) => {
                 Predecessor::Unknown.passed_on(has_ended)
             }
-            Err(_) => self.predecessor(step).passed_on(has_ended),
+            Err(_) => self.conversation_before_start(step, has_ended),
         };
         self.unless_missing(Some(conversation))
     }
@@ -151,6 +157,38 @@ impl Run {
             has_ended: false,
             history_lost: is_summed_up && self.has_lost_history(step),
         }
+    }
+
+    /// The conversation of a step that has not begun. If its own input has failed it, its message is passed on. If
+    /// something else has failed, that may be a check which keeps the message from the model, so it counts as lost.
+    fn conversation_before_start(&self, step: StepIndex, has_ended: bool) -> Conversation {
+        let mut conversation = self.predecessor(step).passed_on(has_ended);
+        let failed = self
+            .step(step)
+            .filter(|state| state.status == StepStatus::Failed);
+        let error = failed.and_then(|state| state.error.as_ref());
+        let message = error
+            .filter(|error| error.kind != ErrorKind::Rejected)
+            .and_then(|_| self.message_of_failed(step));
+        match message {
+            Some(messages) => conversation.messages = messages,
+            None => {
+                conversation.history_lost |= failed.is_some() || self.status() == RunStatus::Failed
+            }
+        }
+        conversation
+    }
+
+    fn message_of_failed(&self, step: StepIndex) -> Option<Vec<Message>> {
+        let definition = self.definition(step)?;
+        let agent = self.plan.as_deref()?.agent(definition);
+        let input = match agent.filter(|_| self.recorded_input(step).is_none()) {
+            Some(agent) => self.resolve(step, "input", &agent.message),
+            None => self.resolve_input(step, definition),
+        };
+        let messages = ModelTask::opening_of_failed(&input.ok()?)?;
+        // Its size may be what has failed the step, and would then fail every later turn.
+        (bytes(&messages) <= limits::RESULT_BYTES).then_some(messages)
     }
 
     /// What a step that has not begun was to continue.

@@ -20,11 +20,9 @@ fn cancelled_in_its_queue(plan: &Value) -> Bench {
 #[test]
 fn a_turn_that_never_began_passes_on_what_it_was_to_continue() {
     let plain = agent(json!({"continue": LAST}));
-    let without_prompt = agent(json!({"continue": LAST, "prompt": "${input.missing}"}));
     let grouped = json!({"steps": [{"id": "g", "steps": plain["steps"]}]});
     for (bench, address) in [
         (cancelled_in_its_queue(&plain), "a"),
-        (Bench::started(&without_prompt), "a"),
         (cancelled_in_its_queue(&grouped), "g.a"),
     ] {
         let found = passed_on(&bench, address).unwrap();
@@ -32,6 +30,54 @@ fn a_turn_that_never_began_passes_on_what_it_was_to_continue() {
         assert_eq!(found.earlier.unwrap().step, "b");
         assert_eq!(passed_on(&bench, "other"), None);
     }
+}
+
+#[test]
+fn a_turn_that_its_input_has_failed_passes_on_its_message() {
+    for (field, value, has_note) in [
+        ("instructions", json!("${input.missing}"), false),
+        ("files", json!(["scan.pdf"]), true),
+        (
+            "files",
+            json!([file("a.pdf", "application/pdf", u64::MAX)]),
+            true,
+        ),
+    ] {
+        let mut input = json!({"continue": LAST});
+        input[field] = value;
+        let found = passed_on(&Bench::started(&agent(input)), "a").unwrap();
+        assert!(found.has_ended && !found.history_lost && found.earlier.is_some());
+        let [Message::User(text)] = &found.messages[..] else {
+            panic!("{found:?}");
+        };
+        assert_eq!(
+            (text.ends_with("help"), text.contains("left out")),
+            (true, has_note)
+        );
+    }
+}
+
+#[test]
+fn a_message_that_cannot_be_passed_on_counts_as_lost() {
+    let without_prompt = agent(json!({"continue": LAST, "prompt": "${input.missing}"}));
+    let mut checked = agent(json!({"continue": LAST, "instructions": "${steps.check.output}"}));
+    let steps = checked["steps"].as_array_mut().unwrap();
+    steps.push(json!({"id": "check", "tool": "echo", "input": {"text": "${input.missing}"}}));
+    for plan in [without_prompt, checked] {
+        let found = passed_on(&Bench::started(&plan), "a").unwrap();
+        assert!(found.has_ended && found.history_lost && found.messages.is_empty());
+        assert_eq!(found.earlier.unwrap().step, "b");
+    }
+}
+
+#[test]
+fn a_wrong_run_in_continue_is_named() {
+    let bench = Bench::started(&agent(json!({"continue": {"run": "abc", "step": "x"}})));
+    assert!(
+        bench
+            .error()
+            .contains("continue.run: \"abc\" is not the id of a run")
+    );
 }
 
 #[test]

@@ -74,8 +74,8 @@ fn what_is_no_file_for_a_model_fails_the_step_before_a_request() {
         (json!({"status": 200, "body": "text"}), "is not binary"),
         (json!({"$file": {"id": "7"}}), "invalid file value"),
         (
-            file("a.zip", "application/zip", 1),
-            "no model can read \"a.zip\"",
+            json!("data:application/zip;base64,UEsDBA=="),
+            "no model can read \"file.zip\"",
         ),
         (
             file("a.pdf", "application/pdf", u64::MAX),

@@ -163,6 +163,24 @@ fn warns_of_a_default_that_looks_like_a_fixed_argument() {
 }
 
 #[test]
+fn warns_of_a_time_for_an_approval_that_nobody_is_asked_for() {
+    for (name, approve, count) in [
+        ("orders.find", "destructive", 1),
+        ("orders.refund", "never", 1),
+        ("orders.find", "always", 0),
+        ("orders.*", "destructive", 0),
+    ] {
+        let entry = json!({"name": name, "approve": approve, "approve_timeout": "1h"});
+        let plan = load(&agent(json!({"tools": [entry]})));
+        assert_eq!(
+            plan.model_warnings(&**SHOP, &|_| false).len(),
+            count,
+            "{name}"
+        );
+    }
+}
+
+#[test]
 fn the_model_reads_that_nobody_approved() {
     let hour = Duration::from_secs(3_600);
     let mut bench = serving(&desk(), "ada");
