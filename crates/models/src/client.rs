@@ -292,7 +292,9 @@ impl Model for HttpModel {
 fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), ModelFailure> {
     let both = (HeaderName::try_from(name).ok()).zip(HeaderValue::try_from(value).ok());
     both.ok_or_else(|| {
-        let message = format!("invalid key or header {name}: it contains control characters");
+        let message = format!(
+            "invalid key or header {name}: it contains control characters; check that its secret is a single line"
+        );
         free(ErrorKind::Permanent, message)
     })
 }
