@@ -3,10 +3,9 @@
 # LangChain's own annotations are incomplete.
 # pyright: reportUnknownMemberType=false, reportUnknownVariableType=false
 
+import crane
 from langchain.agents import create_agent
 from langchain.tools import tool
-
-import crane
 
 crane.instrument()
 worker = crane.Worker()

@@ -1,8 +1,7 @@
 """An agent of the OpenAI Agents SDK that survives crashes, and asks before it refunds."""
 
-from agents import Agent, Runner, function_tool
-
 import crane
+from agents import Agent, Runner, function_tool
 
 crane.instrument()
 worker = crane.Worker()

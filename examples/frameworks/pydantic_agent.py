@@ -1,8 +1,7 @@
 """An agent of Pydantic AI that survives crashes, and asks before it refunds."""
 
-from pydantic_ai import Agent, RunContext
-
 import crane
+from pydantic_ai import Agent, RunContext
 
 crane.instrument()
 worker = crane.Worker()

@@ -4,10 +4,9 @@ import json
 from collections.abc import Callable
 from typing import Any
 
+import crane
 from openai import OpenAI, pydantic_function_tool
 from pydantic import create_model
-
-import crane
 
 crane.instrument()
 worker = crane.Worker()
