@@ -13,6 +13,7 @@ use crane_core::file::{FileId, FileRef};
 use crane_store::files::{self, CHUNK_BYTES};
 use crane_store::{Error, RunStore};
 use futures_util::{Stream, StreamExt as _, stream};
+use tokio::sync::watch;
 
 use crate::background::background;
 use crate::clock::Clock;
@@ -28,6 +29,7 @@ pub struct Files {
     store: Arc<dyn RunStore>,
     clock: Clock,
     limit: usize,
+    uploads: watch::Sender<()>,
 }
 
 /// Why a file was not stored or read.
@@ -53,6 +55,7 @@ impl Services {
             store: self.store.clone(),
             clock: self.clock.clone(),
             limit: self.limits.payload_bytes,
+            uploads: self.uploads.clone(),
         }
     }
 }
@@ -68,6 +71,7 @@ impl Files {
     /// # Errors
     /// When the store fails, or its disk is nearly full.
     pub async fn begin(&self, new: NewFile) -> Result<Upload, FileError> {
+        self.uploads.send_replace(());
         let open = files::Upload::begin(self.store.clone(), new, self.clock.now()).await?;
         Ok(Upload {
             open: Some(open),

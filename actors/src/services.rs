@@ -44,6 +44,8 @@ use crate::workers::board::SharedBoard;
 pub(crate) struct Services {
     pub(crate) store: Arc<dyn RunStore>,
     pub(crate) payloads: PayloadReader,
+    /// Changes whenever the upload of a file begins.
+    pub(crate) uploads: tokio::sync::watch::Sender<()>,
     pub(crate) memory: Memory,
     pub(crate) clock: Clock,
     pub(crate) limits: Limits,
@@ -109,6 +111,7 @@ impl Services {
             slots: Arc::new(Semaphore::new(options.limits.active_runs)),
             texts: Texts::new(options.secrets.text_filter()),
             payloads: PayloadReader(options.store.clone(), memory.clone()),
+            uploads: tokio::sync::watch::Sender::new(()),
             memory,
             ledger: Ledger::new(
                 options.models.labels.clone(),

@@ -1,4 +1,4 @@
-//! Applies retention to files, at the start of a node and then every hour.
+//! Applies retention to files, at the start of a node and then every hour while there may be any.
 //!
 //! The nodes of a cluster share that work: each sweeps the tables whose numbers are those of its shards.
 
@@ -24,27 +24,36 @@ pub(crate) fn start_sweeping(services: &Arc<Services>) {
         now,
         abandoned_before: now,
     });
+    let (is_alone, mut uploads) = (first.is_some(), services.uploads.subscribe());
     let services = Arc::downgrade(services);
     background(async move {
-        if first.is_none() {
+        if !is_alone {
             tokio::time::sleep(limits::FIRST_FILE_SWEEP).await;
         }
         while let Some(services) = services.upgrade().filter(|node| !node.is_stopping()) {
             let usual = SweepTimes::at(services.clock.now());
-            match sweep(&services, first.take().unwrap_or(usual)).await {
-                Ok(0) => {}
-                Ok(files) => tracing::info!(files, "retention removed files"),
+            let swept = sweep(&services, first.take().unwrap_or(usual)).await;
+            match &swept {
+                Ok(None | Some(0)) => {}
+                Ok(Some(files)) => tracing::info!(files, "retention removed files"),
                 Err(_) if services.is_stopping() => {}
                 Err(error) => tracing::warn!(%error, "retention of files waits for its next turn"),
             }
             drop(services);
+            // Only its own uploads bring files to a node that is alone, so it needs no timer until then.
+            if is_alone && matches!(swept, Ok(None)) && uploads.changed().await.is_err() {
+                return;
+            }
             tokio::time::sleep(limits::FILE_SWEEP).await;
         }
     });
 }
 
-/// One sweep; returns how many files it has removed.
-pub(crate) async fn sweep(services: &Services, times: SweepTimes) -> Result<usize, ReadError> {
+/// One sweep; returns how many files it has removed, or `None` if there were none to look at.
+pub(crate) async fn sweep(
+    services: &Services,
+    times: SweepTimes,
+) -> Result<Option<usize>, ReadError> {
     let store = services.store.as_ref();
     let (mut in_plans, mut removed) = (None, 0);
     for number in 0..TABLES {
@@ -63,7 +72,7 @@ pub(crate) async fn sweep(services: &Services, times: SweepTimes) -> Result<usiz
         in_plans = Some(kept);
     }
     store.files().release_chunks(None).await?;
-    Ok(removed)
+    Ok(in_plans.map(|_| removed))
 }
 
 /// The files that stored plans and schedules name, for runs that are still to come.

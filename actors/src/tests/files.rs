@@ -31,7 +31,7 @@ impl Node {
             self.world.pass(Duration::from_secs(24 * 3600));
             let services = &self.runtime.desk().0.services;
             let times = SweepTimes::at(services.clock.now());
-            removed += sweep(services, times).await.unwrap();
+            removed += sweep(services, times).await.unwrap().unwrap_or(0);
         }
         removed
     }
