@@ -104,8 +104,10 @@ async fn post_file(
         ("task" = Option<String>, Query, description = "The task for which a worker reads it"),
     ),
     responses(
-        (status = OK, body = String, content_type = "*/*", description = "The content"),
-        (status = PARTIAL_CONTENT, body = String, content_type = "*/*", description = "The range that was asked for"),
+        (status = OK, description = "The content",
+            content((String = "application/octet-stream"), (String = "*/*"))),
+        (status = PARTIAL_CONTENT, description = "The range that was asked for",
+            content((String = "application/octet-stream"), (String = "*/*"))),
         (status = RANGE_NOT_SATISFIABLE, description = "The range begins behind the end of the file"),
     ),
 )]

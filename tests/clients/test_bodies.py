@@ -85,7 +85,8 @@ def fill(client, count, size):
     with client.stream("GET", f"{API}/runs/{task['run_id']}/events") as events:
         assert any("step_taken" in line for line in events.iter_lines())
     link = client.get(f"{API}/work/{task['task']}/input").json()["link"]
-    return {"id": run["run_id"], "name": "t0", "task": task["task"], "token": link.rpartition("/")[2]}
+    file = client.post(f"{API}/files?name=a.txt", content=text).json()["$file"]["id"]
+    return {"id": run["run_id"], "name": "t0", "task": task["task"], "token": link.rpartition("/")[2], "file": file}
 
 
 @contextmanager
@@ -115,7 +116,7 @@ def requests_for(client, values):
     paths = client.get(f"{API}/openapi.json").json()["paths"]
     for path in [*(path for path, methods in paths.items() if "get" in methods), "/", "/console/js/main.js"]:
         address = "a" if path.endswith("/messages") else "b"
-        url = str(client.base_url) + path.format(**values, address=address)
+        url = str(client.base_url) + path.replace("/files/{id}", "/files/{file}").format(**values, address=address)
         if path.endswith("/runs/events"):
             yield url, "*/*", True
             continue

@@ -281,9 +281,6 @@ pub struct ExecutedStep {
     pub output: Option<Json>,
     /// Why it failed.
     pub error: Option<String>,
-    /// The kind of that error, such as `timeout`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_kind: Option<String>,
     /// The number of its last attempt.
     #[schema(value_type = u32)]
     pub attempts: Attempt,
@@ -298,6 +295,9 @@ pub struct ExecutedStep {
     /// When it ended.
     #[schema(value_type = Option<String>, format = DateTime)]
     pub completed_at: Option<Timestamp>,
+    /// The kind of its error, such as `timeout`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_kind: Option<String>,
     /// What it waits for, while it waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,
