@@ -17,9 +17,10 @@ Customer = Annotated[str, Depends(shop.signed_in)]
 
 @crane.step
 async def last_turn(customer: str, before: str) -> dict[str, str] | None:
+    """Passes over messages that were cancelled in the queue, which have no conversation."""
     while runs := await client.list(labels={"customer": customer}, before=before, limit=1):
         before = runs[0].run_id
-        if runs[0].spent.model_calls:  # A message that was cancelled in the queue has no conversation.
+        if runs[0].status != "cancelled" or runs[0].spent.model_calls:
             return {"run": before, "step": "chat.reply.1"}
 
 
