@@ -48,10 +48,11 @@ export function explainKey(error: unknown, { key }: RunOptions): never {
 }
 
 /** How to continue a script's failed run. */
-export function retryAdvice({ run_id, unknown_outcomes: unknown = [] }: Run, flag: string): string {
+export function retryAdvice({ run_id, reason, unknown_outcomes: unknown = [] }: Run, flag: string): string {
   const script = relative('.', process.argv[1] ?? '')
   const work = ['node', ...process.execArgv, script, ...process.argv.slice(2)].map(word).join(' ')
-  const command = `crane runs retry ${run_id}${flag} --work ${word(work)}`
+  const budget = reason === 'budget_exhausted' ? ' --budget NAME=AMOUNT' : ''
+  const command = `crane runs retry ${run_id}${flag} --work ${word(work)}${budget}`
   if (!unknown.length) return `\nto continue it without repeating what has succeeded: ${command}`
   const each = (option: (step: string) => string) => unknown.map((step) => option(word(step))).join(' ')
   return (

@@ -73,7 +73,7 @@ class Outcome:
         if run["status"] == "failed" and self._service and self._service.is_implicit:
             if run.get("unknown_outcome_count"):
                 run = from_json((await self._transport.request("GET", path("runs", run["run_id"])))[0])
-            explain_failure(run["run_id"], run.get("unknown_outcomes") or [], self._service, self._place)
+            explain_failure(run, self._service, self._place)
         if run["status"] != "completed":
             raise await self._error(run)
         result: object = run.get("result")

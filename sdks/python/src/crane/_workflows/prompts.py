@@ -141,11 +141,15 @@ class Prompts:
         return f"to answer: {program} runs approve {target}   # or reject, in place of approve"
 
 
-def explain_failure(run_id: str, unknown: list[str], service: Service, place: Place) -> None:
+def explain_failure(run: dict[str, Any], service: Service, place: Place) -> None:
     """Prints how to continue a failed run, since starting the program again makes a new one."""
+    run_id: str = run["run_id"]
+    unknown: list[str] = run.get("unknown_outcomes") or []
     program, where = _program(service, place)
     work = shlex.quote(shlex.join([Path(sys.executable).name, *sys.orig_argv[1:]]))
     retry = f"{program} runs retry {run_id}{where}" + (f" --work {work}" if place.node else "")
+    if run.get("reason") == "budget_exhausted":
+        retry += " --budget NAME=AMOUNT"
     if not unknown:
         say(f"crane: run {run_id} has failed\n  to continue it after a fix, with its finished steps: {retry}\n")
         return
