@@ -133,7 +133,7 @@ export interface components {
             duration_ms?: number | null;
             /** @description Why it failed. */
             error?: string | null;
-            /** @description The kind of that error, such as `timeout`. */
+            /** @description The kind of its error, such as `timeout`. */
             error_kind?: string | null;
             /** @description Whether it continues a conversation whose earlier turns are gone. */
             history_lost?: boolean;

@@ -302,7 +302,7 @@ class ExecutedStep(BaseModel):
     divergence: Divergence | None = None
     duration_ms: Annotated[float | None, Field(description="The duration of its last attempt.")] = None
     error: Annotated[str | None, Field(description="Why it failed.")] = None
-    error_kind: Annotated[str | None, Field(description="The kind of that error, such as `timeout`.")] = None
+    error_kind: Annotated[str | None, Field(description="The kind of its error, such as `timeout`.")] = None
     history_lost: Annotated[
         bool | None, Field(description="Whether it continues a conversation whose earlier turns are gone.")
     ] = None
