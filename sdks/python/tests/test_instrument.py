@@ -244,10 +244,12 @@ def test_a_function_is_not_suspended_while_a_model_answers(
     model: Model, monkeypatch: pytest.MonkeyPatch, is_seen: bool
 ):
     monkeypatch.setattr(upkeep, "WAITS_SECONDS", 0.3)
-    model.midway = lambda: time.sleep(1)
+    has_begun = threading.Event()
+    model.midway = lambda: (has_begun.set(), time.sleep(1))
 
     async def program(ctx: crane.Flow) -> object:
         answer = asyncio.create_task(ask(model.url, "slowly") if is_seen else asyncio.to_thread(ask_unseen, "slowly"))
+        await asyncio.to_thread(has_begun.wait, 60)
         await asyncio.wait([answer, asyncio.ensure_future(ctx.sleep("3s"))], return_when=asyncio.FIRST_COMPLETED)
         return [await answer, ctx.attempt]
 

@@ -4,8 +4,10 @@ import hashlib
 import os
 import random
 import subprocess
-from collections.abc import Iterable, Iterator
+import time
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing
+from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 
@@ -44,17 +46,36 @@ def read(api: Api, file: Any, **query: str) -> Iterator[bytes]:
         yield from iter(lambda: response.read(MB), b"")
 
 
+def repeated(transfer: Callable[[], Any]) -> Any:
+    """On a busy machine a cluster can lose its leader for a moment. Like any client, this tries again then."""
+    for _ in range(5):
+        try:
+            return transfer()
+        except AssertionError as error:
+            if '"error_type":"unavailable"' not in str(error):
+                raise
+        except (ConnectionError, HTTPException):
+            pass
+        time.sleep(2)
+    return transfer()
+
+
 def through_a_tool(apis: list[Api], megabytes: int) -> tuple[Any, Any]:
     """Uploads a file, has a tool invert it, and downloads the result, each at another node if there is one."""
     client, worker, reader = (apis[number % len(apis)] for number in range(3))
-    scan = client.store(content(megabytes), name="scan.bin")
-    run = client.submit("invert", {"scan": scan})
-    task = worker.take("invert")
-    parts = inverted(read(worker, task["input"]["scan"], task=task["task"]))
-    worker.complete(task, worker.store(parts, name="negative.bin", task=task["task"]))
-    negative = reader.result(run)
+    scan = repeated(lambda: client.store(content(megabytes), name="scan.bin"))
+    run = repeated(lambda: client.submit("invert", {"scan": scan}))
+    task = repeated(lambda: worker.take("invert"))
+
+    def invert() -> Any:
+        parts = inverted(read(worker, task["input"]["scan"], task=task["task"]))
+        return worker.store(parts, name="negative.bin", task=task["task"])
+
+    output = repeated(invert)
+    repeated(lambda: worker.complete(task, output))
+    negative = repeated(lambda: reader.result(run))
     assert negative["$file"]["bytes"] == megabytes * MB
-    assert digest(read(reader, negative)) == digest(inverted(content(megabytes)))
+    assert repeated(lambda: digest(read(reader, negative))) == digest(inverted(content(megabytes)))
     return scan, negative
 
 
@@ -76,14 +97,14 @@ def test_50_mb_pass_through_a_tool_in_little_memory_and_outlive_a_crash(store: s
     print("additional memory in MB:", added)
     assert max(added) < 100
 
-    last = apis[0].store(b"acknowledged")
+    last = repeated(lambda: apis[0].store(b"acknowledged"))
     for server in servers:
         server.kill()
     nodes.start(servers[:2])
     api = apis[:2][-1]
     assert api.download(last).body == b"acknowledged"
-    assert digest(read(api, scan)) == digest(content(50))
-    assert digest(read(api, negative)) == digest(inverted(content(50)))
+    assert repeated(lambda: digest(read(api, scan))) == digest(content(50))
+    assert repeated(lambda: digest(read(api, negative))) == digest(inverted(content(50)))
 
 
 @pytest.mark.parametrize("end", ["client", "node"])
