@@ -152,12 +152,12 @@ groups:
           command: "crane health --server http://{{ $labels.instance }}"
           runbook_url: "docs/alerts.md#cranemailboxesfillup"
 
-      # 503 is sent on purpose: while a node stops, or has no space for new runs. The model proxy passes on the
-      # errors of providers.
+      # 503 is sent on purpose: while a node stops, or has no space for new runs.
+      # The model proxy passes on the errors of providers.
       - alert: CraneAnswersWithErrors
         expr: >-
           sum by (instance, route)
-          (rate(crane_http_requests_total{code=~"5..",code!="503",route!~"/api/v1/proxy/.*"}[2m])) > 0.1
+          (rate(crane_http_requests_total{code=~"5..",code!="503",route!~".*/proxy/.*"}[2m])) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:

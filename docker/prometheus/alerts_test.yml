@@ -289,7 +289,7 @@ tests:
               runbook_url: "docs/alerts.md#cranestoretrouble"
       - { alertname: CraneStoreTrouble, eval_time: 8m, exp_alerts: [] }
 
-  - name: errors that last, errors that are over soon, 503, which is sent on purpose, and the errors of providers
+  - name: errors that last, errors that are over soon, intended 503s, and errors of providers
     interval: 15s
     input_series:
       - series: 'crane_http_requests_total{job="crane",instance="a",route="/docs",code="500"}'
@@ -298,7 +298,7 @@ tests:
         values: "0+30x40 1200x60"
       - series: 'crane_http_requests_total{job="crane",instance="c",route="/docs",code="503"}'
         values: "0+30x100"
-      - series: 'crane_http_requests_total{job="crane",instance="d",route="/api/v1/proxy/{token}/{parent}/{route}",code="502"}'
+      - series: 'crane_http_requests_total{instance="d",route="/api/v1/proxy/{token}",code="502"}'
         values: "0+30x100"
     alert_rule_test:
       - { alertname: CraneAnswersWithErrors, eval_time: 4m, exp_alerts: [] }
