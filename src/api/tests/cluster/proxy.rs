@@ -195,6 +195,29 @@ async fn a_call_outlives_its_client_and_is_joined_and_replayed_at_any_node() {
 }
 
 #[tokio::test]
+async fn the_end_of_an_answer_waits_for_the_disk() {
+    let hold = Hold::default();
+    let held = hold.clone();
+    let script = move |_: &str| Scripted::pieces(["Hello", " world"]).held_after(1, &held);
+    let agent = Agent::start(Value::Null, script).await;
+    let asked = agent.pair.b.send(agent.request(CHAT, &chat("hi"))).await;
+    let mut body = asked.into_body();
+    read_until(&mut body, "Hello").await;
+    let disk = agent.pair.store.hold_writes();
+    hold.release();
+    let mut early = read_until(&mut body, " world").await;
+    // The provider has sent the rest with that text, so it would arrive at once.
+    let moment = std::time::Duration::from_millis(100);
+    while let Ok(Some(frame)) = tokio::time::timeout(moment, body.frame()).await {
+        early.push_str(str::from_utf8(&frame.unwrap().into_data().unwrap()).unwrap());
+    }
+    drop(disk);
+    assert!(!early.contains("[DONE]"), "{early}");
+    let rest = body.collect().await.unwrap().to_bytes();
+    assert!(str::from_utf8(&rest).unwrap().contains("[DONE]"));
+}
+
+#[tokio::test]
 async fn nobody_gets_the_end_of_an_answer_that_was_not_stored() {
     let hold = Hold::default();
     let held = hold.clone();
