@@ -204,6 +204,11 @@ impl Node {
             let door = door.clone();
             async move { door.keep_declarations().await }
         });
+        let runtime = self.runtime.clone();
+        cluster.keep("reading shared rows", move || {
+            let runtime = runtime.clone();
+            async move { runtime.keep_shared_rows().await }
+        });
         let (runtime, of, clock) = (self.runtime.clone(), cluster.clone(), self.clock.clone());
         cluster.keep("telling others", move || {
             publish::keep_publishing(runtime.clone(), of.clone(), clock.clone())
@@ -248,6 +253,7 @@ impl Node {
             },
             planner: Arc::new(RulesPlanner),
             spans: exporter.clone().map(|exporter| exporter as _),
+            tenant_label: None,
             limits: config.limits.clone(),
             clock: clock.clone(),
             owning,

@@ -86,6 +86,8 @@ pub(crate) fn submission(
         scheduled_at: None,
         claims: Vec::new(),
         worker_group: None,
+        tenant: None,
+        priority: crane_core::tenant::Priority::Normal,
     };
     Submission {
         accepted,

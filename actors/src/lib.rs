@@ -70,9 +70,11 @@ mod run;
 mod services;
 mod shard;
 mod shards;
+mod shared_rows;
 mod sleeping;
 mod step;
 mod supervisor;
+mod tenants;
 mod term;
 mod waiting;
 

@@ -68,6 +68,8 @@ pub struct Options {
     pub planner: Arc<dyn Planner>,
     /// Where spans go; without it none are made.
     pub spans: Option<Arc<dyn SpanSink>>,
+    /// The label whose values are the tenants; without it all runs have one tenant.
+    pub tenant_label: Option<Arc<str>>,
     /// The bounds.
     pub limits: Limits,
     /// The time of day.

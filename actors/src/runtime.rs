@@ -77,6 +77,7 @@ impl Runtime {
                 services.own(fence, Vec::new());
             }
         }
+        services.refresh_shared_rows().await?;
         catalog::restore(&services, None).await?;
         Sweeper::new(&services, &shards).start();
         crate::files::start_sweeping(&services);
@@ -127,6 +128,17 @@ impl Runtime {
     /// Whether the model proxy is waiting for a provider. The timeout of each model limits that.
     pub fn has_proxied_calls(&self) -> bool {
         self.services.proxy.is_relaying()
+    }
+
+    /// Keeps this node's copies of tenants, caps and subscriptions up to date with what other nodes write. Runs until
+    /// it is dropped.
+    pub async fn keep_shared_rows(&self) {
+        loop {
+            if let Err(error) = self.services.refresh_shared_rows().await {
+                tracing::debug!(%error, "shared rows were not read");
+            }
+            tokio::time::sleep(limits::SHARED_ROWS_SYNC).await;
+        }
     }
 
     /// How many unfinished runs the store held at the start.

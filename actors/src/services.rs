@@ -35,6 +35,7 @@ use crate::runs::{Hint, Runs};
 use crate::secrets::Secrets;
 use crate::sleeping::SleepingCalls;
 use crate::spans::SpanSink;
+use crate::tenants::Tenants;
 use crate::term::{ShardTerm, ShardTerms};
 use crate::texts::Texts;
 use crate::tools::{Registry, ToolSet};
@@ -51,6 +52,7 @@ pub(crate) struct Services {
     pub(crate) limits: Limits,
     pub(crate) tools: Registry,
     pub(crate) ledger: Arc<Ledger>,
+    pub(crate) tenants: Tenants,
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
     pub(crate) spans: Option<Arc<dyn SpanSink>>,
@@ -120,6 +122,7 @@ impl Services {
             ),
             activity: Activity::new(options.store.clone(), options.clock.clone()),
             quarantine: Quarantine::new(options.store.clone()),
+            tenants: Tenants::new(options.tenant_label, options.store.clone()),
             store: options.store,
             clock: options.clock,
             limits: options.limits,
@@ -148,6 +151,12 @@ impl Services {
             stopping: AtomicBool::new(false),
             hurry: watch::Sender::new(false),
         })
+    }
+
+    /// Reads what other nodes have changed in the tables of which this node keeps copies.
+    pub(crate) async fn refresh_shared_rows(&self) -> Result<(), Error> {
+        self.tenants.settings.refresh().await?;
+        Ok(())
     }
 
     /// Begins to own a shard. Returns whether that epoch is a new one.

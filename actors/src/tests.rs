@@ -122,6 +122,7 @@ impl Node {
             secrets: Default::default(),
             models: Default::default(),
             spans: None,
+            tenant_label: None,
             planner: Arc::new(NoPlanner),
             limits: limits.clone(),
             clock: Clock::new({

@@ -35,6 +35,8 @@ pub(crate) fn submission(plan: &Arc<Plan>) -> Submission {
             scheduled_at: None,
             claims: Vec::new(),
             worker_group: None,
+            tenant: None,
+            priority: crane_core::tenant::Priority::Normal,
         },
         plan: Some(plan.clone()),
     }

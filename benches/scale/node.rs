@@ -60,6 +60,7 @@ impl Node {
             secrets: Default::default(),
             models: Default::default(),
             spans: None,
+            tenant_label: None,
             planner: Arc::new(NoPlanner),
             limits,
             clock: Clock::system(),

@@ -40,6 +40,8 @@ fn lines(mut live: Live, plan: &Value, mut tool: impl FnMut(&StartStep) -> Outco
         scheduled_at: None,
         claims: Vec::new(),
         worker_group: None,
+        tenant: None,
+        priority: crane_core::tenant::Priority::Normal,
     };
     let submission = Submission {
         inheritance: None,

@@ -65,6 +65,7 @@ mod tests {
     fn run(status: RunStatus, created_at: i64) -> Unfinished {
         Unfinished {
             run: RunId::from_bytes([7; 16]),
+            labels: None,
             summary: Summary {
                 seq: Seq(1),
                 status,

@@ -47,6 +47,8 @@ pub(crate) fn check(
         trace_id: request.trace.map(|caller| trace_id(caller.trace).into()),
         parent_span: request.trace.map(|caller| caller.span),
         worker_group: request.worker_group.clone(),
+        tenant: None,
+        priority: crane_core::tenant::Priority::Normal,
     };
     Ok(Submission {
         inheritance: None,

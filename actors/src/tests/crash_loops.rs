@@ -141,6 +141,7 @@ impl Nodes {
             secrets: Default::default(),
             models: Default::default(),
             spans: None,
+            tenant_label: None,
             planner: Arc::new(NoPlanner),
             limits: Limits::default(),
             clock: Clock::new(move || START.after(began.elapsed())),

@@ -164,6 +164,7 @@ impl Rig {
             secrets: Secrets::new([("KEY".to_owned(), key)].into()),
             models,
             spans: None,
+            tenant_label: None,
             planner: Arc::new(NoPlanner),
             limits: Limits::default(),
             clock,

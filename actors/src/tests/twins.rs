@@ -36,7 +36,11 @@ async fn a_run_is_taken_up_when_it_is_submitted_again_meanwhile() {
         tokio::task::yield_now().await;
     }
     let summary = member.node.store.summary(run).await.unwrap().unwrap();
-    let unfinished = Unfinished { run, summary };
+    let unfinished = Unfinished {
+        run,
+        summary,
+        labels: None,
+    };
     runtime.send(run, ShardMsg::Restored(vec![(new.epoch, unfinished)]));
     let (sender, handled) = oneshot::channel();
     runtime.send(run, ShardMsg::Probe(sender));

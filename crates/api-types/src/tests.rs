@@ -136,6 +136,8 @@ fn waits_and_groups_are_what_the_domain_writes() {
         scheduled_at: None,
         claims: Vec::new(),
         worker_group: None,
+        tenant: None,
+        priority: crane_core::tenant::Priority::Normal,
     };
     let submission = Submission {
         inheritance: None,

@@ -42,6 +42,7 @@ pub mod run;
 pub mod schedule;
 #[cfg(test)]
 mod stopwatch;
+pub mod tenant;
 pub mod text;
 pub mod time;
 pub mod tool;

@@ -30,6 +30,7 @@ pub(crate) async fn runtime() -> Runtime {
         secrets: Default::default(),
         models: Default::default(),
         spans: None,
+        tenant_label: None,
         planner: Arc::new(RulesPlanner),
         limits: Limits::default(),
         clock: Clock::system(),

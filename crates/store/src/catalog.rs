@@ -206,6 +206,7 @@ impl Catalog {
             .map(|slot| Unfinished {
                 run: self.slots.row(slot).run,
                 summary: self.summary(slot),
+                labels: (self.slots.row(slot).labels).map(|set| self.labels.of(Some(set)).into()),
             });
         all.extend(newest_first);
         all.reverse();

@@ -247,6 +247,8 @@ pub struct Unfinished {
     pub run: RunId,
     /// Its summary.
     pub summary: Summary,
+    /// The labels that it is stored with, if it has any.
+    pub labels: Option<Arc<Labels>>,
 }
 
 /// Which runs to list; an empty filter means all.

@@ -1,17 +1,20 @@
-//! Stores find child runs and forks by labels of their own. No label of a user has a `=` in its key.
+//! Stores find child runs, forks and priorities by labels of their own. No label of a user has a `=` in its key.
 
 use std::sync::Arc;
 
 use crane_core::event::Labels;
 use crane_core::run::view::Lineage;
+use crane_core::tenant::Priority;
 use crane_core::{Run, RunId};
 
-use crate::Filter;
+use crate::{Filter, Unfinished};
 
 /// Every child has this label, with an empty value. The lists of PostgreSQL name it as well.
 pub(crate) const CHILD: &str = "=child";
 const PARENT: &str = "=parent";
 const SOURCE: &str = "=source";
+/// Only of runs whose priority is not the normal one.
+const PRIORITY: &str = "=priority";
 
 /// The labels of a child of this run.
 pub(crate) fn child_labels(parent: RunId) -> [(String, String); 2] {
@@ -35,7 +38,18 @@ pub(crate) fn labels_of(run: &Run) -> Option<Arc<Labels>> {
             .flat_map(|order| child_labels(order.parent)),
     );
     labels.extend(run.forked_from().map(fork_label));
+    if !run.priority().is_normal() {
+        labels.insert(PRIORITY.to_owned(), run.priority().to_string());
+    }
     (!labels.is_empty()).then(|| Arc::new(labels))
+}
+
+impl Unfinished {
+    /// The priority with which the run was accepted.
+    pub fn priority(&self) -> Priority {
+        let name = self.labels.as_ref().and_then(|labels| labels.get(PRIORITY));
+        name.and_then(|name| name.parse().ok()).unwrap_or_default()
+    }
 }
 
 impl Filter {

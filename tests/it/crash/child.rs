@@ -98,6 +98,7 @@ pub(crate) async fn start(store: Arc<EmbeddedStore>, notes: &Path, generation: u
         clock: Clock::system(),
         owning: Owning::All,
         restore: Restore::All,
+        tenant_label: None,
         shards: 4,
     })
     .await

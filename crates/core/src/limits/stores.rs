@@ -89,3 +89,7 @@ pub const HISTORY_BATCH: usize = 64;
 pub const RETIRE_BATCH: i64 = 500;
 /// Bytes of payloads after which a statement removes no further ones.
 pub const RETIRE_PAYLOAD_BYTES: i64 = 64 << 20;
+/// How often a node of a cluster looks for changes of tenants, caps and subscriptions.
+pub const SHARED_ROWS_SYNC: Duration = Duration::from_secs(2);
+/// Attempts to change one of these while other nodes change it too.
+pub const SHARED_ROW_TRIES: usize = 16;

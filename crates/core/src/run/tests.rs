@@ -103,6 +103,8 @@ fn accepted(prompt: Option<&str>, plan: Option<&Plan>) -> Accepted {
         scheduled_at: None,
         claims: Vec::new(),
         worker_group: None,
+        tenant: None,
+        priority: crate::tenant::Priority::Normal,
     }
 }
 

@@ -206,8 +206,9 @@ fn compare(catalog: &Catalog, model: &Model) {
     let mut unfinished: Vec<_> = model
         .iter()
         .filter(|(_, (entry, _))| !entry.summary.status.is_ended())
-        .map(|(run, (entry, _))| Unfinished {
+        .map(|(run, (entry, labels))| Unfinished {
             run: *run,
+            labels: (!labels.is_empty()).then(|| labels.clone().into()),
             summary: entry.summary.clone(),
         })
         .collect();

@@ -120,6 +120,8 @@ fn events() -> Vec<(String, Fact)> {
             scheduled_at: None,
             claims: Vec::new(),
             worker_group: None,
+            tenant: None,
+            priority: crane_core::tenant::Priority::Normal,
         }))
         .into(),
         Event::RunPlanned {
@@ -215,6 +217,8 @@ fn events() -> Vec<(String, Fact)> {
         scheduled_at: None,
         claims: Vec::new(),
         worker_group: None,
+        tenant: None,
+        priority: crane_core::tenant::Priority::Normal,
     };
     let traced = Accepted {
         parent_span: Some(*b"abcdefgh"),

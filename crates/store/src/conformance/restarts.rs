@@ -70,6 +70,7 @@ pub async fn an_ended_run_can_be_reopened_and_ends_again(open: &Open) {
             session = session.restart(open).await;
         }
         let live = Unfinished {
+            labels: (!sample.labels.is_empty()).then(|| sample.labels.clone().into()),
             run: sample.run,
             summary: sample.summary(),
         };
@@ -139,6 +140,7 @@ pub async fn restore_gives_the_unfinished_runs_oldest_first(open: &Open) {
         }
         if number % 4 != 0 {
             live.push(Unfinished {
+                labels: None,
                 run: sample.run,
                 summary: sample.summary(),
             });

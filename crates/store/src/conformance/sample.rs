@@ -79,6 +79,8 @@ impl SampleRun {
             scheduled_at: None,
             claims: Vec::new(),
             worker_group: None,
+            tenant: None,
+            priority: crane_core::tenant::Priority::Normal,
         })));
         sample
     }

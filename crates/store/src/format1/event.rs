@@ -119,6 +119,8 @@ impl From<Accepted> for event::Accepted {
             scheduled_at: None,
             claims: Vec::new(),
             worker_group: None,
+            tenant: None,
+            priority: crane_core::tenant::Priority::Normal,
         }
     }
 }

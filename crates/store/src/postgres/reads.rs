@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crane_core::event::WaitKind;
+use crane_core::event::{Labels, WaitKind};
 use crane_core::run::OpenWaits;
 use crane_core::{Json, Round, RunId, RunStatus, Seq, ShardId, Timestamp, limits};
 use tokio_postgres::types::ToSql;
@@ -351,10 +351,28 @@ impl Restore {
         for row in &rows {
             let (run, summary) = run_of(row, 0)?;
             self.after = (summary.created_at, run);
-            page.push(Unfinished { run, summary });
+            let labels: Option<&str> = row.try_get("labels").map_err(unreadable)?;
+            let labels = labels
+                .map(labels_of)
+                .transpose()
+                .map_err(|error| strange(run, &error))?;
+            page.push(Unfinished {
+                run,
+                summary,
+                labels,
+            });
         }
         Ok(Some(page))
     }
+}
+
+/// The labels that [`json_labels`] has written.
+fn labels_of(text: &str) -> Result<Arc<Labels>, serde_json::Error> {
+    let stored: Labels = serde_json::from_str(text)?;
+    let labels = stored
+        .iter()
+        .map(|(key, value)| (from_text(key), from_text(value)));
+    Ok(Arc::new(labels.collect()))
 }
 
 /// What a write with an idempotency key has returned.

@@ -141,6 +141,7 @@ pub(crate) const SUMMARY: &str = summaries!("FROM runs r ", last_event!(), "WHER
 
 /// A part of the unfinished runs of some shards, oldest first, from (created_at, run_id) on.
 pub(crate) const UNFINISHED: &str = summaries!(
+    ", nullif(r.labels, '{}')::text AS labels ",
     "FROM (SELECT * FROM runs WHERE status < 10 AND (created_at, run_id) > ($2, $3) \
                                 AND shard = ANY ($1) \
            ORDER BY created_at, run_id LIMIT $4) r ",

@@ -260,6 +260,8 @@ mod tests {
             scheduled_at: None,
             claims: Vec::new(),
             worker_group: None,
+            tenant: None,
+            priority: crate::tenant::Priority::Normal,
         };
         for given in [
             Event::RunAccepted(Box::new(accepted)),

@@ -168,6 +168,8 @@ parent_span: None,
 scheduled_at: None,
 claims: Vec::new(),
 worker_group: None,
+tenant: None,
+priority: crane_core::tenant::Priority::Normal,
         })));
         told.add(Event::RunStarted);
         told

@@ -1,0 +1,101 @@
+//! For whom a run works, and how urgent it is.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::names::named;
+use crate::run::Run;
+
+/// The runs that have one value of the tenant label. The default is the tenant of the runs without that label.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Tenant(Option<Arc<str>>);
+
+impl Tenant {
+    /// The tenant with this value of the label.
+    pub fn new(name: &str) -> Self {
+        Self(Some(name.into()))
+    }
+
+    /// The value of the label; `None` for the runs without it.
+    pub fn name(&self) -> Option<&str> {
+        self.0.as_deref()
+    }
+}
+
+/// How many turns a run and its calls get among the others of its tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Priority {
+    /// Four turns for each of a normal run.
+    High,
+    /// Unless another is given.
+    #[default]
+    Normal,
+    /// One turn for four of a normal run.
+    Low,
+}
+
+named!(Priority);
+
+impl Priority {
+    /// All of them, the most urgent first.
+    pub const ALL: [Self; 3] = [Self::High, Self::Normal, Self::Low];
+
+    /// Its name for users.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::High => "high",
+            Self::Normal => "normal",
+            Self::Low => "low",
+        }
+    }
+
+    /// Its turns while all three classes wait.
+    pub fn turns(self) -> u32 {
+        match self {
+            Self::High => 16,
+            Self::Normal => 4,
+            Self::Low => 1,
+        }
+    }
+
+    /// Whether it is the default, which is neither stored nor shown.
+    pub fn is_normal(&self) -> bool {
+        *self == Self::Normal
+    }
+}
+
+impl fmt::Display for Priority {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl FromStr for Priority {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let known = Self::ALL.into_iter().find(|known| known.as_str() == text);
+        known.ok_or_else(|| format!("{text:?} is not a priority; use high, normal or low"))
+    }
+}
+
+/// For whom a run or a call waits in a queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Share {
+    /// The tenant of the run.
+    pub tenant: Tenant,
+    /// Its priority.
+    pub priority: Priority,
+}
+
+impl Run {
+    /// The priority with which the run was accepted.
+    pub fn priority(&self) -> Priority {
+        let accepted = self.accepted.as_deref();
+        accepted.map_or(Priority::Normal, |accepted| accepted.priority)
+    }
+}
