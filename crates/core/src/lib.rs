@@ -22,6 +22,7 @@ pub mod concurrency;
 pub mod delta;
 pub mod event;
 pub mod expr;
+pub mod fair;
 pub mod file;
 pub mod ids;
 pub mod json;

@@ -216,6 +216,8 @@ pub const ENDED_ACTOR_PAUSE: Duration = Duration::from_millis(5);
 pub const TOOL_COOL_DOWN: Duration = Duration::from_secs(60);
 /// Most calls that may wait for a permit of one tool.
 pub const TOOL_QUEUE: usize = 100_000;
+/// Most tenants that a fair queue knows before it forgets the recent use of idle ones.
+pub const FAIR_TENANTS: usize = 100_000;
 /// Most endpoints of a tool that have a gate of their own; calls to further ones share one.
 pub const TOOL_ENDPOINTS: usize = 1_000;
 /// Most calls to all endpoints of one tool that run at once.
