@@ -199,10 +199,10 @@ impl Node {
         };
         let dispatch = Arc::new(dispatcher);
         cluster.open(life, dispatch, shared.clone()).await?;
-        let door = self.router.door().clone();
+        let frontend = self.router.frontend().clone();
         cluster.keep("comparing declarations", move || {
-            let door = door.clone();
-            async move { door.keep_declarations().await }
+            let frontend = frontend.clone();
+            async move { frontend.keep_declarations().await }
         });
         let runtime = self.runtime.clone();
         cluster.keep("reading shared rows", move || {

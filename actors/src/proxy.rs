@@ -13,13 +13,13 @@
 
 pub(crate) mod calls;
 mod choice;
-mod desk;
 mod hiding;
 mod live;
 mod messages;
 mod port;
 mod readers;
 pub(crate) mod relay;
+mod service;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use crate::error::ChangeError;
 use crate::proxy::calls::{Asking, Decided};
 use crate::submit::SubmitError;
-use crate::workers::board::text::TextPlace;
+use crate::workers::queues::text::TextPlace;
 use crate::workers::token::TaskId;
 
 /// An input and who waits for its verdict.
@@ -44,7 +44,7 @@ pub(crate) enum Reply {
     None,
     /// Somebody who asked for a change.
     Verdict(oneshot::Sender<Result<Run, ChangeError>>),
-    /// The board of tasks, which needs no copy of the run.
+    /// The task queues, which need no copy of the run.
     Durable(oneshot::Sender<Result<(), ChangeError>>),
     /// Somebody who submitted the run.
     Accepted(oneshot::Sender<Result<Run, SubmitError>>),

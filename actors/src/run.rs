@@ -180,7 +180,7 @@ pub(crate) struct RunState {
     put_off: bool,
     /// Set while the run is in the quarantine; dropping it gives up the run's place there.
     quarantined: Option<oneshot::Sender<()>>,
-    /// Whether the run has had tasks on the board in the life of this actor.
+    /// Whether the run has had tasks in the queues in the life of this actor.
     has_tasks: bool,
     /// When a worker or a child run has last completed a step, or a function has sent an entry.
     worked_at: Option<tokio::time::Instant>,
@@ -266,8 +266,8 @@ impl Actor for RunActor {
         let tools = args.services.tools.known();
         args.run.use_catalog(tools.set.clone());
         let depth = &args.services.metrics.kind(ActorKind::Run).depth;
-        let board = &args.services.board;
-        let has_tasks = board.is_used() && board.lock().tasks_of(args.run.id).next().is_some();
+        let queues = &args.services.tasks;
+        let has_tasks = queues.is_used() && queues.lock().tasks_of(args.run.id).next().is_some();
         let me = Mailbox::new(myself, depth);
         Ok(Box::new(RunState {
             quarantined: args

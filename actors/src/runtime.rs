@@ -38,7 +38,7 @@ use crate::services::Services;
 use crate::shard::Inherited;
 use crate::shards::{ShardMsg, Shards};
 use crate::supervisor::{NodeArgs, NodeMsg, NodeSupervisor, unfinished_by_shard};
-use crate::workers::{catalog, desk::Desk, sweeper::Sweeper};
+use crate::workers::{catalog, service::TaskService, sweeper::Sweeper};
 
 pub use crate::error::{ChangeError, Occupied, ReadError, StartError};
 pub use crate::metrics::planner::PlannerFigures;
@@ -121,8 +121,13 @@ impl Runtime {
     }
 
     /// What this node does for workers.
-    pub fn desk(&self) -> Desk {
-        Desk(Sweeper::new(&self.services, &self.shards))
+    pub fn task_service(&self) -> TaskService {
+        TaskService(Sweeper::new(&self.services, &self.shards))
+    }
+
+    /// Another name of [`Runtime::task_service`].
+    pub fn desk(&self) -> TaskService {
+        self.task_service()
     }
 
     /// Whether the model proxy is waiting for a provider. The timeout of each model limits that.

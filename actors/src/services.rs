@@ -39,7 +39,7 @@ use crate::tenants::Tenants;
 use crate::term::{ShardTerm, ShardTerms};
 use crate::texts::Texts;
 use crate::tools::{Registry, ToolSet};
-use crate::workers::board::SharedBoard;
+use crate::workers::queues::SharedQueues;
 
 /// Everything that the actors of a node share.
 pub(crate) struct Services {
@@ -74,7 +74,7 @@ pub(crate) struct Services {
     /// The steps that sleep until their tools take calls again.
     pub(crate) sleeping: SleepingCalls,
     /// Tasks for workers, and their sessions.
-    pub(crate) board: SharedBoard,
+    pub(crate) tasks: SharedQueues,
     pub(crate) proxy: Proxy,
     /// One permit for each run that has an actor.
     pub(crate) slots: Arc<Semaphore>,
@@ -140,7 +140,7 @@ impl Services {
             unseen_alarms: Alarms::new(limits::UNSEEN_DELAY),
             metrics: RuntimeMetrics::new(),
             sleeping: SleepingCalls::default(),
-            board: SharedBoard::default(),
+            tasks: SharedQueues::default(),
             proxy: Proxy::new(options.models.wires),
             queues: LocalQueues::default(),
             schedules_changed: Notify::new(),

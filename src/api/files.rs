@@ -147,7 +147,7 @@ pub(super) async fn respond(
 
 /// The run of a task for whose tool the caller's token is valid.
 async fn run_of(api: &Api, caller: &Caller, task: &str) -> Result<RunId, ApiError> {
-    let run = api.node.runtime().desk().run_of(task).await;
+    let run = api.node.runtime().task_service().run_of(task).await;
     let Some((run, (_, tool))) = run.map_err(RouteError::from)?.zip(parts_of(task)) else {
         let detail = "unknown task; pass it on as the worker has received it";
         return Err(ApiError::new(ErrorType::NotFound, detail));
@@ -168,7 +168,7 @@ async fn permit_task(api: &Api, caller: &Caller, task: &str, file: FileId) -> Re
         return Ok(());
     }
     // A dry run has no events, and a pure step may be ahead of those of its run.
-    let input = api.node.router().door().input(task).await?;
+    let input = api.node.router().frontend().input(task).await?;
     if input.is_some_and(|input| files_in(input.as_str()).contains(&file)) {
         return Ok(());
     }

@@ -42,7 +42,7 @@ where
     let task = path.and_then(|path| path.strip_prefix("/work/")?.strip_suffix("/output"));
     // The output of a task stays text, and so do the values in entries.
     let (hold, copies) = match task {
-        Some(task) => (runtime.desk().hold_for(task), COPIES),
+        Some(task) => (runtime.task_service().hold_for(task), COPIES),
         None if path == Some("/work/calls") => (runtime.memory().urgent_hold(), COPIES),
         None => (runtime.memory().urgent_hold(), PARSED_COPIES),
     };

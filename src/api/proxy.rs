@@ -102,7 +102,7 @@ async fn post_request(State(api): State<Api>, request: Request) -> Response {
     let route = percent_decode_str(route).decode_utf8_lossy();
     let opened = async {
         let call = read(&api, (token, parent, &*route), request).await?;
-        Ok::<_, Refused>(api.node.router().door().proxy(call).await?)
+        Ok::<_, Refused>(api.node.router().frontend().proxy(call).await?)
     };
     match opened.await {
         Ok(reader) => response::follow(&route, reader).await,
@@ -129,7 +129,11 @@ async fn read(
         return Err(Refused::invalid(StatusCode::METHOD_NOT_ALLOWED, message));
     }
     let sender = ProxySender::read(token, parent)?;
-    api.node.runtime().desk().check_sender(&sender).await?;
+    api.node
+        .runtime()
+        .task_service()
+        .check_sender(&sender)
+        .await?;
     let encoding = text(&head.headers, header::CONTENT_ENCODING.as_str());
     if encoding.is_some_and(|encoding| !encoding.eq_ignore_ascii_case("identity")) {
         let message = "content-encoding is not supported; send the body as it is";

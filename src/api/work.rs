@@ -60,18 +60,22 @@ async fn post_work(
 ) -> Result<Response, ApiError> {
     let client = request.extensions_mut().remove::<ClientWatch>();
     let sent: Option<Json> = body::read_text(request, api.limits.request_bytes).await?;
-    let (visit, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?)?;
+    let (update, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?)?;
     // It would be answered at once, again and again.
-    if visit.wait.is_some() && ends.is_empty() && api.life.phase() >= Phase::Draining {
+    if update.wait.is_some() && ends.is_empty() && api.life.phase() >= Phase::Draining {
         return Err(ApiError::stopping());
     }
     let _watched = client
-        .filter(|_| visit.wait.is_some())
+        .filter(|_| update.wait.is_some())
         .map(|client| client.begin());
     let stop = api.life.reached(Phase::Draining);
     respond(
         &api,
-        api.node.router().door().work(visit, ends, stop).await?,
+        api.node
+            .router()
+            .frontend()
+            .work(update, ends, stop)
+            .await?,
     )
 }
 
@@ -87,7 +91,7 @@ async fn get_input(
     Named(task): Named,
 ) -> Result<Response, ApiError> {
     permit_task(&caller, &task)?;
-    let input = api.node.router().door().input(&task).await?;
+    let input = api.node.router().frontend().input(&task).await?;
     let input = input
         .ok_or_else(|| ApiError::new(ErrorType::NotFound, "the task is unknown, or has ended"))?;
     Ok(answer::respond(StatusCode::OK, input.as_str().to_owned()))
@@ -130,7 +134,7 @@ async fn put_output(
     let refused = api
         .node
         .router()
-        .door()
+        .frontend()
         .report(ends, limits::LONGEST_WAIT)
         .await?;
     respond(
@@ -151,7 +155,7 @@ async fn put_output(
     responses((status = OK, body = Vec<WorkerSession>, description = "The sessions, the oldest first")),
 )]
 async fn get_workers(State(api): State<Api>) -> Result<Response, ApiError> {
-    let sessions = api.node.runtime().desk().sessions().into_iter();
+    let sessions = api.node.runtime().task_service().sessions().into_iter();
     let sessions = sessions.map(|view| WorkerSession {
         session: view
             .session
@@ -195,7 +199,7 @@ async fn delete_worker(
     let token = (caller.role != Role::Admin).then(|| own.to_owned());
     api.node
         .router()
-        .door()
+        .frontend()
         .dismiss(Dismissal { token, session })
         .await;
     auditor.record("end_session", &subject, "the session was ended");

@@ -128,7 +128,7 @@ impl Screen {
 /// send somebody the link that answers its run.
 async fn listen_when_needed(connection: &Connection<'_>) -> Infallible {
     if let Some(local @ LocalNode { node, .. }) = connection.local {
-        if node.runtime().desk().records().is_empty() {
+        if node.runtime().task_service().records().is_empty() {
             node.runtime().public_url_wanted().await;
             local.listen();
         } else if let Some(url) = local.listen() {

@@ -146,5 +146,5 @@ impl ProxyCalls {
 }
 
 fn ends_attempt(event: &Event) -> bool {
-    crate::workers::board::task::AttemptEnd::of(event).is_some()
+    crate::workers::queues::task::AttemptEnd::of(event).is_some()
 }

@@ -66,7 +66,7 @@ impl RunState {
     async fn work_for(&mut self, mut start: Box<StartStep>) -> Option<Box<Work>> {
         self.refresh_tools();
         let tool = self.tools.set.entry(start.tool.as_str()).cloned();
-        let declared = match self.services.board.tool(&start.tool) {
+        let declared = match self.services.tasks.tool(&start.tool) {
             None if tool.is_none() => Box::pin(self.stored_tool(&start.tool)).await,
             declared => declared,
         };

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::RunState;
 use crate::queued::{Queued, Reply};
-use crate::workers::board::text::TextPlace;
+use crate::workers::queues::text::TextPlace;
 use crate::workers::token::TaskId;
 
 impl RunState {
@@ -26,14 +26,14 @@ impl RunState {
             return;
         }
         self.worked_at = Some(Instant::now());
-        let (mut board, now) = (self.services.board.lock(), self.services.clock.now());
+        let (mut queues, now) = (self.services.tasks.lock(), self.services.clock.now());
         for queued in entries {
             let (Input::Entry(sent), &Reply::Entry(id, _)) = (&mut queued.input, &queued.reply)
             else {
                 continue;
             };
             let session = sent.lease.session.as_ref();
-            let held = session.and_then(|session| board.admit((id, &sent.entry), session, now));
+            let held = session.and_then(|session| queues.admit((id, &sent.entry), session, now));
             let is_running = self.run.step(id.step).is_some_and(|state| {
                 state.attempt == id.attempt && state.status == StepStatus::Running
             });
@@ -54,8 +54,8 @@ impl RunState {
     /// Sends an answer whose events are durable. It has all news of its function.
     pub(super) fn answer_entry(&self, id: TaskId, answer: Answer, sender: oneshot::Sender<Answer>) {
         // A worker that has stopped waiting repeats its entry.
-        let mut board = self.services.board.lock();
-        board.answered(id, sender.send(answer).is_ok());
+        let mut queues = self.services.tasks.lock();
+        queues.answered(id, sender.send(answer).is_ok());
     }
 
     /// Where the text of a running local call belongs.
@@ -75,7 +75,7 @@ impl RunState {
         let run = self.run.id;
         for (step, attempt) in news {
             let id = TaskId { run, step, attempt };
-            self.services.board.lock().set_news(id, true);
+            self.services.tasks.lock().set_news(id, true);
         }
     }
 }

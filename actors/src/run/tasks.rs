@@ -1,4 +1,4 @@
-//! The steps of a run that workers carry out. They have no step actor: their tasks are on the node's board.
+//! The steps of a run that workers carry out. They have no step actor: their tasks are in the node's task queues.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use super::{RunMsg, RunState};
 use crate::mailbox::Mail;
 use crate::metrics::tasks::TaskOutcome;
 use crate::queued::Queued;
-use crate::workers::board::task::AttemptEnd;
 use crate::workers::catalog;
 use crate::workers::declaration::DeclaredTool;
+use crate::workers::queues::task::AttemptEnd;
 use crate::workers::sweeper::Sweeper;
 use crate::workers::token::TaskId;
 
@@ -22,31 +22,31 @@ impl RunState {
     /// The declaration of a tool that this node does not know: another node may have stored it just now.
     pub(super) async fn stored_tool(&self, tool: &ToolName) -> Option<Arc<DeclaredTool>> {
         catalog::restore(&self.services, Some(tool)).await.ok()?;
-        self.services.board.tool(tool).filter(|_| self.is_saved())
+        self.services.tasks.tool(tool).filter(|_| self.is_saved())
     }
 
     /// Whether an effect offers a task. Its start must be durable first, also if it is pure: the name of a task
     /// must never stand for two attempts.
     pub(super) fn is_offer(&self, effect: &Effect) -> bool {
-        matches!(effect, Effect::StartStep(start) if self.services.board.tool(&start.tool).is_some())
+        matches!(effect, Effect::StartStep(start) if self.services.tasks.tool(&start.tool).is_some())
     }
 
-    /// Lets the board follow durable events.
+    /// Lets the queues follow durable events.
     pub(super) fn follow_tasks(&mut self, records: &[Record]) {
         if !self.has_tasks {
             return;
         }
-        let (run, mut board) = (self.run.id, self.services.board.lock());
+        let (run, mut queues) = (self.run.id, self.services.tasks.lock());
         let mut may_give_up = false;
         for record in records {
             if let Some((step, attempt)) = record.step {
                 let id = TaskId { run, step, attempt };
                 let is_timeout = AttemptEnd::of(&record.event)
                     .is_some_and(|end| end.outcome == TaskOutcome::TimedOut);
-                if is_timeout && board.task(id).is_some_and(|task| task.holder.is_some()) {
+                if is_timeout && queues.task(id).is_some_and(|task| task.holder.is_some()) {
                     self.services.metrics.timeouts.increment(1);
                 }
-                board.follow(id, &record.event);
+                queues.follow(id, &record.event);
             }
             match record.event {
                 Event::StepFailed { .. }
@@ -58,7 +58,7 @@ impl RunState {
                 _ => {}
             }
         }
-        drop(board);
+        drop(queues);
         if may_give_up {
             self.withdraw_tasks();
         }
@@ -66,11 +66,11 @@ impl RunState {
 
     /// Ends the tasks that no worker has taken where nothing new may begin.
     pub(super) fn withdraw_tasks(&mut self) {
-        let mut board = self.services.board.lock();
-        let tasks = board.tasks_of(self.run.id);
+        let mut queues = self.services.tasks.lock();
+        let tasks = queues.tasks_of(self.run.id);
         let unwanted = tasks.filter(|task| task.is_waiting() && self.run.is_given_up(task.id.step));
         for id in unwanted.map(|task| task.id).collect::<Vec<_>>() {
-            board.change(id, |task| task.is_ending = true);
+            queues.change(id, |task| task.is_ending = true);
             let error = ToolError::new(ErrorKind::Unavailable, "no worker has taken the task");
             self.queue.push_back(Queued::silent(Input::StepReported {
                 step: id.step,
@@ -111,8 +111,8 @@ impl RunState {
     /// How long the actor waits for the next entry of a function that a worker holds. That grows with the cost of
     /// loading the run, so that slow calls in a row do not take quadratic time.
     fn time_for_functions(&self) -> Duration {
-        let board = self.services.board.lock();
-        let mut tasks = board.tasks_of(self.run.id);
+        let queues = self.services.tasks.lock();
+        let mut tasks = queues.tasks_of(self.run.id);
         if !tasks.any(|task| task.is_function && task.holder.is_some()) {
             return Duration::ZERO;
         }

@@ -62,8 +62,8 @@ impl Runtime {
     /// The runs that only wait for workers, which the store does not know yet; of very many the newest.
     pub async fn held_up(&self) -> Vec<RunId> {
         let mut candidates: BTreeSet<RunId> = {
-            let board = self.services.board.lock();
-            board.newly_waiting().map(|task| task.run).collect()
+            let queues = self.services.tasks.lock();
+            queues.newly_waiting().map(|task| task.run).collect()
         };
         let (began, mut found) = (tokio::time::Instant::now(), Vec::new());
         while began.elapsed() < limits::HELD_UP_TIME
@@ -174,7 +174,7 @@ impl Runtime {
         let waits = self.services.store.waits().await?;
         let now = self.services.clock.now();
         self.services.metrics.show_waits(&waits, now);
-        self.services.board.lock().show_metrics(now);
+        self.services.tasks.lock().show_metrics(now);
         let memory = self.services.memory.in_use();
         metrics::gauge!("crane_memory_held_bytes").set(memory.bytes as f64);
         metrics::gauge!("crane_memory_waiters").set(memory.waiters as f64);

@@ -129,7 +129,7 @@ impl Runtime {
     /// Closes these: no step starts, running ones may end for `grace` and are cut off then. Returns
     /// the runs that were active and have not ended.
     pub(super) async fn close(&self, terms: &[Arc<ShardTerm>], grace: Duration) -> Vec<RunId> {
-        self.desk().0.hand_over(terms).await;
+        self.task_service().0.hand_over(terms).await;
         let mut by_actor: HashMap<usize, Vec<ShardId>> = HashMap::new();
         for term in terms {
             term.close();

@@ -213,11 +213,11 @@ impl Runtime {
     /// When the store fails.
     pub async fn workflow_plan(&self, name: &str) -> Result<Option<Value>, ReadError> {
         let tool = ToolName::new(name);
-        if state::is_name(name) && self.services.board.tool(&tool).is_none() {
+        if state::is_name(name) && self.services.tasks.tool(&tool).is_none() {
             // Another node may have stored it just now.
             catalog::restore(&self.services, Some(&tool)).await?;
         }
-        let workflow = self.services.board.workflow(&tool);
+        let workflow = self.services.tasks.workflow(&tool);
         Ok(workflow.and_then(|workflow| Some(workflow.plan.as_ref()?.value().clone())))
     }
 

@@ -85,10 +85,10 @@ impl Runtime {
         }
         let mut load = tool.gated().gates.load(now);
         load.waiting += sleeping.values().sum::<usize>();
-        let (board, name) = (&self.services.board, &tool.spec().name);
-        let declared = board
+        let (queues, name) = (&self.services.tasks, &tool.spec().name);
+        let declared = queues
             .tool(name)
-            .map(|tool| (tool.record.clone(), board.lock().staffing(name, now)));
+            .map(|tool| (tool.record.clone(), queues.lock().staffing(name, now)));
         ToolView {
             spec: tool.spec().clone(),
             breaker,
@@ -160,7 +160,7 @@ impl Runtime {
     /// the text of a plan can refer to them.
     pub async fn try_tool(&self, tool: &str, input: Value) -> Option<Tried> {
         let tool = self.services.tools.get(tool)?;
-        if let Some(declared) = self.services.board.tool(&tool.spec().name) {
+        if let Some(declared) = self.services.tasks.tool(&tool.spec().name) {
             let (result, took) =
                 trial::try_out(&self.services, declared, input, || self.random_id()).await;
             return Some(Tried { result, took });

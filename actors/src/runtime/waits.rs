@@ -1,4 +1,4 @@
-//! Adds to a loaded run what only its owner knows of its waits: the board of tasks, breakers and rates.
+//! Adds to a loaded run what only its owner knows of its waits: the task queues, breakers and rates.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use crate::tools::entry::ToolEntry;
 use crate::tools::gates::{Holdup, Holdups};
 
 impl Runtime {
-    /// Shows the calls that wait for their tools as waiting. Of tasks, the board may know more than the journal.
+    /// Shows the calls that wait for their tools as waiting. Of tasks, the queues may know more than the journal.
     pub(super) fn with_waiting_calls(&self, mut run: Run) -> Run {
-        if self.services.board.is_used() {
+        if self.services.tasks.is_used() {
             let now = self.services.clock.now();
-            self.services.board.lock().show(&mut run, now);
+            self.services.tasks.lock().show(&mut run, now);
         }
         run.show_queued();
         // Each node has its own gates.
@@ -67,7 +67,7 @@ impl Runtime {
     pub(super) fn entry_of(&self, tool: &ToolName, model: Option<&str>) -> Option<Arc<ToolEntry>> {
         if let Some(model) = model {
             Some(self.services.tools.model(model)?.gate.clone())
-        } else if let Some(declared) = self.services.board.tool(tool) {
+        } else if let Some(declared) = self.services.tasks.tool(tool) {
             Some(declared.entry.clone())
         } else {
             self.services.tools.get(tool.as_str())
@@ -79,7 +79,7 @@ impl Runtime {
     pub fn needs_owner(&self, run: &Run) -> bool {
         let is_task = |step: StepIndex| {
             let tool = run.tool(step);
-            tool.is_some_and(|tool| self.services.board.tool(tool).is_some())
+            tool.is_some_and(|tool| self.services.tasks.tool(tool).is_some())
         };
         let mut steps = run.steps.iter().enumerate();
         !run.status().is_ended()

@@ -113,7 +113,7 @@ impl ShardState {
             };
             hold.turn_away();
         }
-        self.services.board.lock().drop_moved();
+        self.services.tasks.lock().drop_moved();
         self.timers.clear_all(has_ended);
         self.pending.remove_all(has_ended);
         self.budgets.retain(|run, _| !has_ended(*run));

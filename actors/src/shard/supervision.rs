@@ -234,7 +234,7 @@ async fn fail(
                 step,
                 attempt,
             };
-            services.board.lock().follow(task, &record.event);
+            services.tasks.lock().follow(task, &record.event);
         }
     }
     services.hub.publish(id, turn.records);

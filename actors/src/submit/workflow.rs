@@ -24,7 +24,7 @@ impl Checker<'_> {
             }
         }
         let name = ToolName::new(run.name.as_str());
-        let Some(tool) = self.services.board.workflow(&name) else {
+        let Some(tool) = self.services.tasks.workflow(&name) else {
             self.add("workflow", self.unknown_workflow(&run.name));
             return None;
         };
@@ -51,8 +51,9 @@ impl Checker<'_> {
         // A worker of an earlier version may still be running, and start its own workflow.
         let fits_older = || {
             tool.schemas.iter().any(|(hash, schema)| {
-                let (board, now) = (&self.services.board, self.services.clock.now());
-                schema.accepts(input) && board.lock().is_schema_served(&tool.record.name, hash, now)
+                let (queues, now) = (&self.services.tasks, self.services.clock.now());
+                schema.accepts(input)
+                    && queues.lock().is_schema_served(&tool.record.name, hash, now)
             })
         };
         if !input.is_object() || schema.accepts(input) || fits_older() {
@@ -70,7 +71,7 @@ impl Checker<'_> {
                 "\"{shown}\" is a tool and not a workflow; call it in a plan or in a workflow"
             );
         }
-        let records = self.services.board.lock().records();
+        let records = self.services.tasks.lock().records();
         let workflows = records
             .iter()
             .filter(|record| !record.is_deleted && record.declaration.workflow.is_some());

@@ -29,7 +29,7 @@ impl Node {
         let mut removed = 0;
         for _ in 0..2 {
             self.world.pass(Duration::from_secs(24 * 3600));
-            let services = &self.runtime.desk().0.services;
+            let services = &self.runtime.task_service().0.services;
             let times = SweepTimes::at(services.clock.now());
             removed += sweep(services, times).await.unwrap().unwrap_or(0);
         }

@@ -40,7 +40,7 @@ pub(super) async fn declare(
     if let Some(workflow) = &declaration.workflow {
         starting::check(services, workflow, name, schema).await?;
     }
-    let records = services.board.lock().records();
+    let records = services.tasks.lock().records();
     let others = records
         .iter()
         .filter(|record| !record.is_deleted && record.name != *name);
@@ -111,7 +111,7 @@ async fn end_schedule(services: &Services, name: &ToolName) -> Result<(), Declar
 
 /// Whether a workflow with a schedule has this name.
 pub(crate) fn is_scheduled(services: &Services, name: &ToolName) -> bool {
-    services.board.workflow(name).is_some_and(|tool| {
+    services.tasks.workflow(name).is_some_and(|tool| {
         let workflow = tool.record.declaration.workflow.as_ref();
         workflow.is_some_and(|workflow| workflow.schedule.is_some())
     })
@@ -144,7 +144,7 @@ fn check_name(services: &Services, name: &ToolName) -> Result<(), DeclareError> 
         return Err(DeclareError::OfServer(name.clone()));
     }
     let is_built_in =
-        services.tools.get(name.as_str()).is_some() && services.board.tool(name).is_none();
+        services.tools.get(name.as_str()).is_some() && services.tasks.tool(name).is_none();
     match is_built_in || RESERVED.contains(&name.as_str()) {
         true => Err(DeclareError::Reserved(name.clone())),
         false => Ok(()),
@@ -252,10 +252,10 @@ fn install(services: &Services, record: ToolRecord) {
     let workflow = record.declaration.workflow.as_ref();
     let plan = workflow.map(|workflow| ParsedPlan::own(workflow.plan(&name)));
     let record = Arc::new(record);
-    services.board.begin_use();
-    // Under one lock, so that board and registry get changes in the same order.
-    let mut board = services.board.lock();
-    let queue = board.queue(&name);
+    services.tasks.begin_use();
+    // Under one lock, so that queues and registry get changes in the same order.
+    let mut queues = services.tasks.lock();
+    let queue = queues.queue(&name);
     if queue
         .tool
         .as_ref()
@@ -288,5 +288,5 @@ fn install(services: &Services, record: ToolRecord) {
         schemas,
         plan,
     }));
-    board.wake_sessions();
+    queues.wake_sessions();
 }

@@ -111,7 +111,7 @@ impl Tool for ToolRecord {
         }
     }
 
-    /// Steps and dry runs do not come here: their tasks go to the board.
+    /// Steps and dry runs do not come here: their tasks go to the queues.
     fn call(&self, _: Value, _: CallContext) -> BoxFuture<'static, Result<Outcome, ToolError>> {
         let error = ToolError::permanent("only workers carry this tool out");
         Box::pin(std::future::ready(Err(error)))

@@ -1,4 +1,4 @@
-//! The way of entries from the desk to their runs, and of the answers back.
+//! The way of entries from the task service to their runs, and of the answers back.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::desk::Desk;
 use super::messages::{Entries, SessionId};
+use super::service::TaskService;
 use super::token::TaskId;
 use super::{catalog, hiding};
 use crate::error::ReadError;
@@ -22,16 +22,16 @@ use crate::queued::{Queued, Reply};
 use crate::schedules::state::is_name;
 use crate::shards::ShardMsg;
 
-impl Desk {
+impl TaskService {
     /// Has the runs of this node decide entries; one answer for each, in order. An entry that is not durable in time
     /// gets `later`. Dropping the future takes nothing back.
     ///
     /// # Errors
-    /// As [`Desk::visit`].
+    /// As [`TaskService::update`].
     pub async fn enter(&self, sent: Entries) -> Result<Vec<Answer>, Error> {
         let (services, seal) = (&self.0.services, self.seal().await?);
         services
-            .board
+            .tasks
             .lock()
             .renew(&sent.session, services.clock.now());
         self.learn_tools(&sent.entries).await?;
@@ -122,7 +122,7 @@ impl Desk {
     }
 }
 
-/// The lease only names the session. The run's actor replaces it with the one that the board has.
+/// The lease only names the session. The run's actor replaces it with the one that the queues have.
 fn input(id: TaskId, session: &SessionId, room: usize, entry: Entry) -> Box<EntryInput> {
     Box::new(EntryInput {
         step: id.step,

@@ -3,9 +3,9 @@
 use crane_core::RunId;
 use crane_store::Error;
 
-use super::desk::Desk;
+use super::service::TaskService;
 
-impl Desk {
+impl TaskService {
     /// The run of a task that some node has given to a worker; `None` for any other text.
     ///
     /// # Errors

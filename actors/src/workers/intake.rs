@@ -1,4 +1,4 @@
-//! How tasks come onto the board: from a step that starts, and from a run that was loaded.
+//! How tasks come into the queues: from a step that starts, and from a run that was loaded.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use crane_core::trace::SpanKey;
 use crane_core::{Json, Run, StepIndex, StepStatus, limits};
 use serde_json::Value;
 
-use super::board::Chore;
-use super::board::task::{Holder, Task, TaskContent};
 use super::declaration::DeclaredTool;
 use super::messages::GivenFunction;
+use super::queues::TaskUpdate;
+use super::queues::task::{Holder, Task, TaskContent};
 use super::sweeper::Sweeper;
 use super::token::TaskId;
 use crate::background::background;
@@ -44,20 +44,20 @@ impl Sweeper {
             task.due = task.since;
         }
         if let Some(large) = LargeInput::take(services, run, &mut start) {
-            services.board.lock().insert(task);
+            services.tasks.lock().insert(task);
             background(self.clone().prepare_large(id, large, content, Some(tool)));
             return;
         }
         if start.secrets.is_empty() && start.links.is_empty() {
             let checked = check(services, &tool, &start.input.to_value(), &mut content);
             task.content = checked.is_ok().then_some(content);
-            services.board.lock().insert(task);
+            services.tasks.lock().insert(task);
             if let Err(error) = checked {
-                self.begin(Chore::End(id, Outcome::Failed(error)));
+                self.begin(TaskUpdate::End(id, Outcome::Failed(error)));
             }
             return;
         }
-        services.board.lock().insert(task);
+        services.tasks.lock().insert(task);
         let this = self.clone();
         background(async move {
             let filled = fill(&this.services, id, &start, &mut content).await;
@@ -94,14 +94,16 @@ impl Sweeper {
 
     /// The input of a task is ready, or cannot be made. A worker that holds the task has it already.
     fn prepared(&self, id: TaskId, content: Result<TaskContent, ToolError>) {
-        self.services.board.lock().change(id, |task| match content {
+        self.services.tasks.lock().change(id, |task| match content {
             Ok(content) => task.content = Some(content),
-            Err(error) if task.is_waiting() => self.begin(Chore::End(id, Outcome::Failed(error))),
+            Err(error) if task.is_waiting() => {
+                self.begin(TaskUpdate::End(id, Outcome::Failed(error)))
+            }
             Err(_) => {}
         });
     }
 
-    /// Makes the board agree with a run that was loaded. Returns the inputs that keep its tasks from being taken
+    /// Makes the queues agree with a run that was loaded. Returns the inputs that keep its tasks from being taken
     /// for lost attempts.
     pub(crate) fn adopt(&self, run: &Run, term: &Arc<ShardTerm>) -> Vec<Input> {
         let services = &self.services;
@@ -111,39 +113,39 @@ impl Sweeper {
         let kept: Vec<_> = calls
             .filter_map(|(step, _)| surviving(services, run, term, step))
             .collect();
-        if kept.is_empty() && !services.board.is_used() {
+        if kept.is_empty() && !services.tasks.is_used() {
             return Vec::new();
         }
-        services.board.begin_use();
-        let mut board = services.board.lock();
+        services.tasks.begin_use();
+        let mut queues = services.tasks.lock();
         let is_over = |task: &&Task| {
             let state = run
                 .step(task.id.step)
                 .filter(|state| state.attempt == task.id.attempt);
             task.term.is_over() || state.is_none_or(|state| state.status != StepStatus::Running)
         };
-        let over: Vec<_> = board
+        let over: Vec<_> = queues
             .tasks_of(run.id)
             .filter(is_over)
             .map(|task| task.id)
             .collect();
         for id in over {
-            board.remove(id);
+            queues.remove(id);
         }
         let mut new = Vec::new();
         for mut task in kept {
-            if board.task(task.id).is_none() {
+            if queues.task(task.id).is_none() {
                 if let (Some(holder), Some(tool)) =
-                    (&mut task.holder, &board.queue(&task.tool).tool)
+                    (&mut task.holder, &queues.queue(&task.tool).tool)
                 {
                     holder.permit = tool.entry.admit(&None, &services.clock, true).ok();
                 }
                 new.push(task.id);
-                board.ask_holder(&task);
-                board.insert(task);
+                queues.ask_holder(&task);
+                queues.insert(task);
             }
         }
-        drop(board);
+        drop(queues);
         if !new.is_empty() {
             background(self.clone().prepare_again(run.clone(), new));
         }
@@ -152,7 +154,7 @@ impl Sweeper {
 
     /// The inputs that record what the journal lacks about the tasks of a run.
     pub(crate) fn unrecorded(&self, run: &Run) -> Vec<Input> {
-        let (board, now) = (self.services.board.lock(), self.services.clock.now());
+        let (queues, now) = (self.services.tasks.lock(), self.services.clock.now());
         let is_unknown = |task: &&Task| {
             run.step(task.id.step).is_some_and(|state| {
                 let is_running =
@@ -160,14 +162,14 @@ impl Sweeper {
                 is_running && state.lease.is_none() && state.queued().is_none()
             })
         };
-        let tasks = board.tasks_of(run.id).filter(is_unknown);
-        tasks.map(|task| board.state_of(task, now)).collect()
+        let tasks = queues.tasks_of(run.id).filter(is_unknown);
+        tasks.map(|task| queues.state_of(task, now)).collect()
     }
 
     /// Makes the inputs of tasks that were found in the journal.
     async fn prepare_again(self, mut run: Run, tasks: Vec<TaskId>) {
         for id in tasks {
-            while self.services.board.lock().task(id).is_some() && !self.services.is_stopping() {
+            while self.services.tasks.lock().task(id).is_some() && !self.services.is_stopping() {
                 let missing = match run.running_attempt(id.step) {
                     Ok(None) => break,
                     Ok(Some(mut start)) => {
@@ -272,7 +274,7 @@ fn surviving(
         task.is_once
             .unwrap_or(was_declared && !tool.record.declaration.idempotent)
     };
-    (task.is_recorded || services.board.tool(&task.tool).is_some_and(is_once)).then_some(task)
+    (task.is_recorded || services.tasks.tool(&task.tool).is_some_and(is_once)).then_some(task)
 }
 
 fn content_of(run: &Run, start: &StartStep) -> TaskContent {
@@ -349,7 +351,7 @@ fn check(
     let is_served = |hash: &Arc<str>| {
         let now = services.clock.now();
         services
-            .board
+            .tasks
             .lock()
             .is_schema_served(&tool.record.name, hash, now)
     };

@@ -10,6 +10,15 @@ use serde::{Deserialize, Serialize};
 
 pub use super::token::parts_of;
 
+/// Another name of [`WorkerUpdate`].
+pub type Visit = WorkerUpdate;
+
+/// Another name of [`UpdateReply`].
+pub type Visited = UpdateReply;
+
+/// Another name of [`PollId`].
+pub type QuestionId = PollId;
+
 /// The id of a session, unique in the cluster.
 pub type SessionId = Arc<str>;
 
@@ -27,7 +36,7 @@ pub struct ServedTool {
 
 /// A request of a worker without its results, as every node gets it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Visit {
+pub struct WorkerUpdate {
     /// The session.
     pub session: SessionId,
     /// Whether the worker has named no session, so that this one ends with the request.
@@ -36,9 +45,9 @@ pub struct Visit {
     pub worker: Option<Arc<str>>,
     /// The node that it asks.
     pub door: NodeName,
-    /// How long it waits for tasks, if the request is a question.
+    /// How long it waits for tasks, if the request is a poll.
     pub wait: Option<Duration>,
-    /// The number of that question; later ones have higher numbers. The door chooses it.
+    /// The number of that poll; later ones have higher numbers. The frontend chooses it.
     pub number: Option<i64>,
     /// What it serves; `None` changes nothing.
     pub tools: Option<Vec<ServedTool>>,
@@ -60,10 +69,10 @@ pub struct Visit {
     pub group: Option<Arc<str>>,
 }
 
-/// A node's response to a [`Visit`].
+/// A node's response to a [`WorkerUpdate`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Visited {
-    /// The number of the session's last question.
+pub struct UpdateReply {
+    /// The number of the session's last poll.
     pub number: i64,
     /// How often the session has to send a request while it holds tasks.
     pub heartbeat: Duration,
@@ -90,28 +99,28 @@ pub struct TaskProgress {
     pub(super) data: serde_json::Value,
 }
 
-/// One question of a session.
+/// One poll of a session.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct QuestionId {
+pub struct PollId {
     /// The session.
     pub session: SessionId,
-    /// As [`Visit::number`].
+    /// As [`WorkerUpdate::number`].
     pub number: i64,
 }
 
-/// What a question gets from one node.
+/// What a poll gets from one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Claimed {
     /// Its new tasks.
     pub tasks: Vec<GivenTask>,
-    /// Tasks to stop that no question has got before.
+    /// Tasks to stop that no poll has got before.
     pub stop: Vec<(TaskToken, StopReason)>,
-    /// Functions with news that no question has got before.
+    /// Functions with news that no poll has got before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub news: Vec<TaskToken>,
 }
 
-/// What a question has taken from other nodes.
+/// What a poll has taken from other nodes.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Taken {
     /// Tasks of tools.
@@ -170,7 +179,7 @@ pub struct GivenTask {
     /// The labels of the run.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// Whether all nodes [take details](Visited::takes_details), since any of them may get its run or its worker.
+    /// Whether all nodes [take details](UpdateReply::takes_details), since any of them may get its run or its worker.
     #[serde(default)]
     pub takes_details: bool,
 }
@@ -301,7 +310,7 @@ pub enum Acknowledgment {
 /// A session as operators see it.
 #[derive(Clone, Debug)]
 pub struct SessionView {
-    /// Its id; `None` for a question without a session.
+    /// Its id; `None` for a poll without a session.
     pub session: Option<SessionId>,
     /// The label of its worker.
     pub worker: Option<Arc<str>>,

@@ -1,5 +1,5 @@
 //! What workers send about their tasks: results and progress. The store is read only for tasks that are not on the
-//! board.
+//! queues.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,9 +11,9 @@ use crane_core::{Cause, Json, RunId, ToolName, limits};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
-use super::board::task::AttemptEnd;
 use super::hiding;
 use super::messages::{Acknowledgment, TaskEnd, TaskProgress};
+use super::queues::task::AttemptEnd;
 use super::sweeper::Sweeper;
 use super::token::{TaskId, parts_of};
 use crate::error::ChangeError;
@@ -55,12 +55,12 @@ impl Sweeper {
         let is_release = matches!(end, TaskEnd::Release);
         let is_error = matches!(end, TaskEnd::Error { .. });
         let (is_known, is_repeated) = {
-            let board = self.services.board.lock();
+            let queues = self.services.tasks.lock();
             // Its end must pass the guard, and so is part of an entry.
-            if !is_release && board.task(id).is_some_and(|task| task.is_function) {
+            if !is_release && queues.task(id).is_some_and(|task| task.is_function) {
                 return Acknowledgment::Stale;
             }
-            (board.task(id).is_some(), board.is_acknowledged(id))
+            (queues.task(id).is_some(), queues.is_acknowledged(id))
         };
         if is_repeated {
             return Acknowledgment::Durable;
@@ -83,8 +83,8 @@ impl Sweeper {
             Ok(_) => {
                 tracing::info!(run_id = %id.run, attempt = %id.attempt, "a result came after the end of its attempt");
                 if let Some((_, tool)) = parts_of(token) {
-                    let mut board = self.services.board.lock();
-                    board
+                    let mut queues = self.services.tasks.lock();
+                    queues
                         .queue(&ToolName::new(tool))
                         .metrics
                         .count(TaskOutcome::Stale);
@@ -178,11 +178,11 @@ impl Sweeper {
         let value = crane_core::number::read_exact(sent.as_str());
         let value = value.map_err(ToolError::invalid_output);
         let value = self.services.secrets.mask(value)?;
-        let board = self.services.board.lock();
-        let links = board
+        let queues = self.services.tasks.lock();
+        let links = queues
             .task(id)
             .and_then(|task| Some(task.content.as_ref()?.links.clone()));
-        drop(board);
+        drop(queues);
         Ok(links
             .iter()
             .flatten()
@@ -195,11 +195,11 @@ impl Sweeper {
         crane_core::json::write_exact(sent.as_str(), &mut text)
             .map_err(ToolError::invalid_output)?;
         drop(sent);
-        let board = self.services.board.lock();
-        let links = board
+        let queues = self.services.tasks.lock();
+        let links = queues
             .task(id)
             .and_then(|task| Some(task.content.as_ref()?.links.clone()));
-        drop(board);
+        drop(queues);
         let output = self
             .services
             .secrets
@@ -208,14 +208,14 @@ impl Sweeper {
         Ok(output)
     }
 
-    /// What followers get of the progress of a task; `None` if it is too large, or the task is not on the board.
+    /// What followers get of the progress of a task; `None` if it is too large, or the task is not in the queues.
     pub(super) fn progress(&self, id: TaskId, data: &Json) -> Option<TaskProgress> {
         if data.size() > limits::PROGRESS_BYTES {
             return None;
         }
         let step = self
             .services
-            .board
+            .tasks
             .lock()
             .task(id)?
             .content

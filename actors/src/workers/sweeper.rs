@@ -1,4 +1,4 @@
-//! Carries to the runs what the board decides: that tasks wait, are taken, are lost or have taken too long.
+//! Carries to the runs what the queues decide: that tasks wait, are taken, are lost or have taken too long.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crane_core::run::{Input, Outcome};
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
 
-use super::board::{Board, Chore};
+use super::queues::{TaskQueues, TaskUpdate};
 use super::token::TaskId;
 use crate::background::background;
 use crate::error::ChangeError;
@@ -19,7 +19,7 @@ use crate::services::Services;
 use crate::shards::{ShardMsg, Shards};
 use crate::term::ShardTerm;
 
-/// The way from the board to the runs of this node.
+/// The way from the queues to the runs of this node.
 #[derive(Clone, Debug)]
 pub(crate) struct Sweeper {
     pub(crate) services: Arc<Services>,
@@ -34,9 +34,9 @@ impl Sweeper {
         }
     }
 
-    /// Sweeps from when the board is first used until the node goes down.
+    /// Sweeps from when the queues are first used until the node goes down.
     pub(crate) fn start(&self) {
-        let used = self.services.board.used.clone();
+        let used = self.services.tasks.used.clone();
         let (services, shards) = (Arc::downgrade(&self.services), Arc::downgrade(&self.shards));
         background(async move {
             used.notified().await;
@@ -54,24 +54,24 @@ impl Sweeper {
 
     pub(super) fn sweep(&self) {
         let is_full = self.services.slots.available_permits() == 0;
-        let chores = self
+        let updates = self
             .services
-            .board
+            .tasks
             .lock()
             .sweep(self.services.clock.now(), is_full);
-        for chore in chores {
-            self.begin(chore);
+        for update in updates {
+            self.begin(update);
         }
     }
 
-    /// Does a chore in the background.
-    pub(crate) fn begin(&self, chore: Chore) {
+    /// Does a update in the background.
+    pub(crate) fn begin(&self, update: TaskUpdate) {
         let this = self.clone();
         background(async move {
-            match chore {
-                Chore::Record(id) => drop(this.record(id).await),
-                Chore::End(id, outcome) => drop(this.end(id, outcome).await),
-                Chore::Fit(id, tool, hash) => {
+            match update {
+                TaskUpdate::Record(id) => drop(this.record(id).await),
+                TaskUpdate::End(id, outcome) => drop(this.end(id, outcome).await),
+                TaskUpdate::Fit(id, tool, hash) => {
                     let input = this.input(id).await.zip(tool.schema(&hash));
                     let room = this.services.memory.hold();
                     if let Some((input, _)) = &input {
@@ -79,7 +79,7 @@ impl Sweeper {
                             .await;
                     }
                     let fits = input.map(|(input, schema)| schema.accepts(&input.to_value()));
-                    this.services.board.lock().change(id, |task| {
+                    this.services.tasks.lock().change(id, |task| {
                         if let Some(content) = &mut task.content {
                             content.fits.retain(|(known, _)| *known != hash);
                             content.fits.extend(fits.map(|fits| (hash, fits)));
@@ -90,11 +90,11 @@ impl Sweeper {
         });
     }
 
-    /// The whole input of a task on the board; `None` if it cannot be read now.
+    /// The whole input of a task in the queues; `None` if it cannot be read now.
     pub(super) async fn input(&self, id: TaskId) -> Option<crane_core::Json> {
         let (input, to_fill) = {
-            let board = self.services.board.lock();
-            let content = board.task(id)?.content.as_ref()?;
+            let queues = self.services.tasks.lock();
+            let content = queues.task(id)?.content.as_ref()?;
             (content.input.clone(), content.to_fill.clone())
         };
         let hold = self.hold_for(id);
@@ -116,7 +116,7 @@ impl Sweeper {
     pub(super) fn hold_for(&self, id: TaskId) -> Hold {
         let services = self.services.clone();
         self.services.memory.extending_hold(move |more| {
-            services.board.lock().change(id, |task| {
+            services.tasks.lock().change(id, |task| {
                 if let Some(holder) = &mut task.holder {
                     holder.until = holder.until.after(more);
                     task.is_recorded = false;
@@ -130,16 +130,16 @@ impl Sweeper {
     async fn deliver(
         &self,
         id: TaskId,
-        mut make: impl FnMut(&mut Board) -> Option<Input>,
+        mut make: impl FnMut(&mut TaskQueues) -> Option<Input>,
     ) -> Result<(), ChangeError> {
         for _ in 0..limits::ENDED_ACTOR_TRIES {
             let (sender, answer) = oneshot::channel();
             {
                 // Under the lock, so that the run gets the states of a task in their order.
-                let mut board = self.services.board.lock();
-                let input = make(&mut board).ok_or(ChangeError::NotFound(id.run))?;
-                if board.task(id).is_some_and(|task| task.trial.is_some()) {
-                    super::trial::decide(&mut board, id, input);
+                let mut queues = self.services.tasks.lock();
+                let input = make(&mut queues).ok_or(ChangeError::NotFound(id.run))?;
+                if queues.task(id).is_some_and(|task| task.trial.is_some()) {
+                    super::trial::decide(&mut queues, id, input);
                     return Ok(());
                 }
                 let queued = Queued {
@@ -154,7 +154,7 @@ impl Sweeper {
                 Ok(verdict) => {
                     if let Err(ChangeError::Rejected(_)) = verdict {
                         // The attempt is over, and the actor that ended it may have died before it followed that.
-                        self.services.board.lock().remove(id);
+                        self.services.tasks.lock().remove(id);
                     }
                     return verdict;
                 }
@@ -168,19 +168,19 @@ impl Sweeper {
     /// Records that a task waits, or who holds it. Returns whether that is durable and still so.
     pub(super) async fn record(&self, id: TaskId) -> bool {
         let clock = &self.services.clock;
-        let lease = |task: &super::board::task::Task| {
+        let lease = |task: &super::queues::task::Task| {
             task.holder
                 .as_ref()
                 .map(|holder| (holder.lease.clone(), holder.until))
         };
         let mut recorded = None;
-        let delivered = self.deliver(id, |board| {
-            let task = board.task(id)?;
+        let delivered = self.deliver(id, |queues| {
+            let task = queues.task(id)?;
             recorded = lease(task);
-            Some(board.state_of(task, clock.now()))
+            Some(queues.state_of(task, clock.now()))
         });
         let is_durable = delivered.await.is_ok();
-        let changed = self.services.board.lock().change(id, |task| {
+        let changed = self.services.tasks.lock().change(id, |task| {
             let is_recorded = is_durable && lease(task) == recorded;
             task.is_recorded |= is_recorded;
             if !is_durable {
@@ -194,8 +194,8 @@ impl Sweeper {
     /// Ends an attempt; that is durable when this returns. The future must not be dropped.
     pub(super) async fn end(&self, id: TaskId, outcome: Outcome) -> Result<(), ChangeError> {
         let now = self.services.clock.now();
-        let delivered = self.deliver(id, |board| {
-            let duration_us = board.change(id, |task| {
+        let delivered = self.deliver(id, |queues| {
+            let duration_us = queues.change(id, |task| {
                 task.is_ending = true;
                 task.texts.close();
                 task.duration_us(now)
@@ -211,7 +211,7 @@ impl Sweeper {
         });
         delivered.await.inspect_err(|_| {
             self.services
-                .board
+                .tasks
                 .lock()
                 .change(id, |task| task.is_ending = false);
         })
@@ -223,9 +223,9 @@ impl Sweeper {
         let shards: std::collections::HashSet<_> = terms.iter().map(|term| term.shard()).collect();
         let mut unrecorded = Vec::new();
         {
-            let mut board = self.services.board.lock();
-            for id in board.find(|task| shards.contains(&task.term.shard())) {
-                board.change(id, |task| {
+            let mut queues = self.services.tasks.lock();
+            for id in queues.find(|task| shards.contains(&task.term.shard())) {
+                queues.change(id, |task| {
                     task.is_leaving = true;
                     unrecorded.extend((!task.is_recorded).then(|| self.record(id)));
                 });

@@ -1,4 +1,4 @@
-//! The way of a worker's text from the desk to those who follow its run.
+//! The way of a worker's text from the task service to those who follow its run.
 
 use std::sync::Arc;
 
@@ -6,20 +6,20 @@ use crane_core::run::Input;
 use crane_store::Error;
 use tokio::sync::oneshot;
 
-use super::board::text::{Streamed, TextPlace};
-use super::desk::Desk;
 use super::messages::{SessionId, TaskText, TaskTexts};
+use super::queues::text::{Streamed, TextPlace};
 use super::results::Journals;
+use super::service::TaskService;
 use super::token::TaskId;
 use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
 
-impl Desk {
+impl TaskService {
     /// Streams pieces of text in their order; those of attempts that have ended are dropped. Returns false if one has
     /// not reached its task, and all are to be sent again.
     ///
     /// # Errors
-    /// As [`Desk::visit`].
+    /// As [`TaskService::update`].
     pub async fn stream(&self, sent: &TaskTexts) -> Result<bool, Error> {
         let (seal, journals) = (self.seal().await?, Journals::default());
         for piece in &sent.texts {
@@ -44,8 +44,8 @@ impl Desk {
     ) -> bool {
         let services = &self.0.services;
         let stream = |place| {
-            let mut board = services.board.lock();
-            board.stream((id, session), piece, place, &services.texts)
+            let mut queues = services.tasks.lock();
+            queues.stream((id, session), piece, place, &services.texts)
         };
         match (stream(None), &piece.call) {
             (Streamed::NeedsPlace, Some(call)) => match self.locate(id, call.clone()).await {

@@ -10,9 +10,9 @@ use crane_core::{Address, Attempt, Event, Json, RunId, StepIndex, limits};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use super::board::task::{Task, TaskContent, Trial};
-use super::board::{Board, unavailable};
 use super::declaration::DeclaredTool;
+use super::queues::task::{Task, TaskContent, Trial};
+use super::queues::{TaskQueues, unavailable};
 use super::token::TaskId;
 use crate::services::Services;
 
@@ -39,7 +39,7 @@ pub(crate) async fn try_out(
         return refused(ToolError::invalid_input(problem));
     }
     let (name, now) = (&tool.record.name, services.clock.now());
-    let reason = services.board.lock().reason(name, now);
+    let reason = services.tasks.lock().reason(name, now);
     if matches!(reason, WaitKind::NoWorker | WaitKind::Breaker) {
         return refused(unavailable(name, reason));
     }
@@ -67,7 +67,7 @@ pub(crate) async fn try_out(
         step: StepIndex(0),
         attempt: Attempt(1),
     };
-    services.board.lock().insert(Box::new(Task {
+    services.tasks.lock().insert(Box::new(Task {
         content: Some(content),
         start_within: Some(limits::CALL_WAIT),
         trial: Some(sender),
@@ -77,7 +77,7 @@ pub(crate) async fn try_out(
 }
 
 /// Takes the place of the run for an input about a dry run.
-pub(super) fn decide(board: &mut Board, id: TaskId, input: Input) {
+pub(super) fn decide(queues: &mut TaskQueues, id: TaskId, input: Input) {
     let Input::StepReported {
         outcome,
         duration_us,
@@ -102,9 +102,9 @@ pub(super) fn decide(board: &mut Board, id: TaskId, input: Input) {
             Event::StepAttemptLost { suspected: false },
         ),
     };
-    if let Some(Some(caller)) = board.change(id, |task| task.trial.take()) {
+    if let Some(Some(caller)) = queues.change(id, |task| task.trial.take()) {
         // The caller may have gone.
         let _ = caller.send((result, Duration::from_micros(duration_us)));
     }
-    board.follow(id, &event);
+    queues.follow(id, &event);
 }

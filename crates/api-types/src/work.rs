@@ -6,7 +6,7 @@ use crane_core::{Json, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Everything that a worker sends. With `wait` it is a question, and may be answered with tasks.
+/// Everything that a worker sends. With `wait` it is a poll, and may be answered with tasks.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WorkRequest {
@@ -19,13 +19,13 @@ pub struct WorkRequest {
     /// The tools that it serves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tools: Option<Vec<WorkTool>>,
-    /// How many more tasks it can take; 1 for a question without it.
+    /// How many more tasks it can take; 1 for a poll without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<usize>,
     /// How long to wait for tasks, such as `20s`; at most 60s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
-    /// Every task whose result is not acknowledged yet. What a question does not name is given again.
+    /// Every task whose result is not acknowledged yet. What a poll does not name is given again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holding: Option<Vec<String>>,
     /// The results of tasks. A successful answer acknowledges all that it does not refuse.
@@ -237,7 +237,7 @@ pub struct TaskNotice {
 /// One start of a worker process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct WorkerSession {
-    /// Its id; null for a question without a session.
+    /// Its id; null for a poll without a session.
     pub session: Option<String>,
     /// Its label.
     pub worker: Option<String>,

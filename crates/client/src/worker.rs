@@ -1,7 +1,7 @@
 //! A worker: declares a tool, asks for its tasks and sends their results, as docs/worker-protocol.md describes.
 //!
 //! ```text
-//!   Worker::run ──> session ──┬── one question, always open ──> tasks ──> call: input, handler, large output
+//!   Worker::run ──> session ──┬── one poll, always open ──> tasks ──> call: input, handler, large output
 //!                             └── one report at a time <────── results <──┘
 //!                   nodes: repeats each request, at another node if there is one
 //! ```

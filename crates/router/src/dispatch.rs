@@ -6,7 +6,7 @@ use crane_cluster::gateway::envelope::{self, Reply};
 use crane_core::{RunId, limits};
 use futures_util::future::BoxFuture;
 
-use crate::door::{Door, calls};
+use crate::frontend::{WorkerFrontend, calls};
 use crate::protocol::{Request, Unanswered};
 use crate::reports::Reports;
 use crate::routing::Routing;
@@ -14,7 +14,7 @@ use crate::{relay, wire};
 
 /// Answers the requests of other nodes. Clones share it.
 #[derive(Clone, Debug)]
-pub struct Dispatcher(Routing, Option<(Door, Reports)>);
+pub struct Dispatcher(Routing, Option<(WorkerFrontend, Reports)>);
 
 impl Dispatcher {
     pub(crate) fn new(routing: Routing) -> Self {
@@ -22,21 +22,21 @@ impl Dispatcher {
     }
 
     /// The same, which also responds to the calls for workers and to requests for reports.
-    pub(crate) fn with(self, door: Door, reports: Reports) -> Self {
-        Self(self.0, Some((door, reports)))
+    pub(crate) fn with(self, frontend: WorkerFrontend, reports: Reports) -> Self {
+        Self(self.0, Some((frontend, reports)))
     }
 }
 
 impl Dispatch for Dispatcher {
     fn dispatch(&self, message: envelope::Request) -> BoxFuture<'static, Reply> {
         match &self.1 {
-            Some((door, _)) if calls::is_work(&message) => {
-                let door = door.clone();
-                return Box::pin(async move { door.respond(&message.body).await });
+            Some((frontend, _)) if calls::is_work(&message) => {
+                let frontend = frontend.clone();
+                return Box::pin(async move { frontend.respond(&message.body).await });
             }
-            Some((door, _)) if message.kind == wire::PROXY => {
-                let door = door.clone();
-                return Box::pin(async move { door.respond_to_proxy(message.body).await });
+            Some((frontend, _)) if message.kind == wire::PROXY => {
+                let frontend = frontend.clone();
+                return Box::pin(async move { frontend.respond_to_proxy(message.body).await });
             }
             Some((_, reports)) if message.kind == wire::REPORT => {
                 let reports = reports.clone();

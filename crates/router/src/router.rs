@@ -24,8 +24,8 @@ use tokio::time::Instant;
 use crate::alone::Alone;
 use crate::cluster_view::ClusterView;
 use crate::dispatch::Dispatcher;
-use crate::door::Door;
 use crate::error::RouteError;
+use crate::frontend::WorkerFrontend;
 use crate::local::Local;
 use crate::protocol::{After, Form, RenderedRun, Request, Response, RunPage, StepQuery, Wait};
 use crate::routing::Routing;
@@ -45,7 +45,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct Router {
     runtime: Runtime,
     routing: Routing,
-    door: Door,
+    frontend: WorkerFrontend,
     /// Whether all runs stay on this node, so that their events need not be polled for.
     is_alone: bool,
     /// The runtime's actors reach runs through it as long as there is a router.
@@ -88,7 +88,7 @@ impl Router {
             .audit
             .open(routing.cluster().me().clone());
         Self {
-            door: Door::new(runtime.desk(), routing.clone()),
+            frontend: WorkerFrontend::new(runtime.task_service(), routing.clone()),
             runtime,
             routing,
             is_alone,
@@ -97,14 +97,20 @@ impl Router {
     }
 
     /// Carries out the requests of workers.
-    pub fn door(&self) -> &Door {
-        &self.door
+    pub fn frontend(&self) -> &WorkerFrontend {
+        &self.frontend
+    }
+
+    /// Another name of [`Router::frontend`].
+    pub fn door(&self) -> &WorkerFrontend {
+        self.frontend()
     }
 
     /// Answers the requests of other nodes; `None` for a node alone.
     pub fn dispatcher(&self) -> Option<Dispatcher> {
-        (!self.is_alone)
-            .then(|| Dispatcher::new(self.routing.clone()).with(self.door.clone(), self.reports()))
+        (!self.is_alone).then(|| {
+            Dispatcher::new(self.routing.clone()).with(self.frontend.clone(), self.reports())
+        })
     }
 
     /// Whether another node accepts new runs, so that this one can pass them on while it drains.

@@ -19,13 +19,13 @@ mod tests;
 pub(crate) use request::{decode, encode};
 pub(crate) use response::{decode_response, encode_response};
 
-/// The kind of the calls that a door makes for workers; they have a form of their own.
+/// The kind of the calls that a frontend makes for workers; they have a form of their own.
 pub(crate) const WORK: u16 = 48;
 /// The kind of the requests for what a node knows of itself; they are plain JSON.
 pub(crate) const REPORT: u16 = 49;
 /// The kind of the requests that a node is to send to another one.
 const RELAY: u16 = 50;
-/// The kind of the calls that a door makes for the model proxy; they have a form of their own.
+/// The kind of the calls that a frontend makes for the model proxy; they have a form of their own.
 pub(crate) const PROXY: u16 = crane_cluster::gateway::envelope::WAITS | 60;
 
 /// The only version so far.

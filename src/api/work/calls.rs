@@ -89,7 +89,7 @@ async fn post_calls(
         wait,
         entries,
     };
-    let entries = api.node.router().door().enter(sent).await;
+    let entries = api.node.router().frontend().enter(sent).await;
     answer::json(StatusCode::OK, &Answered { entries })
 }
 

@@ -64,7 +64,7 @@ async fn put_tool(
     let hash = api
         .node
         .router()
-        .door()
+        .frontend()
         .declare(&name, &declaration, &schema)
         .await?;
     // A schedule starts runs, which a worker cannot do otherwise.
@@ -102,7 +102,7 @@ async fn delete_tool(
     Named(name): Named,
 ) -> Result<StatusCode, ApiError> {
     let tool = find(&api, &name)?;
-    api.node.router().door().delete(&tool.spec.name).await?;
+    api.node.router().frontend().delete(&tool.spec.name).await?;
     auditor.record(
         "delete_tool",
         &format!("tool {name}"),

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_actors::workers::messages::{ServedTool, SessionId, TaskEnd, TaskToken, Visit};
+use crane_actors::workers::messages::{ServedTool, SessionId, TaskEnd, TaskToken, WorkerUpdate};
 use crane_api_types::{TaskErrorKind, TaskResult, WorkRequest, WorkTool};
 use crane_core::plan::{Finding, parse_duration};
 use crane_core::{Json, ToolName, limits};
@@ -103,7 +103,7 @@ pub(super) fn read(
     api: &Api,
     caller: &Caller,
     sent: WorkRequest,
-) -> Result<(Visit, Vec<(TaskToken, TaskEnd)>), ApiError> {
+) -> Result<(WorkerUpdate, Vec<(TaskToken, TaskEnd)>), ApiError> {
     let mut check = FieldCheck::default();
     check.name("worker", sent.worker.as_deref());
     check.name("session", sent.session.as_deref());
@@ -127,14 +127,14 @@ pub(super) fn read(
         .into_iter()
         .map(|task| (task.into(), TaskEnd::Release));
     let ends: Vec<_> = results.chain(released).collect();
-    let visit = Visit {
+    let update = WorkerUpdate {
         is_anonymous: sent.session.is_none(),
         session: match sent.session {
             Some(session) => session_id(caller, &session),
             None => api.node.runtime().random_id().to_string().into(),
         },
         worker: sent.worker.map(Arc::from),
-        door: api.node.router().door().me().clone(),
+        door: api.node.router().frontend().me().clone(),
         wait: check.within("wait", wait, Duration::ZERO..=limits::LONGEST_WAIT),
         number: None,
         tools: sent
@@ -156,21 +156,21 @@ pub(super) fn read(
             .map(|slots| slots.min(limits::HELD_TASKS)),
         group: sent.group.map(Arc::from),
     };
-    for tool in visit.tools.iter().flatten() {
+    for tool in update.tools.iter().flatten() {
         permit_tool(caller, &tool.name)?;
         check.name("tools", Some(tool.name.as_str()));
         check.name("tools", tool.schema.as_deref());
     }
-    let reporting = visit.progress.iter().map(|(task, _)| task);
-    for task in visit
+    let reporting = update.progress.iter().map(|(task, _)| task);
+    for task in update
         .ending
         .iter()
         .chain(reporting)
-        .chain(visit.holding.iter().flatten())
+        .chain(update.holding.iter().flatten())
     {
         permit_task(caller, task)?;
     }
-    check.finish().map(|()| (visit, ends))
+    check.finish().map(|()| (update, ends))
 }
 
 /// With the name of the token, so that another one cannot act for the session.

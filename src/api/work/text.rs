@@ -63,7 +63,7 @@ async fn post_text(
     }
     check.finish()?;
     let session = sent.session.map(|id| request::session_id(&caller, &id));
-    let door = api.node.router().door();
-    door.stream(TaskTexts { session, texts }).await?;
+    let frontend = api.node.router().frontend();
+    frontend.stream(TaskTexts { session, texts }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

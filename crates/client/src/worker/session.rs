@@ -1,6 +1,6 @@
-//! The session of a worker: what it holds, its open question, and its reports beside that.
+//! The session of a worker: what it holds, its open poll, and its reports beside that.
 //!
-//! A question is only sent when the one before has ended, so its `holding` names every task that has arrived.
+//! A poll is only sent when the one before has ended, so its `holding` names every task that has arrived.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::pin::pin;
@@ -72,7 +72,7 @@ impl Session {
         grace: impl Future<Output = ()>,
     ) -> Result<(), Error> {
         let (mut stop, mut grace) = (pin!(stop), pin!(grace));
-        let mut question = self.ask();
+        let mut poll = self.ask();
         let mut report = Fuse::terminated();
         while self.parallel > 0 || self.holding().next().is_some() {
             let now = Instant::now();
@@ -82,9 +82,9 @@ impl Session {
             }
             let due = self.report_at.filter(|_| report.is_terminated());
             tokio::select! {
-                response = &mut question => {
+                response = &mut poll => {
                     self.take(response?);
-                    question = self.ask();
+                    poll = self.ask();
                 }
                 response = &mut report => self.reported(response)?,
                 Some(joined) = self.tasks.join_next() => {
@@ -116,7 +116,7 @@ impl Session {
         }
         let request = WorkRequest {
             release: self.running.keys().cloned().collect(),
-            // As a question it also gives back the tasks of an answer that was on its way.
+            // As a poll it also gives back the tasks of an answer that was on its way.
             wait: Some("1ms".to_owned()),
             closing: true,
             ..self.request()
@@ -151,12 +151,12 @@ impl Session {
         })
     }
 
-    /// The next question, which is the heartbeat as well.
+    /// The next poll, which is the heartbeat as well.
     fn ask(&self) -> Exchange {
         let wait = match self.holding().next() {
             // Leaves the time to notice a node that hangs, and to reach another one within the lease.
             Some(_) => self.heartbeat / 2,
-            None => limits::QUESTION_WAIT,
+            None => limits::POLL_WAIT,
         };
         let request = WorkRequest {
             wait: Some(format!("{}ms", wait.as_millis())),
@@ -195,7 +195,7 @@ impl Session {
     fn reported(&mut self, response: Result<WorkResponse, Error>) -> Result<(), Error> {
         let sent = std::mem::take(&mut self.sent);
         if !sent.is_empty() {
-            // The report may have overtaken a question with fewer slots.
+            // The report may have overtaken a poll with fewer slots.
             self.report_at
                 .get_or_insert(Instant::now() + limits::WORKER_PAUSE);
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// A value up to this many bytes is small: it never waits for memory, and is not counted. The inputs that the
-/// board of tasks keeps in memory are small.
+/// task queues keep in memory are small.
 pub const UNCOUNTED_BYTES: usize = super::TASK_INPUT_BYTES;
 /// A list or object of at least this many bytes gets an index when an expression first looks into it.
 pub const INDEXED_BYTES: usize = 2 << 10;

@@ -38,7 +38,7 @@ pub const QUICK_TASK: Duration = Duration::from_secs(1);
 pub const TASK_SWEEP: Duration = Duration::from_millis(100);
 /// After a node has stood still for so long, the leases of tasks begin again.
 pub const NODE_PAUSE: Duration = Duration::from_secs(2);
-/// How long a question that carries results waits for tasks.
+/// How long a poll that carries results waits for tasks.
 pub const RESULT_WAIT: Duration = Duration::from_millis(50);
 /// Acknowledged results that a node recognizes without its store, at least.
 pub const ACKNOWLEDGED_TASKS: usize = 16_384;
@@ -47,7 +47,9 @@ pub const TASK_LOOKUPS: usize = 16;
 /// How long a request waits for that.
 pub const TASK_LOOKUP_WAIT: Duration = Duration::from_millis(250);
 /// How long a worker's request waits for another node to note it.
-pub const VISIT_WAIT: Duration = Duration::from_secs(1);
+pub const UPDATE_WAIT: Duration = Duration::from_secs(1);
+/// Another name of [`UPDATE_WAIT`].
+pub const VISIT_WAIT: Duration = UPDATE_WAIT;
 /// Dismissed sessions that a node remembers for the runs that it loads later.
 pub const DISMISSED_SESSIONS: usize = 1_000;
 /// Entries of functions in one request.
@@ -65,8 +67,10 @@ pub const LINGER_STEPS: usize = 100;
 
 /// Tasks that a worker of the client crate, such as `crane work`, carries out at once.
 pub const WORKER_PARALLEL: usize = 256;
-/// How long its questions wait while it holds no task.
-pub const QUESTION_WAIT: Duration = Duration::from_secs(20);
+/// How long its polls wait while it holds no task.
+pub const POLL_WAIT: Duration = Duration::from_secs(20);
+/// Another name of [`POLL_WAIT`].
+pub const QUESTION_WAIT: Duration = POLL_WAIT;
 /// First pause before it repeats a request; it doubles each time up to [`WORKER_PAUSE_MAX`].
 pub const WORKER_PAUSE: Duration = Duration::from_millis(50);
 /// Longest such pause, before jitter; well below [`SHORTEST_LEASE`].

@@ -49,7 +49,7 @@ impl Run {
     }
 
     /// The attempt that an input moves, and its event. What is known already has no event, and neither has a new reason
-    /// to wait for a worker: that would wake every run that waits. Readers get the current one from the board.
+    /// to wait for a worker: that would wake every run that waits. Readers get the current one from the queues.
     fn event_of_move(&self, input: Input) -> Option<(StepIndex, Attempt, Option<Event>)> {
         let queued = |step: StepIndex| self.step(step).and_then(StepState::queued);
         let waiting =

@@ -8,14 +8,14 @@ use crane_core::event::TaskLease;
 use crane_core::run::Outcome;
 use crane_core::workflow::Entry;
 
-use super::{Board, Chore};
+use super::{TaskQueues, TaskUpdate};
 use crate::workers::messages::{SessionId, TaskToken};
 use crate::workers::token::TaskId;
 
 /// The functions of a session whose records have changed since their last entries.
 #[derive(Debug, Default)]
 pub(super) struct News {
-    /// No question has got these.
+    /// No poll has got these.
     fresh: HashSet<TaskId>,
     /// These are repeated in every answer, since answers may be lost.
     told: HashSet<TaskId>,
@@ -31,7 +31,7 @@ impl News {
         self.told.remove(&id);
     }
 
-    /// Returns the news that no question has got.
+    /// Returns the news that no poll has got.
     pub(super) fn tell(&mut self) -> Vec<TaskId> {
         let fresh = Vec::from_iter(self.fresh.drain());
         self.told.extend(&fresh);
@@ -39,7 +39,7 @@ impl News {
     }
 }
 
-impl Board {
+impl TaskQueues {
     /// Notes that a session has sent entries, which shows that it is alive.
     pub(crate) fn renew(&mut self, session: &SessionId, now: Timestamp) {
         if let Some(session) = self.sessions.get_mut(session) {
@@ -121,8 +121,8 @@ impl Board {
             .collect()
     }
 
-    /// Takes the functions that did arrive out of the tasks that a question has not named. Such a function cannot be
-    /// given out again, since its local calls may have run. One question may be an old one that was delayed; if the
+    /// Takes the functions that did arrive out of the tasks that a poll has not named. Such a function cannot be
+    /// given out again, since its local calls may have run. One poll may be an old one that was delayed; if the
     /// next one omits it, too, the worker has dropped it.
     pub(super) fn without_spoken(
         &mut self,
@@ -137,7 +137,7 @@ impl Board {
         let before = std::mem::replace(&mut session.omitted, spoken.iter().copied().collect());
         for id in spoken.into_iter().filter(|id| before.contains(id)) {
             if self.change(id, |task| std::mem::replace(&mut task.is_ending, true)) == Some(false) {
-                self.chores.push(Chore::End(id, Outcome::Lost));
+                self.updates.push(TaskUpdate::End(id, Outcome::Lost));
             }
         }
         others

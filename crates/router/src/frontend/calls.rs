@@ -1,11 +1,11 @@
-//! The calls of a door to other nodes, and how these respond. Both are JSON.
+//! The calls of a frontend to other nodes, and how these respond. Both are JSON.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
 use crane_actors::workers::declaration::ToolRecord;
 use crane_actors::workers::messages::{
-    Dismissal, Entries, QuestionId, Taken, TaskEnd, TaskProgress, TaskTexts, TaskToken, Visit,
+    Dismissal, Entries, PollId, Taken, TaskEnd, TaskProgress, TaskTexts, TaskToken, WorkerUpdate,
 };
 use crane_cluster::gateway::envelope::{self, Reply, WAITS};
 use crane_core::{Epoch, NodeName, ToolName};
@@ -13,17 +13,18 @@ use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::Door;
+use super::WorkerFrontend;
 use crate::wire::WORK;
 
-/// What a door wants of another node: each is a method of its desk.
+/// What a frontend wants of another node: each is a method of its task service.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum WorkCall {
-    Visit(Box<Visit>),
-    Watch(QuestionId, Duration),
-    Claim(QuestionId, usize),
-    Leave(QuestionId, bool),
+    #[serde(rename = "visit")]
+    Update(Box<WorkerUpdate>),
+    Watch(PollId, Duration),
+    Claim(PollId, usize),
+    Leave(PollId, bool),
     Report(Vec<(TaskToken, TaskEnd)>),
     Input(TaskToken),
     /// Progress that this node has checked, and has sent to its own followers.
@@ -31,19 +32,19 @@ pub(super) enum WorkCall {
     Merge(Box<ToolRecord>),
     /// Return the declarations that are newer than these revisions.
     Records(HashMap<ToolName, i64>),
-    /// A claim of a question that has taken functions; earlier versions know only [`WorkCall::Claim`].
-    ClaimBeside(QuestionId, Taken),
+    /// A claim of a poll that has taken functions; earlier versions know only [`WorkCall::Claim`].
+    ClaimBeside(PollId, Taken),
     Dismiss(Dismissal),
     Enter(Entries),
     Stream(TaskTexts),
 }
 
-/// Whether a request of another node comes from its door.
+/// Whether a request of another node comes from its frontend.
 pub(crate) fn is_work(message: &envelope::Request) -> bool {
     message.kind & !WAITS == WORK
 }
 
-impl Door {
+impl WorkerFrontend {
     /// The other nodes that can be called.
     pub(super) fn peers(&self) -> Vec<NodeName> {
         let cluster = self.routing.cluster();
@@ -92,44 +93,49 @@ impl Door {
         if let Ok(runtime) = tokio::runtime::Handle::try_current()
             && !self.peers().is_empty()
         {
-            let door = self.clone();
-            runtime
-                .spawn(async move { door.call_all(&call, crane_core::limits::VISIT_WAIT).await });
+            let frontend = self.clone();
+            runtime.spawn(async move {
+                frontend
+                    .call_all(&call, crane_core::limits::UPDATE_WAIT)
+                    .await
+            });
         }
     }
 
-    /// Responds to the door of another node.
+    /// Responds to the frontend of another node.
     pub(crate) async fn respond(&self, body: &[u8]) -> Reply {
-        let desk = &self.desk;
+        let service = &self.service;
         match serde_json::from_slice(body) {
             Err(error) => Reply::NotUnderstood(error.to_string()),
-            Ok(WorkCall::Visit(visit)) => reply(desk.visit(&visit).await),
-            Ok(WorkCall::Watch(id, wait)) => reply(Ok(tokio::time::timeout(wait, desk.watch(&id))
-                .await
-                == Ok(true))),
-            Ok(WorkCall::Claim(id, taken)) => reply(desk.claim(&id, taken).await),
-            Ok(WorkCall::ClaimBeside(id, taken)) => reply(desk.claim_beside(&id, taken).await),
-            Ok(WorkCall::Enter(sent)) => reply(desk.enter(sent).await),
-            Ok(WorkCall::Stream(sent)) => reply(desk.stream(&sent).await),
+            Ok(WorkCall::Update(update)) => reply(service.update(&update).await),
+            Ok(WorkCall::Watch(id, wait)) => {
+                reply(Ok(
+                    tokio::time::timeout(wait, service.watch(&id)).await == Ok(true)
+                ))
+            }
+            Ok(WorkCall::Claim(id, taken)) => reply(service.claim(&id, taken).await),
+            Ok(WorkCall::ClaimBeside(id, taken)) => reply(service.claim_beside(&id, taken).await),
+            Ok(WorkCall::Enter(sent)) => reply(service.enter(sent).await),
+            Ok(WorkCall::Stream(sent)) => reply(service.stream(&sent).await),
             Ok(WorkCall::Dismiss(dismissal)) => {
-                desk.dismiss(&dismissal);
+                service.dismiss(&dismissal);
                 reply(Ok(()))
             }
             Ok(WorkCall::Leave(id, is_cut)) => {
-                desk.leave(&id, is_cut);
+                service.leave(&id, is_cut);
                 reply(Ok(()))
             }
-            Ok(WorkCall::Report(ends)) => reply(desk.report(ends).await),
-            Ok(WorkCall::Input(token)) => reply(Ok(desk.input(&token).await)),
+            Ok(WorkCall::Report(ends)) => reply(service.report(ends).await),
+            Ok(WorkCall::Input(token)) => reply(Ok(service.input(&token).await)),
             Ok(WorkCall::Progress(owner, progress)) => {
                 if owner != *self.me() {
-                    desk.publish(&progress);
+                    service.publish(&progress);
                 }
                 reply(Ok(()))
             }
-            Ok(WorkCall::Merge(record)) => reply(desk.merge(&record).await),
+            Ok(WorkCall::Merge(record)) => reply(service.merge(&record).await),
             Ok(WorkCall::Records(known)) => {
-                let mut records = desk.records();
+                let mut records = service.records();
                 records.retain(|record| {
                     known
                         .get(&record.name)

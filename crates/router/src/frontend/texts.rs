@@ -6,11 +6,11 @@ use crane_actors::workers::messages::{TaskText, TaskTexts};
 use crane_core::{NodeName, limits};
 use futures_util::future::join_all;
 
-use super::Door;
+use super::WorkerFrontend;
 use super::calls::WorkCall;
 use crate::error::{ErrorKind, RouteError};
 
-impl Door {
+impl WorkerFrontend {
     /// Streams pieces of text to those who follow their runs.
     ///
     /// # Errors
@@ -36,7 +36,7 @@ impl Door {
     async fn stream_at(&self, node: Option<NodeName>, sent: TaskTexts) -> Option<bool> {
         let node = node?;
         if node == *self.me() {
-            return self.desk.stream(&sent).await.ok();
+            return self.service.stream(&sent).await.ok();
         }
         let call = WorkCall::Stream(sent);
         self.call(&node, &call, limits::CALL_WAIT).await

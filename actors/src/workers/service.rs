@@ -1,4 +1,4 @@
-//! The handle through which the requests of workers reach the board, from this node and from others.
+//! The handle through which the requests of workers reach the queues, from this node and from others.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use futures_util::future::{join_all, select_all};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use super::board::Offer;
 use super::catalog;
 use super::declaration::{Declaration, DeclareError, ToolRecord};
 use super::messages::{
-    Acknowledgment, Claimed, Dismissal, QuestionId, SessionId, SessionView, StopReason, Taken,
-    TaskEnd, TaskProgress, TaskToken, Visit, Visited,
+    Acknowledgment, Claimed, Dismissal, PollId, SessionId, SessionView, StopReason, Taken, TaskEnd,
+    TaskProgress, TaskToken, UpdateReply, WorkerUpdate,
 };
+use super::queues::Offer;
 use super::results::Journals;
 use super::sweeper::Sweeper;
 use super::token::{TaskId, TaskSeal};
@@ -23,9 +23,9 @@ use crate::hub::StepProgress;
 
 /// What one node does for workers. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Desk(pub(crate) Sweeper);
+pub struct TaskService(pub(crate) Sweeper);
 
-impl Desk {
+impl TaskService {
     /// Declares a tool with the schema of its input; that is durable when this returns.
     ///
     /// # Errors
@@ -57,14 +57,14 @@ impl Desk {
 
     /// All declarations, also the deleted ones.
     pub fn records(&self) -> Vec<Arc<ToolRecord>> {
-        self.0.services.board.lock().records()
+        self.0.services.tasks.lock().records()
     }
 
     /// The sessions of all workers that are alive, whichever node they ask.
     pub fn sessions(&self) -> Vec<SessionView> {
         self.0
             .services
-            .board
+            .tasks
             .lock()
             .sessions(self.0.services.clock.now())
     }
@@ -82,36 +82,44 @@ impl Desk {
     ///
     /// # Errors
     /// When the key of the store cannot be read.
-    pub async fn visit(&self, visit: &Visit) -> Result<Option<Visited>, Error> {
+    pub async fn update(&self, update: &WorkerUpdate) -> Result<Option<UpdateReply>, Error> {
         let (services, seal) = (&self.0.services, self.seal().await?);
-        services.board.begin_use();
+        services.tasks.begin_use();
         let (number, lease, unknown) = {
-            let (mut board, now) = (services.board.lock(), services.clock.now());
-            if !board.has_room_for(&visit.session) {
+            let (mut queues, now) = (services.tasks.lock(), services.clock.now());
+            if !queues.has_room_for(&update.session) {
                 return Ok(None);
             }
-            let noted = board.visit(visit, &seal, now);
-            if visit.is_closing {
-                board.close(visit, now);
+            let noted = queues.update(update, &seal, now);
+            if update.is_closing {
+                queues.close(update, now);
             }
             noted
         };
-        let progress = visit.progress.iter();
+        let progress = update.progress.iter();
         let progress =
             progress.filter_map(|(token, data)| self.0.progress(seal.open(token)?, data));
         let progress: Vec<_> = progress.collect();
         self.publish(&progress);
         let ended = self.ended(unknown, &seal).await;
-        let mut board = services.board.lock();
-        Ok(Some(Visited {
+        let mut queues = services.tasks.lock();
+        Ok(Some(UpdateReply {
             number,
             heartbeat: lease / limits::HEARTBEATS,
-            stop: board.stops(&visit.session, &ended),
-            has_offer: board.has_offer(&visit.session),
-            news: board.news(&visit.session),
+            stop: queues.stops(&update.session, &ended),
+            has_offer: queues.has_offer(&update.session),
+            news: queues.news(&update.session),
             progress,
             takes_details: true,
         }))
+    }
+
+    /// Another name of [`TaskService::update`].
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn visit(&self, update: &WorkerUpdate) -> Result<Option<UpdateReply>, Error> {
+        self.update(update).await
     }
 
     /// Those of the tasks that have ended without their worker, as far as the store shows that quickly.
@@ -147,10 +155,10 @@ impl Desk {
         }
     }
 
-    /// Waits until this node has something for a question; false when the question has ended.
-    pub async fn watch(&self, question: &QuestionId) -> bool {
+    /// Waits until this node has something for a poll; false when the poll has ended.
+    pub async fn watch(&self, poll: &PollId) -> bool {
         loop {
-            let offer = self.0.services.board.lock().offer(question);
+            let offer = self.0.services.tasks.lock().offer(poll);
             match offer {
                 Offer::Ready => return true,
                 Offer::Over => return false,
@@ -159,39 +167,35 @@ impl Desk {
         }
     }
 
-    /// Takes what this node has for a question that has `taken` so many tasks from others. Tasks that do not reach
-    /// the worker are given to its next question.
+    /// Takes what this node has for a poll that has `taken` so many tasks from others. Tasks that do not reach
+    /// the worker are given to its next poll.
     ///
     /// # Errors
-    /// As [`Desk::visit`].
-    pub async fn claim(&self, question: &QuestionId, taken: usize) -> Result<Claimed, Error> {
+    /// As [`TaskService::update`].
+    pub async fn claim(&self, poll: &PollId, taken: usize) -> Result<Claimed, Error> {
         let taken = Taken {
             tools: taken,
             functions: 0,
         };
-        self.claim_beside(question, taken).await
+        self.claim_beside(poll, taken).await
     }
 
-    /// The same for a question that may have taken functions, too.
+    /// The same for a poll that may have taken functions, too.
     ///
     /// # Errors
-    /// As [`Desk::visit`].
-    pub async fn claim_beside(
-        &self,
-        question: &QuestionId,
-        taken: Taken,
-    ) -> Result<Claimed, Error> {
+    /// As [`TaskService::update`].
+    pub async fn claim_beside(&self, poll: &PollId, taken: Taken) -> Result<Claimed, Error> {
         let (services, seal) = (&self.0.services, self.seal().await?);
         let (mut claimed, unrecorded) =
             services
-                .board
+                .tasks
                 .lock()
-                .claim(question, taken, &seal, &services.clock);
+                .claim(poll, taken, &seal, &services.clock);
         let records: Vec<_> = unrecorded.iter().map(|id| self.0.record(*id)).collect();
         for (id, is_durable) in unrecorded.into_iter().zip(join_all(records).await) {
             if !is_durable {
-                // The next question gets the task.
-                self.leave(question, false);
+                // The next poll gets the task.
+                self.leave(poll, false);
                 claimed
                     .tasks
                     .retain(|task| TaskId::of(&task.task) != Some(id));
@@ -202,32 +206,32 @@ impl Desk {
 
     /// The functions of a session whose records have changed since their last entries.
     pub fn news(&self, session: &SessionId) -> Vec<TaskToken> {
-        self.0.services.board.lock().news(session)
+        self.0.services.tasks.lock().news(session)
     }
 
     /// Ends sessions whose worker is known to be dead: their tasks are lost at once.
     pub fn dismiss(&self, dismissal: &Dismissal) {
         let services = &self.0.services;
         services
-            .board
+            .tasks
             .lock()
             .dismiss(dismissal, services.clock.now());
         self.0.sweep();
     }
 
-    /// Ends a question; `is_cut` if its connection was closed before the answer.
-    pub fn leave(&self, question: &QuestionId, is_cut: bool) {
+    /// Ends a poll; `is_cut` if its connection was closed before the answer.
+    pub fn leave(&self, poll: &PollId, is_cut: bool) {
         let services = &self.0.services;
         services
-            .board
+            .tasks
             .lock()
-            .leave(question, is_cut, services.clock.now());
+            .leave(poll, is_cut, services.clock.now());
     }
 
     /// Ends tasks; one acknowledgment for each, in order. Dropping the future takes nothing back.
     ///
     /// # Errors
-    /// As [`Desk::visit`].
+    /// As [`TaskService::update`].
     pub async fn report(
         &self,
         ends: Vec<(TaskToken, TaskEnd)>,
@@ -255,8 +259,8 @@ impl Desk {
     pub fn hold_for(&self, token: &str) -> crate::memory::Hold {
         let services = &self.0.services;
         let is_here = |id: &TaskId| {
-            let board = services.board.lock();
-            board
+            let queues = services.tasks.lock();
+            queues
                 .task(*id)
                 .is_some_and(|task| task.token.as_deref() == Some(token))
         };

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crane_core::{Timestamp, limits};
 
-use super::Board;
+use super::TaskQueues;
 use crate::workers::messages::Dismissal;
 
 /// When sessions were dismissed. They are remembered for the runs that are loaded later.
@@ -44,8 +44,8 @@ impl Dismissed {
     }
 }
 
-impl Board {
-    /// Ends the questions of dead sessions. The next sweep finds their tasks lost.
+impl TaskQueues {
+    /// Ends the polls of dead sessions. The next sweep finds their tasks lost.
     pub(crate) fn dismiss(&mut self, dismissal: &Dismissal, now: Timestamp) {
         self.dismissed.add(dismissal, now);
         for (id, session) in &mut self.sessions {

@@ -7,10 +7,12 @@ use std::time::Duration;
 use crane_core::{NodeName, Timestamp, ToolName, limits};
 use tokio::sync::Notify;
 
-use super::Board;
+use super::TaskQueues;
 use super::function::News;
 use super::task::Task;
-use crate::workers::messages::{QuestionId, ServedTool, SessionId, StopReason, TaskToken, Visit};
+use crate::workers::messages::{
+    PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate,
+};
 use crate::workers::token::{TaskId, TaskSeal};
 
 /// One start of a worker process.
@@ -18,7 +20,7 @@ use crate::workers::token::{TaskId, TaskSeal};
 pub(super) struct Session {
     pub(super) worker: Option<Arc<str>>,
     /// `None` for a session that this node only knows from the journal.
-    pub(super) door: Option<NodeName>,
+    pub(super) frontend: Option<NodeName>,
     pub(super) is_anonymous: bool,
     pub(super) is_closing: bool,
     pub(super) tools: Vec<ServedTool>,
@@ -32,25 +34,25 @@ pub(super) struct Session {
     pub(super) held_elsewhere: usize,
     pub(super) since: Timestamp,
     pub(super) seen_at: Timestamp,
-    /// The number of its last question.
+    /// The number of its last poll.
     pub(super) number: i64,
     /// Until when that is open at most; `None` once it has ended.
     pub(super) open_until: Option<Timestamp>,
     /// When it has ended.
     answered_at: Timestamp,
-    /// When the connection of that question was closed.
+    /// When the connection of that poll was closed.
     pub(super) cut_at: Option<Timestamp>,
     /// Its tasks of this node.
     pub(super) held: BTreeSet<TaskId>,
-    /// Those that its last question did not name.
+    /// Those that its last poll did not name.
     pub(super) missing: Vec<TaskId>,
     /// The same for functions that have sent entries.
     pub(super) omitted: HashSet<TaskId>,
     pub(super) news: News,
-    /// Tasks that it has to stop, each with whether a question has got that. They stay as long as it names them,
+    /// Tasks that it has to stop, each with whether a poll has got that. They stay as long as it names them,
     /// since answers may be lost.
     pub(super) stops: HashMap<TaskToken, (StopReason, bool)>,
-    /// Wakes its question.
+    /// Wakes its poll.
     pub(super) changed: Arc<Notify>,
 }
 
@@ -73,8 +75,8 @@ impl Session {
         task.group.is_none() || task.group == self.group
     }
 
-    pub(super) fn is_open(&self, question: &QuestionId) -> bool {
-        self.number == question.number && self.open_until.is_some()
+    pub(super) fn is_open(&self, poll: &PollId) -> bool {
+        self.number == poll.number && self.open_until.is_some()
     }
 
     /// Whether its worker seems to be there.
@@ -87,44 +89,44 @@ impl Session {
         self.cut_at.is_none() && !is_done && (is_asking || is_recent)
     }
 
-    /// Notes a request. Returns false for a question that a later one has overtaken.
-    fn note(&mut self, visit: &Visit, now: Timestamp) -> bool {
-        if self.door.is_none() {
-            (self.since, self.door) = (now, Some(visit.door.clone()));
+    /// Notes a request. Returns false for a poll that a later one has overtaken.
+    fn note(&mut self, update: &WorkerUpdate, now: Timestamp) -> bool {
+        if self.frontend.is_none() {
+            (self.since, self.frontend) = (now, Some(update.door.clone()));
         }
         self.seen_at = now;
-        self.is_anonymous = visit.is_anonymous;
-        if let Some(wait) = visit.wait {
-            let number = visit.number.unwrap_or(now.0.max(self.number + 1));
+        self.is_anonymous = update.is_anonymous;
+        if let Some(wait) = update.wait {
+            let number = update.number.unwrap_or(now.0.max(self.number + 1));
             if number <= self.number {
                 return false;
             }
             (self.number, self.open_until, self.cut_at) = (number, Some(now.after(wait)), None);
-            self.door = Some(visit.door.clone());
-            (self.slots, self.workflow_slots, self.group) = (1, None, visit.group.clone());
+            self.frontend = Some(update.door.clone());
+            (self.slots, self.workflow_slots, self.group) = (1, None, update.group.clone());
         }
-        if let Some(tools) = &visit.tools {
-            // Beside a question, an empty list is what a client sends that has nothing to change.
-            if visit.wait.is_some() || !tools.is_empty() {
+        if let Some(tools) = &update.tools {
+            // Beside a poll, an empty list is what a client sends that has nothing to change.
+            if update.wait.is_some() || !tools.is_empty() {
                 self.tools.clone_from(tools);
             }
         }
-        self.worker = visit.worker.clone().or(self.worker.take());
-        if visit.is_closing {
+        self.worker = update.worker.clone().or(self.worker.take());
+        if update.is_closing {
             (self.is_closing, self.open_until) = (true, None);
         }
         self.slots = match self.is_closing {
             true => 0,
-            false => visit.slots.unwrap_or(self.slots),
+            false => update.slots.unwrap_or(self.slots),
         };
-        let functions = visit.workflow_slots.or(self.workflow_slots);
+        let functions = update.workflow_slots.or(self.workflow_slots);
         self.workflow_slots = functions.map(|slots| if self.is_closing { 0 } else { slots });
         self.changed.notify_waiters();
         true
     }
 }
 
-impl Board {
+impl TaskQueues {
     pub(crate) fn has_room_for(&self, session: &SessionId) -> bool {
         self.sessions.len() < limits::WORKER_SESSIONS || self.sessions.contains_key(session)
     }
@@ -138,27 +140,27 @@ impl Board {
             .any(|served| served.name == *tool && served.schema.as_deref() == Some(hash))
     }
 
-    /// Lets all open questions look at the queues again.
+    /// Lets all open polls look at the queues again.
     pub(crate) fn wake_sessions(&self) {
         for session in self.sessions.values() {
             session.changed.notify_waiters();
         }
     }
 
-    /// Notes a request of a worker. Returns the number of its session's question, the session's lease, and the tasks
+    /// Notes a request of a worker. Returns the number of its session's poll, the session's lease, and the tasks
     /// that it holds of which nothing is known here.
-    pub(crate) fn visit(
+    pub(crate) fn update(
         &mut self,
-        visit: &Visit,
+        update: &WorkerUpdate,
         seal: &TaskSeal,
         now: Timestamp,
     ) -> (i64, Duration, Vec<(TaskId, TaskToken)>) {
-        let session = self.sessions.entry(visit.session.clone()).or_default();
-        let is_current = session.note(visit, now);
-        // A question of a dead worker may still have been on its way.
+        let session = self.sessions.entry(update.session.clone()).or_default();
+        let is_current = session.note(update, now);
+        // A poll of a dead worker may still have been on its way.
         if self
             .dismissed
-            .at(&visit.session)
+            .at(&update.session)
             .is_some_and(|at| now.since(at) < limits::TASK_LEASE)
         {
             (session.slots, session.workflow_slots) = (0, None);
@@ -175,8 +177,8 @@ impl Board {
         let leases = leases.chain(held.map(|holder| holder.lease.length));
         session.lease = leases.fold(limits::TASK_LEASE, Duration::min);
         let (number, lease) = (session.number, session.lease);
-        match is_current && (visit.wait.is_some() || visit.holding.is_some()) {
-            true => (number, lease, self.compare(visit, seal, now)),
+        match is_current && (update.wait.is_some() || update.holding.is_some()) {
+            true => (number, lease, self.compare(update, seal, now)),
             false => (number, lease, Vec::new()),
         }
     }
@@ -184,16 +186,16 @@ impl Board {
     /// Compares what a worker holds with what it was given.
     fn compare(
         &mut self,
-        visit: &Visit,
+        update: &WorkerUpdate,
         seal: &TaskSeal,
         now: Timestamp,
     ) -> Vec<(TaskId, TaskToken)> {
-        let ending: HashSet<_> = visit
+        let ending: HashSet<_> = update
             .ending
             .iter()
             .filter_map(|token| TaskId::of(token))
             .collect();
-        let holding = visit.holding.iter().flatten();
+        let holding = update.holding.iter().flatten();
         let holding = holding.filter_map(|token| Some((TaskId::of(token)?, token)));
         let holding: HashMap<_, _> = holding.filter(|(id, _)| !ending.contains(id)).collect();
         let mut unknown = Vec::new();
@@ -204,18 +206,18 @@ impl Board {
                 Some(task) if task.token.is_none() && seal.open(token).is_some() => {
                     task.token = Some(token.clone());
                     if task.is_waiting() {
-                        self.hand_to(id, &visit.session, None, now);
+                        self.hand_to(id, &update.session, None, now);
                     }
                 }
                 Some(_) => {}
             }
         }
         unknown.retain(|(id, _)| !self.is_acknowledged(*id));
-        let session = self.sessions.entry(visit.session.clone()).or_default();
+        let session = self.sessions.entry(update.session.clone()).or_default();
         unknown.retain(|(_, token)| !session.stops.contains_key(token));
         session.held_elsewhere = unknown.len();
         // Any other request may have been sent while an answer was on its way.
-        if visit.wait.is_none() {
+        if update.wait.is_none() {
             return unknown;
         }
         session.stops.retain(|token, (_, was_sent)| {
@@ -227,14 +229,14 @@ impl Board {
             .iter()
             .filter(|id| !holding.contains_key(id) && !ending.contains(id));
         let missing = missing.copied().collect();
-        self.miss(visit, missing, now);
+        self.miss(update, missing, now);
         unknown
     }
 
-    /// Keeps the tasks that never arrived for the question, as far as it has room for them.
-    fn miss(&mut self, visit: &Visit, missing: Vec<TaskId>, now: Timestamp) {
-        let missing = self.without_spoken(&visit.session, missing);
-        let Some(session) = self.sessions.get_mut(&visit.session) else {
+    /// Keeps the tasks that never arrived for the poll, as far as it has room for them.
+    fn miss(&mut self, update: &WorkerUpdate, missing: Vec<TaskId>, now: Timestamp) {
+        let missing = self.without_spoken(&update.session, missing);
+        let Some(session) = self.sessions.get_mut(&update.session) else {
             return;
         };
         session.missing.clone_from(&missing);
@@ -247,25 +249,25 @@ impl Board {
             let room = &mut room[usize::from(is_function)];
             match room.checked_sub(1) {
                 Some(left) => *room = left,
-                None => self.take_back(id, is_closing && visit.holding.is_some(), now),
+                None => self.take_back(id, is_closing && update.holding.is_some(), now),
             }
         }
     }
 
     /// A worker that closes and holds nothing is gone. Tasks that were on their way to it get the short lease.
-    pub(crate) fn close(&mut self, visit: &Visit, now: Timestamp) {
-        if let Some(session) = self.sessions.get_mut(&visit.session) {
-            let holds_more = visit
+    pub(crate) fn close(&mut self, update: &WorkerUpdate, now: Timestamp) {
+        if let Some(session) = self.sessions.get_mut(&update.session) {
+            let holds_more = update
                 .holding
                 .iter()
                 .flatten()
-                .any(|token| !visit.ending.contains(token));
+                .any(|token| !update.ending.contains(token));
             session.cut_at = (!holds_more).then_some(now);
         }
     }
 
     /// Puts a task that never arrived into its queue again. One that is at most once stays with its session until
-    /// that closes: the question that does not name it may be an old one that was delayed.
+    /// that closes: the poll that does not name it may be an old one that was delayed.
     fn take_back(&mut self, id: TaskId, is_closing: bool, now: Timestamp) {
         self.set_news(id, false);
         self.change(id, |task| {
@@ -275,8 +277,8 @@ impl Board {
         });
     }
 
-    /// Ends the question of a session that holds nothing, though the journal shows this task with it: the task never
-    /// arrived, and the next question gets it.
+    /// Ends the poll of a session that holds nothing, though the journal shows this task with it: the task never
+    /// arrived, and the next poll gets it.
     pub(crate) fn ask_holder(&mut self, task: &Task) {
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         if let Some(session) = session.filter(|session| session.held_elsewhere == 0) {
@@ -285,10 +287,10 @@ impl Board {
         }
     }
 
-    /// A question has ended; `is_cut` if its connection was closed before the answer.
-    pub(crate) fn leave(&mut self, question: &QuestionId, is_cut: bool, now: Timestamp) {
-        let session = self.sessions.get_mut(&question.session);
-        if let Some(session) = session.filter(|session| session.is_open(question)) {
+    /// A poll has ended; `is_cut` if its connection was closed before the answer.
+    pub(crate) fn leave(&mut self, poll: &PollId, is_cut: bool, now: Timestamp) {
+        let session = self.sessions.get_mut(&poll.session);
+        if let Some(session) = session.filter(|session| session.is_open(poll)) {
             session.open_until = None;
             session.cut_at = is_cut.then_some(now);
             session.changed.notify_waiters();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crane_core::workflow::Entry;
 use crane_core::{Address, Attempt, Seq, StepIndex};
 
-use super::Board;
+use super::TaskQueues;
 use crate::texts::{TextWriter, Texts};
 use crate::workers::messages::{SessionId, TaskText};
 use crate::workers::token::TaskId;
@@ -40,7 +40,7 @@ pub(crate) enum Streamed {
     Done,
     /// It is the first of a local call, which only the run can find.
     NeedsPlace,
-    /// Its task is not on the board, or not complete yet.
+    /// Its task is not in the queues, or not complete yet.
     NoTask,
 }
 
@@ -68,7 +68,7 @@ impl OpenTexts {
     }
 }
 
-impl Board {
+impl TaskQueues {
     /// Streams a piece, unless it is a repeat or another session holds its task.
     pub(crate) fn stream(
         &mut self,

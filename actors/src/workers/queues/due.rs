@@ -8,14 +8,14 @@ use crane_core::run::{Input, Outcome};
 use crane_core::tool::{BREAKER, ErrorKind, ToolError, UNAVAILABLE};
 use crane_core::{Timestamp, ToolName, limits};
 
-use super::Board;
+use super::TaskQueues;
 use super::task::Task;
 use crate::workers::declaration::DeclaredTool;
 use crate::workers::token::TaskId;
 
 /// Something that the sweeper does outside the lock.
 #[derive(Debug)]
-pub(crate) enum Chore {
+pub(crate) enum TaskUpdate {
     /// Record that the task waits, or who holds it.
     Record(TaskId),
     /// End its attempt like this.
@@ -24,9 +24,9 @@ pub(crate) enum Chore {
     Fit(TaskId, Arc<DeclaredTool>, Arc<str>),
 }
 
-impl Board {
+impl TaskQueues {
     /// Returns what is due. On a node that `is_full`, runs that wait give their slots back at once.
-    pub(crate) fn sweep(&mut self, now: Timestamp, is_full: bool) -> Vec<Chore> {
+    pub(crate) fn sweep(&mut self, now: Timestamp, is_full: bool) -> Vec<TaskUpdate> {
         if now.since(std::mem::replace(&mut self.swept_at, now)) > limits::NODE_PAUSE {
             self.awake_since = now;
         }
@@ -38,19 +38,19 @@ impl Board {
             let reason = reasons
                 .entry(task.tool.clone())
                 .or_insert_with(|| self.reason(&task.tool, now));
-            self.chores.extend(look(&mut task, *reason, is_full, now));
+            self.updates.extend(look(&mut task, *reason, is_full, now));
             self.insert(task);
         }
         for id in self.silent(now) {
             self.change(id, |task| task.is_ending = true);
-            self.chores.push(Chore::End(id, Outcome::Lost));
+            self.updates.push(TaskUpdate::End(id, Outcome::Lost));
         }
         self.sessions.retain(|_, session| {
             let last = session.open_until.unwrap_or_default().max(session.seen_at);
             let is_kept = !session.is_anonymous && now.since(last) < limits::SESSION_MEMORY;
             is_kept || !session.held.is_empty() || now.since(last) < limits::QUICK_TASK
         });
-        // For a rate or a breaker that admits calls again, and for an offer that its question did not claim.
+        // For a rate or a breaker that admits calls again, and for an offer that its poll did not claim.
         for queue in self
             .queues
             .values_mut()
@@ -67,7 +67,7 @@ impl Board {
                 false => queue.offers.notify_waiters(),
             }
         }
-        std::mem::take(&mut self.chores)
+        std::mem::take(&mut self.updates)
     }
 
     /// The tasks whose lease has ended.
@@ -119,7 +119,7 @@ impl Board {
 }
 
 /// Decides what is due for a task, and when to look at it again; tasks of its tool wait for `reason`.
-fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Option<Chore> {
+fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Option<TaskUpdate> {
     task.due = now.after(limits::QUICK_TASK);
     if task.is_ending {
         return None;
@@ -141,7 +141,7 @@ fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Opt
             }
             None => unavailable(&task.tool, reason),
         };
-        return Some(Chore::End(task.id, Outcome::Failed(error)));
+        return Some(TaskUpdate::End(task.id, Outcome::Failed(error)));
     }
     let is_soon =
         reason != WaitKind::NoWorker && waited < limits::PASSIVATE_AFTER && task.id.attempt.0 == 1;
@@ -150,7 +150,7 @@ fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Opt
         return None;
     }
     task.look_at(now.after(limits::BREAKER_WAIT));
-    (!task.is_recorded).then_some(Chore::Record(task.id))
+    (!task.is_recorded).then_some(TaskUpdate::Record(task.id))
 }
 
 /// The error of a task that has waited for as long as it may.

@@ -33,25 +33,25 @@ use crate::metrics::tasks::{TaskMetrics, TaskOutcome};
 use crate::tools::gate::Verdict;
 pub(crate) use claim::Offer;
 use dismissal::Dismissed;
-pub(crate) use due::{Chore, unavailable};
+pub(crate) use due::{TaskUpdate, unavailable};
 use lines::Lines;
 use session::Session;
 use task::{AttemptEnd, Task};
 
-/// The board of a node.
+/// The task queues of a node.
 #[derive(Debug, Default)]
-pub(crate) struct SharedBoard {
-    board: Mutex<Board>,
-    /// Until it is set, runs need not look at the board.
+pub(crate) struct SharedQueues {
+    queues: Mutex<TaskQueues>,
+    /// Until it is set, runs need not look at the queues.
     is_used: AtomicBool,
     /// Starts the sweeper.
     pub(super) used: Arc<Notify>,
 }
 
-impl SharedBoard {
+impl SharedQueues {
     /// A std mutex: it is never held over an await.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Board> {
-        self.board.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn lock(&self) -> MutexGuard<'_, TaskQueues> {
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn is_used(&self) -> bool {
@@ -77,7 +77,7 @@ impl SharedBoard {
     }
 }
 
-impl Drop for SharedBoard {
+impl Drop for SharedQueues {
     fn drop(&mut self) {
         // Ends a sweeper that has never started.
         self.used.notify_one();
@@ -95,7 +95,7 @@ pub(super) struct TaskQueue {
     held: usize,
     /// Whether the tool's gate has refused the last task.
     is_blocked: bool,
-    /// Wakes questions that have free slots, in turn.
+    /// Wakes polls that have free slots, in turn.
     offers: Arc<Notify>,
 }
 
@@ -114,7 +114,7 @@ impl TaskQueue {
             return;
         }
         match self.waiting.has_groups() {
-            // The question whose turn it is may be of another group.
+            // The poll whose turn it is may be of another group.
             true => self.offers.notify_waiters(),
             false => self.offers.notify_one(),
         }
@@ -123,7 +123,7 @@ impl TaskQueue {
 
 /// Tasks, their queues, and sessions.
 #[derive(Debug, Default)]
-pub(crate) struct Board {
+pub(crate) struct TaskQueues {
     tasks: BTreeMap<TaskId, Box<Task>>,
     queues: HashMap<ToolName, TaskQueue>,
     sessions: HashMap<SessionId, Session>,
@@ -131,7 +131,7 @@ pub(crate) struct Board {
     /// When the sweeper has to look at which task.
     due: BTreeSet<(Timestamp, TaskId)>,
     /// What the sweeper has to do besides.
-    chores: Vec<Chore>,
+    updates: Vec<TaskUpdate>,
     /// Tasks whose outputs have become durable lately, in two generations. Their workers may still name them.
     acknowledged: [HashSet<TaskId>; 2],
     swept_at: Timestamp,
@@ -139,7 +139,7 @@ pub(crate) struct Board {
     awake_since: Timestamp,
 }
 
-impl Board {
+impl TaskQueues {
     pub(super) fn queue(&mut self, tool: &ToolName) -> &mut TaskQueue {
         let has_label = self.queues.len() < limits::LABELED_TOOLS;
         self.queues
@@ -176,7 +176,7 @@ impl Board {
         tasks.map(|task| task.id).collect()
     }
 
-    /// Puts a task on the board, and into the lists that its state puts it in.
+    /// Puts a task in the queues, and into the lists that its state puts it in.
     pub(super) fn insert(&mut self, task: Box<Task>) {
         if task.term.is_over() {
             return;
@@ -200,7 +200,7 @@ impl Board {
         self.tasks.insert(id, task);
     }
 
-    /// Takes a task off the board and out of all lists.
+    /// Takes a task out of the queues and out of all lists.
     pub(crate) fn remove(&mut self, id: TaskId) -> Option<Box<Task>> {
         if self.task(id)?.is_function {
             self.set_news(id, false);
@@ -240,7 +240,7 @@ impl Board {
         }
     }
 
-    /// Follows a durable event about an attempt: one that has ended leaves the board.
+    /// Follows a durable event about an attempt: one that has ended leaves the queues.
     pub(crate) fn follow(&mut self, id: TaskId, event: &Event) {
         if let Event::StepTaken {
             lease: Some(lease), ..

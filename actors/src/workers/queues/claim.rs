@@ -1,4 +1,4 @@
-//! Which tasks a question gets: first those that never arrived, then the oldest of its tools that fit.
+//! Which tasks a poll gets: first those that never arrived, then the oldest of its tools that fit.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use tokio::sync::futures::OwnedNotified;
 
 use super::session::Session;
 use super::task::{Holder, Task};
-use super::{Board, Chore};
+use super::{TaskQueues, TaskUpdate};
 use crate::clock::Clock;
 use crate::metrics::tasks::TaskOutcome;
 use crate::tools::entry::CallPermit;
 use crate::workers::declaration::DeclaredTool;
-use crate::workers::messages::{Claimed, QuestionId, SessionId, Taken};
+use crate::workers::messages::{Claimed, PollId, SessionId, Taken};
 use crate::workers::token::{TaskId, TaskSeal};
 
-/// Whether a question has room for another task of a tool, and for another function.
+/// Whether a poll has room for another task of a tool, and for another function.
 #[derive(Clone, Copy, Debug)]
 struct Room {
     tool: bool,
@@ -41,18 +41,18 @@ impl Room {
     }
 }
 
-/// What this node has for a question.
+/// What this node has for a poll.
 #[derive(Debug)]
 pub(crate) enum Offer {
     /// A task, one to stop, or news.
     Ready,
     /// Nothing until one of these resolves.
     Later(Vec<Pin<Box<OwnedNotified>>>),
-    /// The question has ended.
+    /// The poll has ended.
     Over,
 }
 
-impl Board {
+impl TaskQueues {
     /// Whether a claim would get something.
     pub(crate) fn has_offer(&mut self, id: &SessionId) -> bool {
         let Some(session) = self.sessions.get(id) else {
@@ -65,10 +65,10 @@ impl Board {
             || self.next_waiting(id, room).is_some()
     }
 
-    pub(crate) fn offer(&mut self, question: &QuestionId) -> Offer {
-        let is_ready = self.has_offer(&question.session);
-        let session = self.sessions.get(&question.session);
-        let Some(session) = session.filter(|session| session.is_open(question)) else {
+    pub(crate) fn offer(&mut self, poll: &PollId) -> Offer {
+        let is_ready = self.has_offer(&poll.session);
+        let session = self.sessions.get(&poll.session);
+        let Some(session) = session.filter(|session| session.is_open(poll)) else {
             return Offer::Over;
         };
         if is_ready {
@@ -89,18 +89,18 @@ impl Board {
         Offer::Later(subscribed.collect())
     }
 
-    /// Gives tasks to a question that has `taken` some from other nodes. Also returns those of them that must be
+    /// Gives tasks to a poll that has `taken` some from other nodes. Also returns those of them that must be
     /// recorded before they leave.
     pub(crate) fn claim(
         &mut self,
-        question: &QuestionId,
+        poll: &PollId,
         mut taken: Taken,
         seal: &TaskSeal,
         clock: &Clock,
     ) -> (Claimed, Vec<TaskId>) {
         let (mut claimed, mut unrecorded) = (Claimed::default(), Vec::new());
-        let session = self.sessions.get_mut(&question.session);
-        let Some(session) = session.filter(|session| session.is_open(question)) else {
+        let session = self.sessions.get_mut(&poll.session);
+        let Some(session) = session.filter(|session| session.is_open(poll)) else {
             return (claimed, unrecorded);
         };
         for (token, (reason, was_sent)) in &mut session.stops {
@@ -119,11 +119,11 @@ impl Board {
         claimed.news = self.tokens(news.into_iter());
         let (now, mut bytes) = (clock.now(), 0);
         while bytes < limits::ANSWER_INPUT_BYTES
-            && let Some(session) = self.sessions.get(&question.session)
+            && let Some(session) = self.sessions.get(&poll.session)
         {
             let room = Room::of(session, taken);
-            let again = self.give_again(&question.session, room, now);
-            let next = again.or_else(|| self.give_next(&question.session, room, clock, now));
+            let again = self.give_again(&poll.session, room, now);
+            let next = again.or_else(|| self.give_next(&poll.session, room, clock, now));
             let Some(task) = next.and_then(|id| self.tasks.get_mut(&id)) else {
                 break;
             };
@@ -137,11 +137,11 @@ impl Board {
                 claimed.tasks.push(given);
             }
         }
-        if let Some(session) = self.sessions.get_mut(&question.session) {
+        if let Some(session) = self.sessions.get_mut(&poll.session) {
             let Taken { tools, functions } = claimed.taken();
             session.slots -= tools;
             session.workflow_slots = session.workflow_slots.map(|slots| slots - functions);
-            // What is left is for the next question.
+            // What is left is for the next poll.
             for queue in session
                 .tools
                 .iter()
@@ -179,8 +179,8 @@ impl Board {
         let permit = task.holder.as_mut()?.permit.take();
         let was_recorded = task.is_recorded;
         self.hand_to(id, session, permit, now);
-        self.chores
-            .extend(was_recorded.then_some(Chore::Record(id)));
+        self.updates
+            .extend(was_recorded.then_some(TaskUpdate::Record(id)));
         Some(id)
     }
 
@@ -202,7 +202,7 @@ impl Board {
                     may_leave(task)
                         // The name may have been declared as the other kind since.
                         && task.is_function == tool.is_workflow()
-                        && hash.is_none_or(|hash| fits(task, tool, hash, &mut self.chores))
+                        && hash.is_none_or(|hash| fits(task, tool, hash, &mut self.updates))
                 })
             };
             let lines = queue.waiting.open_to(session.group.as_deref());
@@ -283,7 +283,7 @@ fn fits(
     task: &mut Task,
     tool: &Arc<DeclaredTool>,
     hash: &Arc<str>,
-    chores: &mut Vec<Chore>,
+    updates: &mut Vec<TaskUpdate>,
 ) -> bool {
     let Some(content) = &mut task.content else {
         return false;
@@ -296,7 +296,7 @@ fn fits(
         && tool
             .schema(hash)
             .is_some_and(|schema| schema.accepts(&content.input.to_value()));
-    chores.extend((!is_small).then(|| Chore::Fit(task.id, tool.clone(), hash.clone())));
+    updates.extend((!is_small).then(|| TaskUpdate::Fit(task.id, tool.clone(), hash.clone())));
     content.fits.push((hash.clone(), fits));
     fits
 }

@@ -7,12 +7,12 @@ use crane_actors::workers::messages::{Acknowledgment, TaskEnd, TaskToken, parts_
 use crane_core::{Json, NodeName, limits};
 use futures_util::future::join_all;
 
-use super::Door;
+use super::WorkerFrontend;
 use super::calls::WorkCall;
 use crate::cluster_view::Place;
 use crate::error::{ErrorKind, RouteError};
 
-impl Door {
+impl WorkerFrontend {
     /// The node that has the run of a task; `None` while its shard has no owner.
     pub(super) fn owner_of(&self, task: &str) -> Option<NodeName> {
         let Some((run, _)) = parts_of(task) else {
@@ -74,7 +74,7 @@ impl Door {
         let calls = by_node.into_iter().map(|(node, places)| async move {
             let own = places.iter().map(|place| ends[*place].clone()).collect();
             let given = match node == *self.me() {
-                true => self.desk.report(own).await.ok(),
+                true => self.service.report(own).await.ok(),
                 false => self.call(&node, &WorkCall::Report(own), allowed).await,
             };
             (places, given.unwrap_or_default())
@@ -95,7 +95,7 @@ impl Door {
         let read = async {
             loop {
                 let answer = match self.owner_of(task) {
-                    Some(node) if node == *self.me() => Some(self.desk.input(task).await),
+                    Some(node) if node == *self.me() => Some(self.service.input(task).await),
                     Some(node) => {
                         self.call(&node, &WorkCall::Input(task.into()), limits::CALL_WAIT)
                             .await

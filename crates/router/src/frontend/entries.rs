@@ -7,10 +7,10 @@ use crane_core::workflow::{Answer, Entry};
 use crane_core::{NodeName, limits};
 use futures_util::future::join_all;
 
-use super::Door;
+use super::WorkerFrontend;
 use super::calls::WorkCall;
 
-impl Door {
+impl WorkerFrontend {
     /// Has entries decided; one answer for each, in order. An entry whose run cannot be reached or written in time gets
     /// `later`, and may have been stored or not.
     pub async fn enter(&self, mut sent: Entries) -> Vec<Answer> {
@@ -46,9 +46,9 @@ impl Door {
 
     async fn enter_at(&self, node: &NodeName, sent: Entries) -> Option<Vec<Answer>> {
         if node == self.me() {
-            return self.desk.enter(sent).await.ok();
+            return self.service.enter(sent).await.ok();
         }
-        let deadline = sent.wait + limits::VISIT_WAIT;
+        let deadline = sent.wait + limits::UPDATE_WAIT;
         Box::pin(self.call(node, &WorkCall::Enter(sent), deadline)).await
     }
 }

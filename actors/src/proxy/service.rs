@@ -1,4 +1,4 @@
-//! The way of a request from the desk to its run, and to the response that the run gives it.
+//! The way of a request from the task service to its run, and to the response that the run gives it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,13 +21,13 @@ use crate::queued::{Queued, Reply};
 use crate::secrets::Secrets;
 use crate::services::Services;
 use crate::shards::ShardMsg;
-use crate::workers::desk::Desk;
+use crate::workers::service::TaskService;
 use crate::workers::token::TaskId;
 
 /// How many times its size a request takes in memory: as it came, parsed, and cut into messages.
 const REQUEST_COPIES: usize = 4;
 
-impl Desk {
+impl TaskService {
     /// Checks that a sender names a task of this store, whichever node has its run.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The board as readers see it: why steps wait, which workers there are, metrics.
+//! The queues as readers see them: why steps wait, which workers there are, metrics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 use crane_core::event::WaitKind;
 use crane_core::{Run, Timestamp, ToolName};
 
-use super::Board;
+use super::TaskQueues;
 use super::session::Session;
 use super::task::Task;
 use crate::metrics::tasks::{self, TaskLoad, TaskMetrics};
 use crate::workers::declaration::ToolRecord;
 use crate::workers::messages::{SessionView, Staffing};
 
-impl Board {
+impl TaskQueues {
     /// The declarations, also the deleted ones.
     pub(crate) fn records(&self) -> Vec<Arc<ToolRecord>> {
         let tools = self.queues.values().filter_map(|queue| queue.tool.as_ref());
@@ -107,7 +107,7 @@ impl Board {
             Some(SessionView {
                 session: (!session.is_anonymous).then(|| id.clone()),
                 worker: session.worker.clone(),
-                door: session.door.clone()?,
+                door: session.frontend.clone()?,
                 state: match holding {
                     _ if session.is_closing => "closing",
                     0 => "idle",

@@ -7,11 +7,11 @@ use crane_core::{ToolName, limits};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::Door;
+use super::WorkerFrontend;
 use super::calls::WorkCall;
 use crate::error::{ErrorKind, RouteError};
 
-impl Door {
+impl WorkerFrontend {
     /// Declares a tool; that is durable when this returns. Returns the hash of its schema.
     ///
     /// # Errors
@@ -22,7 +22,7 @@ impl Door {
         declaration: &Declaration,
         schema: &Value,
     ) -> Result<Option<Arc<str>>, RouteError> {
-        let record = self.desk.declare(name, declaration, schema).await?;
+        let record = self.service.declare(name, declaration, schema).await?;
         let hash = record
             .as_ref()
             .and_then(|record| Some(record.schemas.first()?.0.clone()));
@@ -35,7 +35,7 @@ impl Door {
     /// # Errors
     /// A built-in tool, or the store fails.
     pub async fn delete(&self, name: &ToolName) -> Result<(), RouteError> {
-        self.spread(self.desk.delete(name).await?).await;
+        self.spread(self.service.delete(name).await?).await;
         Ok(())
     }
 
@@ -56,7 +56,7 @@ impl Door {
             }
             let peers = self.peers();
             for node in peers.iter().filter(|node| !compared.contains(*node)) {
-                let known = self.desk.records().into_iter();
+                let known = self.service.records().into_iter();
                 let call = WorkCall::Records(
                     known
                         .map(|record| (record.name.clone(), record.revision))
@@ -65,7 +65,7 @@ impl Door {
                 let newer: Option<Vec<ToolRecord>> =
                     self.call(node, &call, limits::DECLARATION_SYNC).await;
                 for record in newer.unwrap_or_default() {
-                    if let Err(error) = self.desk.merge(&record).await {
+                    if let Err(error) = self.service.merge(&record).await {
                         tracing::warn!(tool = %record.name, %error, "a declaration of another node was not stored");
                     }
                 }

@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::Door;
+use super::WorkerFrontend;
 use crate::wire::PROXY;
 
 #[derive(Serialize, Deserialize)]
@@ -48,7 +48,7 @@ pub struct ProxyReader {
 #[derive(Debug)]
 enum Source {
     Here(LiveResponse),
-    Elsewhere(Door, NodeName, u64),
+    Elsewhere(WorkerFrontend, NodeName, u64),
 }
 
 impl ProxyReader {
@@ -59,10 +59,10 @@ impl ProxyReader {
             let chunk = match (self.first.take(), &self.source) {
                 (Some(first), _) => first,
                 (None, Source::Here(live)) => live.read(offset).await,
-                (None, Source::Elsewhere(door, node, reader)) => {
+                (None, Source::Elsewhere(frontend, node, reader)) => {
                     let (reader, wait) = (*reader, limits::PROXY_POLL);
                     let message = ProxyMessage::Read { reader, offset };
-                    let reply = door.proxy_call(node, &message, &[], wait).await;
+                    let reply = frontend.proxy_call(node, &message, &[], wait).await;
                     reply.map_or_else(broken, |reply| reply.chunk)
                 }
             };
@@ -81,7 +81,7 @@ fn broken(refusal: Refusal) -> Chunk {
     }
 }
 
-impl Door {
+impl WorkerFrontend {
     /// Has the owner of its run carry out a request, which continues if the reader is dropped.
     ///
     /// # Errors
@@ -105,7 +105,7 @@ impl Door {
             .owner_of(&call.sender.task)
             .ok_or(RefusalKind::Elsewhere)?;
         let (by, source, first) = if node == *self.me() {
-            let (by, live) = self.desk.proxy(call).await?;
+            let (by, live) = self.service.proxy(call).await?;
             (by, Source::Here(live), None)
         } else {
             let body = call.request.body.clone();
@@ -154,15 +154,15 @@ impl Door {
         Ok(reply)
     }
 
-    /// Responds to the door of another node.
+    /// Responds to the frontend of another node.
     pub(crate) async fn respond_to_proxy(&self, message: Vec<u8>) -> Reply {
         let reply = match split::<ProxyMessage>(message) {
             None => return Reply::NotUnderstood("unknown message of the model proxy".to_owned()),
             Some((ProxyMessage::Open(mut call), body)) => {
                 call.request.body = body;
-                match self.desk.proxy(*call).await {
+                match self.service.proxy(*call).await {
                     Ok((by, live)) => {
-                        let reader = self.desk.add_reader(live);
+                        let reader = self.service.add_reader(live);
                         self.next_chunk(by, reader, 0).await
                     }
                     Err(refusal) => Err(refusal),
@@ -185,7 +185,7 @@ impl Door {
         reader: u64,
         offset: usize,
     ) -> Result<ProxyReply, Refusal> {
-        let chunk = self.desk.read_for(reader, offset).await;
+        let chunk = self.service.read_for(reader, offset).await;
         let chunk = chunk.ok_or(RefusalKind::Unavailable)?;
         Ok(ProxyReply { by, reader, chunk })
     }
