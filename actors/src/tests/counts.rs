@@ -1,12 +1,16 @@
 //! What is counted of runs, after any order of requests: finished = submitted + reopened - unfinished.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crane_core::RunStatus;
+use crane_core::{Limits, RunStatus};
+use crane_store::memory::MemoryStore;
 use serde_json::{Value, json};
 
-use super::{Node, one};
+use super::shared::SharedStore;
+use super::{Node, World, one};
+use crate::Owning;
 
 /// Marsaglia's xorshift64: requests in another order for each seed, and the same again.
 struct Random(u64);
@@ -30,7 +34,11 @@ fn failing() -> Value {
 #[tokio::test(start_paused = true)]
 async fn finished_runs_add_up_whatever_is_asked_of_them() {
     for seed in 1..=20 {
-        let node = Node::start().await;
+        let store = Arc::new(MemoryStore::new());
+        // It keeps the paused clock from jumping over writes.
+        let outer = Arc::new(SharedStore::new(store.clone()));
+        let (world, limits) = (Arc::new(World::new()), Limits::default());
+        let node = Node::owning(store, outer, world, limits, Owning::All).await;
         node.world.failing.store(true, Ordering::SeqCst);
         let mut random = Random(seed * 0x9e37_79b9);
         let mut runs = Vec::new();
