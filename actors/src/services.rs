@@ -117,6 +117,7 @@ impl Services {
             memory,
             ledger: Ledger::new(
                 options.models.labels.clone(),
+                options.tenant_label.clone(),
                 options.store.clone(),
                 options.clock.clone(),
             ),

@@ -8,6 +8,8 @@
 //! One conditional write changes a reservation and its accounts together, so it counts exactly once and
 //! two nodes cannot take the same money. A reservation that a crash leaves behind stays for its day.
 
+mod tables;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -28,19 +30,21 @@ use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use self::tables::Tables;
 use super::port::LabelBudget;
 use crate::background::background;
 use crate::clock::Clock;
 use crate::tool::Origin;
 use crate::tools::entry::WaitLimit;
 
-/// The shared table, with the version of its rows.
+/// The main table, with the version of its rows.
 pub(crate) const TABLE: &str = "crane.budgets.1";
 const DAY_MICROS: i64 = 86_400_000_000;
 
 /// The budgets of labels.
 pub(crate) struct Ledger {
     budgets: BTreeMap<String, LabelBudget>,
+    tables: Tables,
     store: Arc<dyn RunStore>,
     clock: Clock,
     locks: [Mutex<()>; limits::LABEL_BUDGET_LOCKS],
@@ -66,9 +70,10 @@ struct Balance {
     open_until: i64,
 }
 
-/// The money that one call needs.
+/// The money that one call needs from the accounts of one table.
 struct Charge {
     ledger: Arc<Ledger>,
+    table: Table,
     key: String,
     accounts: Vec<Account>,
     price: Price,
@@ -92,17 +97,22 @@ struct Shortfall {
 /// Money that is reserved for a call; empty if its run has no label with a budget. When it is dropped, it
 /// is spent as a whole if the request was sent, and returned otherwise.
 pub(crate) struct LabelReservation {
-    charge: Option<Charge>,
+    charges: Vec<Charge>,
     cost: Usd,
 }
 
 impl Ledger {
     pub(crate) fn new(
         budgets: BTreeMap<String, LabelBudget>,
+        tenant_label: Option<Arc<str>>,
         store: Arc<dyn RunStore>,
         clock: Clock,
     ) -> Arc<Self> {
+        let budgeted = budgets
+            .iter()
+            .filter(|(_, budget)| budget.usd_per_day.is_some());
         Arc::new(Self {
+            tables: Tables::new(tenant_label, budgeted.map(|(label, _)| label.as_str())),
             budgets,
             store,
             clock,
@@ -127,15 +137,14 @@ impl Ledger {
         labels: &Labels,
         limit: WaitLimit,
     ) -> Result<(), ToolError> {
-        let Some(charge) = self.charge(call, price, labels, None)? else {
-            return Ok(());
-        };
-        let end = Instant::now() + limit.cap(limits::LABEL_BUDGET_WAIT);
-        while let Some(shortfall) = charge.shortfall().await.map_err(unusable)? {
-            if !shortfall.may_pass || Instant::now() >= end {
-                return Err(shortfall.error);
+        for charge in self.charges(call, price, labels, None).await? {
+            let end = Instant::now() + limit.cap(limits::LABEL_BUDGET_WAIT);
+            while let Some(shortfall) = charge.shortfall().await.map_err(unusable)? {
+                if !shortfall.may_pass || Instant::now() >= end {
+                    return Err(shortfall.error);
+                }
+                tokio::time::sleep(limits::LABEL_BUDGET_POLL).await;
             }
-            tokio::time::sleep(limits::LABEL_BUDGET_POLL).await;
         }
         Ok(())
     }
@@ -150,32 +159,33 @@ impl Ledger {
         timeout: Duration,
     ) -> Result<Option<LabelReservation>, ToolError> {
         let mut reservation = LabelReservation {
-            charge: self.charge(call, price, labels, origin)?,
+            charges: self.charges(call, price, labels, origin).await?,
             cost: Usd(0),
         };
-        let shortfall = match &reservation.charge {
-            Some(charge) => charge.book(Booking::Reserve(timeout)).await?,
-            None => None,
-        };
-        if shortfall.is_some() {
-            reservation.charge = None;
-            return Ok(None);
+        for place in 0..reservation.charges.len() {
+            let booked = reservation.charges[place].book(Booking::Reserve(timeout));
+            if booked.await?.is_some() {
+                reservation.charges.truncate(place);
+                reservation.settle(None).await;
+                return Ok(None);
+            }
         }
         Ok(Some(reservation))
     }
 
-    /// The money that a call needs today; `None` if its run has no label with a budget.
-    fn charge(
+    /// The money that a call needs today; nothing if its run has no label with a budget. There are two charges only if
+    /// a second label has got a budget during a day that is spread.
+    async fn charges(
         self: &Arc<Self>,
         call: &ModelCall,
         price: Option<Price>,
         labels: &Labels,
         origin: Option<&Origin>,
-    ) -> Result<Option<Charge>, ToolError> {
+    ) -> Result<Vec<Charge>, ToolError> {
         let day = self.clock.now().0.div_euclid(DAY_MICROS);
-        let accounts = self.accounts(day, labels);
-        let Some(Account { name, .. }) = accounts.first() else {
-            return Ok(None);
+        let accounts = self.accounts(day, labels).await.map_err(unusable)?;
+        let Some(Account { name, .. }) = accounts.values().flatten().next() else {
+            return Ok(Vec::new());
         };
         let price = price.ok_or_else(|| {
             let model = &call.model;
@@ -187,28 +197,41 @@ impl Ledger {
             None => format!("{day:06}/{:x}", getrandom::u64().map_err(unusable)?),
         };
         self.sweep_once(day);
-        Ok(Some(Charge {
+        let charges = accounts.into_iter().map(|(table, accounts)| Charge {
             ledger: self.clone(),
-            key,
+            table,
+            key: key.clone(),
             accounts,
             price,
             amount: price.at_most(&call.estimate),
-        }))
+        });
+        Ok(charges.collect())
     }
 
-    fn accounts(&self, day: i64, labels: &Labels) -> Vec<Account> {
-        let accounts = self.budgets.iter().filter_map(|(label, budget)| {
-            let value = labels.get(label)?;
+    async fn accounts(
+        &self,
+        day: i64,
+        labels: &Labels,
+    ) -> Result<BTreeMap<Table, Vec<Account>>, Error> {
+        let mut accounts = BTreeMap::<_, Vec<_>>::new();
+        for (label, budget) in &self.budgets {
+            let (Some(value), Some(limit)) = (labels.get(label), budget.usd_per_day) else {
+                continue;
+            };
             // A value may have characters that a key must not have.
             let hash = Sha256::digest(value);
-            Some(Account {
+            let table = self
+                .tables
+                .of(self.store.as_ref(), day, label, hash[0])
+                .await?;
+            accounts.entry(table).or_default().push(Account {
                 key: format!("{day:06}/{label}={}", URL_SAFE_NO_PAD.encode(hash)),
                 name: format!("{label}={value}"),
-                limit: budget.usd_per_day?,
+                limit,
                 lock: usize::from(hash[0]) % self.locks.len(),
-            })
-        });
-        accounts.collect()
+            });
+        }
+        Ok(accounts)
     }
 
     /// Starts to remove old days, once a day. Yesterday stays for calls that cross midnight.
@@ -218,18 +241,23 @@ impl Ledger {
         }
         let ledger = self.clone();
         background(async move {
-            if let Err(error) = ledger.remove_before(format!("{:06}", day - 1)).await {
-                tracing::warn!(%error, "budgets of past days were not removed");
-                ledger.swept.store(0, Ordering::Relaxed);
+            for table in ledger.tables.all() {
+                if let Err(error) = ledger
+                    .remove_before(&table, format!("{:06}", day - 1))
+                    .await
+                {
+                    tracing::warn!(%error, "budgets of past days were not removed");
+                    return ledger.swept.store(0, Ordering::Relaxed);
+                }
             }
         });
     }
 
-    async fn remove_before(&self, first: String) -> Result<(), Error> {
+    async fn remove_before(&self, table: &Table, first: String) -> Result<(), Error> {
         loop {
             let page = RowQuery {
                 limit: limits::WRITE_ROWS,
-                ..RowQuery::shared(TABLE)
+                ..RowQuery::shared(table.name.clone())
             };
             let rows = self.store.rows(page).await?.into_iter();
             let old: BTreeMap<_, _> = rows
@@ -239,7 +267,7 @@ impl Ledger {
             if old.is_empty() {
                 return Ok(());
             }
-            let write = RowWrite::new(Table::shared(TABLE), old);
+            let write = RowWrite::new(table.clone(), old);
             crane_store::commit(self.store.as_ref(), Write::Rows(write)).await?;
         }
     }
@@ -248,9 +276,9 @@ impl Ledger {
 impl Charge {
     /// Why it does not fit at the moment.
     async fn shortfall(&self) -> Result<Option<Shortfall>, Error> {
-        let (table, now) = (Table::shared(TABLE), self.ledger.clock.now());
+        let now = self.ledger.clock.now();
         for account in &self.accounts {
-            let stored = self.ledger.store.row(&table, &account.key).await?;
+            let stored = self.ledger.store.row(&self.table, &account.key).await?;
             let balance = stored.as_ref().map_or_else(Balance::default, Balance::read);
             if let Some(shortfall) = account.shortfall(&balance, self.amount, now) {
                 return Ok(Some(shortfall));
@@ -266,29 +294,36 @@ impl Charge {
         for lock in ordered {
             held.push(self.ledger.locks[lock].lock().await);
         }
-        for _ in 0..limits::LABEL_BUDGET_TRIES {
-            match self.try_book(booking).await {
+        for tries in 0..limits::LABEL_BUDGET_TRIES {
+            match self.try_book(booking, tries > 0).await {
                 Err(Error::RowChanged { .. }) => {}
+                Ok(Some(_)) if tries == 0 => {}
                 booked => return booked.map_err(unusable),
             }
         }
         Err(unusable("other nodes keep changing it"))
     }
 
-    async fn try_book(&self, booking: Booking) -> Result<Option<Shortfall>, Error> {
+    /// Unless it `may_be_made`, the reservation is not read: the write fails if the booking was made before.
+    async fn try_book(
+        &self,
+        booking: Booking,
+        may_be_made: bool,
+    ) -> Result<Option<Shortfall>, Error> {
         let (store, now) = (self.ledger.store.as_ref(), self.ledger.clock.now());
-        let mut write = RowWrite::new(Table::shared(TABLE), BTreeMap::new());
+        let mut write = RowWrite::new(self.table.clone(), BTreeMap::new());
         let reserves = matches!(booking, Booking::Reserve(_));
-        let stored = store.row(&write.table, &self.key).await?;
+        let amount = self.amount.0;
+        let row = |is_there: bool| is_there.then(|| Json::from_value(&json!(amount)));
+        let stored = match may_be_made {
+            true => store.row(&write.table, &self.key).await?,
+            false => row(!reserves),
+        };
         if stored.is_some() == reserves {
             return Ok(None);
         }
-        let amount = self.amount.0;
         write.expected.insert(self.key.clone(), stored);
-        write.rows.insert(
-            self.key.clone(),
-            reserves.then(|| Json::from_value(&json!(amount))),
-        );
+        write.rows.insert(self.key.clone(), row(reserves));
         for account in &self.accounts {
             let stored = store.row(&write.table, &account.key).await?;
             let mut balance = stored.as_ref().map_or_else(Balance::default, Balance::read);
@@ -356,26 +391,26 @@ fn unusable(error: impl std::fmt::Display) -> ToolError {
 impl LabelReservation {
     /// The request is about to be sent.
     pub(crate) fn spend(&mut self) {
-        self.cost = self.charge.as_ref().map_or(Usd(0), |charge| charge.amount);
+        self.cost = self.charges.first().map_or(Usd(0), |charge| charge.amount);
     }
 
     /// Replaces the reservation with the cost of its request; `None` if that was not sent.
     pub(crate) async fn settle(mut self, result: Option<&Result<Completion, ModelFailure>>) {
-        if let Some(charge) = &self.charge {
+        while let Some(charge) = self.charges.last() {
             self.cost = match result {
                 Some(Ok(answer)) => charge.price.of_answer(answer).unwrap_or(charge.amount),
                 Some(Err(failure)) if failure.is_billed => charge.amount,
                 Some(Err(_)) | None => Usd(0),
             };
             charge.settle(self.cost).await;
-            self.charge = None;
+            self.charges.pop();
         }
     }
 }
 
 impl Drop for LabelReservation {
     fn drop(&mut self) {
-        if let Some(charge) = self.charge.take()
+        while let Some(charge) = self.charges.pop()
             && tokio::runtime::Handle::try_current().is_ok()
         {
             let cost = self.cost;

@@ -4,7 +4,7 @@ use crane_core::{Attempt, Round, RunStatus, StepIndex};
 use crane_store::RowQuery;
 
 use super::*;
-use crate::models::ledger::TABLE;
+use crate::models::ledger::{Ledger, TABLE};
 use crate::tool::Origin;
 
 const ACME: &[(&str, &str)] = &[("customer", "acme")];
@@ -196,4 +196,51 @@ async fn a_queued_call_costs_nothing_when_its_node_ends() {
         assert_eq!(run.steps[0].attempt, Attempt(1));
         assert_eq!(rig.answered(ACME).await, 10);
     }
+}
+
+#[tokio::test]
+async fn the_accounts_of_tenants_are_spread_from_a_new_day_on() {
+    let store = Arc::new(MemoryStore::new());
+    // How many reservations of $10 a new node makes on this day, up to three.
+    let reserved = async |day: u32, tenant: Option<&str>, budgeted: &[&str]| {
+        let budget = LabelBudget {
+            usd_per_day: Usd::from_dollars(50.0),
+            required: false,
+        };
+        let budgets = budgeted
+            .iter()
+            .map(|label| ((*label).to_owned(), budget));
+        let clock = Clock::new(move || START.after(day * 86_400 * SECOND));
+        let ledger = Ledger::new(
+            budgets.collect(),
+            tenant.map(Into::into),
+            store.clone(),
+            clock,
+        );
+        let labels = [("customer", "acme"), ("team", "red")].map(|(k, v)| (k.into(), v.into()));
+        let (call, labels, mut count) = (asking("", false), labels.into(), 0);
+        for _ in 0..3 {
+            let made = ledger.reserve(&call, Some(PRICE), &labels, None, SECOND);
+            count += made.await.unwrap().map_or(0, |made| {
+                std::mem::forget(made);
+                1
+            });
+        }
+        count
+    };
+    let in_main_table = async |day: i64| {
+        let day = START.0 / 86_400_000_000 + day;
+        let accounts = RowQuery::page(TABLE, &format!("{day:06}/customer="), None, 10);
+        store.rows(accounts).await.unwrap().len()
+    };
+    let tenants = Some("customer");
+    assert_eq!(reserved(0, None, &["customer"]).await, 3);
+    assert_eq!(reserved(0, tenants, &["customer"]).await, 2);
+    assert_eq!(in_main_table(0).await, 1);
+
+    assert_eq!(reserved(1, tenants, &["customer"]).await, 3);
+    assert_eq!(reserved(1, tenants, &["customer", "team"]).await, 2);
+    assert_eq!(in_main_table(1).await, 0);
+    // The call that did not fit its tenant's budget has left the team's alone.
+    assert_eq!(reserved(1, tenants, &["team"]).await, 3);
 }
