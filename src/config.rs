@@ -189,6 +189,8 @@ pub struct PostgresConfig {
     pub ca: Option<PathBuf>,
     /// Whether to accept a server that may lose committed data.
     pub allow_unsafe: bool,
+    /// Whether the SQL views get the steps and results of ended runs.
+    pub sql_views: bool,
 }
 
 impl PostgresConfig {
@@ -199,6 +201,7 @@ impl PostgresConfig {
             schema: DEFAULT_SCHEMA.to_owned(),
             ca: None,
             allow_unsafe: false,
+            sql_views: true,
         }
     }
 }

@@ -39,7 +39,12 @@ const EMBEDDED: [&str; 5] = [
 /// Settings of the replicated store.
 const REPLICATED: [&str; 2] = ["store.log_bytes", "store.copy_rate"];
 /// Settings of the store in PostgreSQL, except its URL.
-const POSTGRES: [&str; 3] = ["store.schema", "store.ca", "store.allow_unsafe"];
+const POSTGRES: [&str; 4] = [
+    "store.schema",
+    "store.ca",
+    "store.allow_unsafe",
+    "store.sql_views",
+];
 /// Settings that have no effect unless other nodes can reach this one.
 const REACHED: [&str; 10] = [
     "cluster.id",
@@ -74,11 +79,13 @@ pub(super) fn postgres(store: &mut Section<'_>) -> (Option<PostgresConfig>, Vec<
     let schema = store.text("schema", DEFAULT_SCHEMA.to_owned(), schema);
     let ca = store.optional_path("ca");
     let allow_unsafe = store.boolean("allow_unsafe", false);
+    let sql_views = store.boolean("sql_views", true);
     let config = url.or(from_file).map(|url| PostgresConfig {
         url,
         schema,
         ca,
         allow_unsafe,
+        sql_views,
     });
     (config, complaints)
 }

@@ -51,6 +51,7 @@ async fn try_open(
         ttl: config.cluster.lease,
         ca: postgres.ca.clone(),
         allow_unsafe: postgres.allow_unsafe,
+        sql_views: postgres.sql_views,
         retention: config.store.retention,
         #[cfg(debug_assertions)]
         unfenced: super::unfenced::for_store(),

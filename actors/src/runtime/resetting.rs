@@ -72,6 +72,7 @@ impl Runtime {
     async fn runs_due_by(&self, latest: Timestamp) -> Result<Vec<RunId>, ReadError> {
         let filter = Filter {
             statuses: vec![RunStatus::Running, RunStatus::Waiting],
+            skips_total: true,
             ..Filter::default()
         };
         let (mut page, mut found) = (Page::new(0, limits::BULK_PAGE), Vec::new());

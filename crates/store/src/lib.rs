@@ -272,6 +272,9 @@ pub struct Filter {
     pub forked_from: Option<RunId>,
     /// Only runs whose id, written with hyphens, begins with this text, in any case.
     pub id_prefix: Option<String>,
+    /// Nobody needs the total, so a store need not count: [`Listing::total`] may be a lower bound. It is above
+    /// offset plus limit if the page is not the last.
+    pub skips_total: bool,
 }
 
 /// A place in a list of runs: when a run was accepted, and its id.

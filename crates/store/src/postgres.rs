@@ -31,11 +31,13 @@
 
 mod batch;
 mod connect;
+mod counts;
 mod describe;
 mod failover;
 mod files;
 mod format1;
 mod historian;
+mod list;
 mod merge;
 mod migrate;
 mod payloads;
@@ -50,6 +52,7 @@ mod shards;
 mod shared;
 mod sql;
 mod store;
+mod tenant_index;
 mod tls;
 mod types;
 mod url;
@@ -96,6 +99,10 @@ pub struct Options {
     pub allow_unsafe: bool,
     /// How long finished runs are kept. Only the age counts here.
     pub retention: Retention,
+    /// Whether the SQL views get the steps and results of ended runs.
+    pub sql_views: bool,
+    /// The label of tenants, whose runs get an index.
+    pub tenant_label: Option<String>,
     /// Connections for reading at most.
     pub readers: usize,
     /// The clock that retention goes by.
@@ -117,6 +124,8 @@ impl Options {
             ca: None,
             allow_unsafe: false,
             retention: Retention::default(),
+            sql_views: true,
+            tenant_label: None,
             readers: limits::STORE_READERS,
             now,
             #[cfg(any(test, debug_assertions))]

@@ -34,6 +34,8 @@ use crate::api::{answer, models, query};
             description = "Only runs that follow this one in the list; for the next page, name the last run of this one. Unlike with `offset`, no run is missed when new ones are added meanwhile"),
         ("view" = Option<models::View>, Query,
             description = "`summary` leaves out plans, inputs and outputs"),
+        ("total" = Option<bool>, Query,
+            description = "With `false` the matching runs need not be counted, which is much cheaper on PostgreSQL. `x-total-count` is then a lower bound"),
         ("since" = Option<String>, Query, format = DateTime,
             description = "Only runs accepted at this time or later"),
         ("until" = Option<String>, Query, format = DateTime,
@@ -74,6 +76,8 @@ pub(super) async fn get_runs(
 ) -> Result<Response, ApiError> {
     let mut asked = read(query.as_deref().unwrap_or_default())?;
     read_lookups(query.as_deref(), &mut asked.filter)?;
+    let [total] = query::values(query.as_deref(), ["total"])?;
+    asked.filter.skips_total = query::flag("total", total)? == Some(false);
     let router = api.node.router();
     if let Some(run) = asked.before {
         asked.page.before = Some(router.position(run).await?);

@@ -93,3 +93,7 @@ pub const RETIRE_PAYLOAD_BYTES: i64 = 64 << 20;
 pub const SHARED_ROWS_SYNC: Duration = Duration::from_secs(2);
 /// Attempts to change one of these while other nodes change it too.
 pub const SHARED_ROW_TRIES: usize = 16;
+/// Up to so many runs, PostgreSQL counts all of them for each reading of the metrics.
+pub const ALWAYS_COUNTED_RUNS: usize = 10_000;
+/// With more, a node keeps the numbers of ended runs for so long.
+pub const COUNTS_AGE: Duration = Duration::from_secs(30);

@@ -65,6 +65,7 @@ impl Router {
         }
         let running = Filter {
             statuses: vec![RunStatus::Running],
+            skips_total: true,
             ..filter.clone()
         };
         let mut runs = self

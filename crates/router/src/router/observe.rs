@@ -122,9 +122,14 @@ impl Router {
         if *search == Search::default() {
             return Ok((self.list_as_shown(filter, page).await?, None));
         }
-        let filter = narrowed(filter, search);
+        let needs_total = !filter.skips_total;
+        // A search counts for itself.
+        let filter = Filter {
+            skips_total: true,
+            ..narrowed(filter, search)
+        };
         let (mut found, next) = Box::pin(self.scan(&filter, search, page)).await?;
-        if page.before.is_some() {
+        if needs_total && page.before.is_some() {
             // The total includes earlier pages.
             let (from_top, _) = Box::pin(self.scan(&filter, search, Page::new(0, 0))).await?;
             found.total = found.total.max(from_top.total);

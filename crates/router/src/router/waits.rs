@@ -126,6 +126,7 @@ impl Router {
         let filter = Filter {
             labels: query.labels,
             waits: kinds.clone(),
+            skips_total: true,
             ..Filter::default()
         };
         let mut filling = Filling {

@@ -292,6 +292,13 @@ async fn compare(session: &Session, random: &mut Random, samples: &[SampleRun]) 
             naive(samples, &filter, page),
             "{filter:?} {page:?}"
         );
+        filter.skips_total = true;
+        let quick = session.store.list(filter.clone(), page).await;
+        let quick = quick.expect("runs are listed");
+        assert_eq!(quick.runs, listing.runs, "{filter:?} {page:?}");
+        let end = page.offset + page.limit;
+        assert!(quick.total <= listing.total, "{filter:?} {page:?}");
+        assert!(page.before.is_some() || (quick.total > end) == (listing.total > end));
     }
     let waits = session.store.waits().await.expect("waits are counted");
     assert_eq!(waits, all_waits(samples));

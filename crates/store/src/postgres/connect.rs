@@ -227,7 +227,7 @@ fn check(options: &Options) -> Result<(), Error> {
 /// A connection that remembers the statements it has prepared.
 pub(crate) struct Conn {
     pub(crate) client: Client,
-    statements: Mutex<HashMap<&'static str, Statement>>,
+    statements: Mutex<HashMap<Box<str>, Statement>>,
 }
 
 impl Conn {
@@ -237,43 +237,31 @@ impl Conn {
     }
 
     /// The rows of a statement.
-    pub(crate) async fn query(
-        &self,
-        sql: &'static str,
-        params: Params<'_>,
-    ) -> Result<Vec<Row>, Problem> {
+    pub(crate) async fn query(&self, sql: &str, params: Params<'_>) -> Result<Vec<Row>, Problem> {
         let statement = self.statement(sql).await?;
         Ok(self.client.query(&statement, params).await?)
     }
 
     /// The rows of a statement, as they come.
-    pub(crate) async fn stream(
-        &self,
-        sql: &'static str,
-        params: Params<'_>,
-    ) -> Result<RowStream, Problem> {
+    pub(crate) async fn stream(&self, sql: &str, params: Params<'_>) -> Result<RowStream, Problem> {
         let statement = self.statement(sql).await?;
         let params = params.iter().copied();
         Ok(self.client.query_raw(&statement, params).await?)
     }
 
     /// The number of rows that a statement has changed.
-    pub(crate) async fn execute(
-        &self,
-        sql: &'static str,
-        params: Params<'_>,
-    ) -> Result<u64, Problem> {
+    pub(crate) async fn execute(&self, sql: &str, params: Params<'_>) -> Result<u64, Problem> {
         let statement = self.statement(sql).await?;
         Ok(self.client.execute(&statement, params).await?)
     }
 
-    async fn statement(&self, sql: &'static str) -> Result<Statement, Problem> {
+    async fn statement(&self, sql: &str) -> Result<Statement, Problem> {
         let mut statements = self.statements.lock().await;
         if let Some(statement) = statements.get(sql) {
             return Ok(statement.clone());
         }
         let statement = self.client.prepare(sql).await?;
-        statements.insert(sql, statement.clone());
+        statements.insert(sql.into(), statement.clone());
         Ok(statement)
     }
 }

@@ -38,13 +38,22 @@ struct Inner {
 }
 
 /// What there is to do.
-#[derive(Default)]
 pub(crate) struct Jobs {
     inner: Mutex<Inner>,
     wake: Notify,
+    /// Whether ended runs are made readable for SQL.
+    describes: bool,
 }
 
 impl Jobs {
+    pub(crate) fn new(describes: bool) -> Self {
+        Self {
+            inner: Mutex::default(),
+            wake: Notify::new(),
+            describes,
+        }
+    }
+
     /// A batch of events was written.
     pub(crate) fn written(&self, append: &Append) {
         let ended = append.summary.status.is_ended();
@@ -59,6 +68,8 @@ impl Jobs {
         if ended {
             inner.ended += 1;
             inner.retire |= inner.ended.is_multiple_of(RETIRE_EVERY);
+        }
+        if ended && self.describes {
             if inner.describe.len() < limits::HISTORY_WAITING {
                 inner.describe.push_back(append.run);
             } else {
@@ -72,7 +83,7 @@ impl Jobs {
     /// Looks for ended runs of these shards that nobody has described.
     pub(crate) fn describe_missing(&self, shards: impl Iterator<Item = ShardId>) {
         let mut inner = lock(&self.inner);
-        inner.sweep.extend(shards);
+        inner.sweep.extend(shards.filter(|_| self.describes));
         inner.retire = true;
         drop(inner);
         self.wake.notify_one();

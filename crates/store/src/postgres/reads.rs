@@ -4,31 +4,24 @@
 //! a page at a time, each page from where the last one ended, so that neither their number nor an
 //! outage in between matters.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crane_core::event::{Labels, WaitKind};
 use crane_core::run::OpenWaits;
-use crane_core::{Json, Round, RunId, RunStatus, Seq, ShardId, Timestamp, limits};
-use tokio_postgres::types::ToSql;
+use crane_core::{Json, Round, RunId, Seq, ShardId, Timestamp, limits};
 
-use super::batch::json_labels;
 use super::connect::{Params, Purpose, within};
 use super::problem::Problem;
 use super::shared::Shared;
-use super::types::{Time, Uuid, big, from_text, status_number, status_of, to_text, unsigned};
+use super::types::{Time, Uuid, big, from_text, status_of, to_text, unsigned};
 use super::{rows, shards, sql};
-use crate::waits::WaitKinds;
-use crate::{
-    Encoded, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, Summary, Table,
-    Unfinished, id_prefix,
-};
+use crate::{Encoded, Error, Fence, Row, RowQuery, RunImage, Summary, Table, Unfinished};
 
 /// The rows of a statement; tried again while the database is away.
 pub(crate) async fn query(
     shared: &Shared,
     op: &'static str,
-    statement: &'static str,
+    statement: &str,
     params: Params<'_>,
 ) -> Result<Vec<tokio_postgres::Row>, Error> {
     shared.still_open()?;
@@ -148,7 +141,7 @@ fn summary_of(row: &tokio_postgres::Row, first: usize, seq: Seq) -> Result<Summa
 }
 
 /// A run and its summary in columns `run_id, status, .., waits, seq` from `first` on.
-fn run_of(row: &tokio_postgres::Row, first: usize) -> Result<(RunId, Summary), Error> {
+pub(crate) fn run_of(row: &tokio_postgres::Row, first: usize) -> Result<(RunId, Summary), Error> {
     let read = || {
         let Uuid(run) = row.try_get(first)?;
         let seq = Seq(unsigned(row.try_get(first + 7)?));
@@ -162,113 +155,6 @@ pub(crate) async fn summary(shared: &Shared, run: RunId) -> Result<Option<Summar
     let rows = query(shared, "summary", sql::SUMMARY, &[&Uuid(run)]).await?;
     let found = rows.first().map(|row| run_of(row, 0)).transpose()?;
     Ok(found.map(|(_, summary)| summary))
-}
-
-/// A page of the runs that match.
-pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result<Listing, Error> {
-    let filter = &Filter {
-        labels: filter.stored_labels(),
-        ..filter.clone()
-    };
-    let form = usize::from(filter.hides_children());
-    let statuses: Vec<i16> = filter.statuses.iter().copied().map(status_number).collect();
-    let wanted: BTreeMap<&String, &String> = filter.labels.iter().map(|(k, v)| (k, v)).collect();
-    let contradicts = |(key, value): &(String, String)| wanted.get(key) != Some(&value);
-    if filter.labels.iter().any(contradicts) {
-        // Two values for one label: no run has both.
-        return Ok(Listing::default());
-    }
-    let labels = json_labels(wanted.into_iter());
-    let offset = i64::try_from(page.offset).unwrap_or(i64::MAX);
-    let limit = i64::try_from(page.limit).unwrap_or(i64::MAX);
-    let rows = match (filter.statuses.is_empty(), filter.labels.is_empty()) {
-        _ if is_special(filter, page) => list_within(shared, filter, page, &labels).await?,
-        (true, true) => query(shared, "list", sql::LIST[form], &[&offset, &limit]).await?,
-        (false, true) => {
-            let params: Params<'_> = &[&offset, &limit, &statuses];
-            query(shared, "list", sql::LIST_STATUS[form], params).await?
-        }
-        (true, false) => {
-            let params: Params<'_> = &[&offset, &limit, &labels];
-            query(shared, "list", sql::LIST_LABELS[form], params).await?
-        }
-        (false, false) => {
-            let params: Params<'_> = &[&offset, &limit, &statuses, &labels];
-            query(shared, "list", sql::LIST_BOTH[form], params).await?
-        }
-    };
-    let mut listing = Listing::default();
-    for row in &rows {
-        let read = || {
-            let total: i64 = row.try_get(0)?;
-            let run: Option<Uuid> = row.try_get(1)?;
-            Ok::<_, tokio_postgres::Error>((total, run))
-        };
-        let (total, run) = read()
-            .map_err(|error| Problem::from(error).into_error("the list of runs cannot be read"))?;
-        listing.total = usize::try_from(unsigned(total)).unwrap_or(usize::MAX);
-        // A page behind the end has a total and no run.
-        if run.is_some() {
-            listing.runs.push(run_of(row, 1)?);
-        }
-    }
-    Ok(listing)
-}
-
-/// Whether more than statuses and labels decides which runs are listed.
-fn is_special(filter: &Filter, page: Page) -> bool {
-    let within = filter.since.is_some() || filter.until.is_some() || page.before.is_some();
-    within || !filter.waits.is_empty() || filter.in_doubt || filter.id_prefix.is_some()
-}
-
-/// As [`list`], where not all times are asked for, or what follows a place, or only runs that wait, are in doubt
-/// or have an id prefix.
-async fn list_within(
-    shared: &Shared,
-    filter: &Filter,
-    page: Page,
-    labels: &str,
-) -> Result<Vec<tokio_postgres::Row>, Error> {
-    let statuses = match filter.statuses.is_empty() {
-        true => &RunStatus::ALL[..],
-        false => &filter.statuses,
-    };
-    let statuses: Vec<i16> = statuses.iter().copied().map(status_number).collect();
-    let offset = i64::try_from(page.offset).unwrap_or(i64::MAX);
-    let limit = i64::try_from(page.limit).unwrap_or(i64::MAX);
-    let since = Time(filter.since.unwrap_or(Timestamp(i64::MIN)));
-    let until = Time(filter.until.unwrap_or(Timestamp(i64::MAX)));
-    let last = (Timestamp(i64::MAX), RunId::from_bytes([0xff; 16]));
-    let (at, run) = page.before.unwrap_or(last);
-    let (at, run) = (Time(at), Uuid(run));
-    let kinds = WaitKinds::of(filter.waits.iter().copied()).meeting();
-    let kinds: Vec<i16> = kinds.map(|kinds| kinds.number().into()).collect();
-    let mut params: Vec<&(dyn ToSql + Sync)> =
-        vec![&offset, &limit, &statuses, &since, &until, &at, &run];
-    if let Some(prefix) = &filter.id_prefix {
-        let Some(ids) = id_prefix::range(prefix) else {
-            return Ok(Vec::new());
-        };
-        let (first, last) = (Uuid(*ids.start()), Uuid(*ids.end()));
-        let hides_children = filter.hides_children();
-        params.extend([&labels as &(dyn ToSql + Sync), &kinds, &first, &last]);
-        params.extend([&filter.in_doubt as &(dyn ToSql + Sync), &hides_children]);
-        return query(shared, "list", sql::LIST_IDS, &params).await;
-    }
-    let form = usize::from(filter.hides_children());
-    if !filter.waits.is_empty() || filter.in_doubt {
-        params.extend([&labels as &(dyn ToSql + Sync), &kinds]);
-        let statements = match filter.in_doubt {
-            true => sql::LIST_IN_DOUBT,
-            false => sql::LIST_WAITS,
-        };
-        return query(shared, "list", statements[form], &params).await;
-    }
-    if filter.labels.is_empty() {
-        return query(shared, "list", sql::LIST_WITHIN[form], &params).await;
-    }
-    params.push(&labels);
-    query(shared, "list", sql::LIST_WITHIN_LABELS[form], &params).await
 }
 
 /// Keeps what a reader has found out: that these runs had no unknown outcome at these events.
@@ -296,26 +182,6 @@ pub(crate) async fn waits(shared: &Shared) -> Result<Vec<OpenWaits>, Error> {
         );
     }
     Ok(OpenWaits::sum(all))
-}
-
-/// Number of runs by status; every status is present.
-pub(crate) async fn counts(shared: &Shared) -> Result<BTreeMap<RunStatus, usize>, Error> {
-    let mut counts: BTreeMap<RunStatus, usize> = RunStatus::ALL
-        .into_iter()
-        .map(|status| (status, 0))
-        .collect();
-    for row in query(shared, "counts", sql::COUNTS, &[]).await? {
-        let read = || Ok::<_, tokio_postgres::Error>((row.try_get(0)?, row.try_get(1)?));
-        let (status, count): (i16, i64) =
-            read().map_err(|error| Problem::from(error).into_error("counts cannot be read"))?;
-        if let Some(status) = status_of(status) {
-            counts.insert(
-                status,
-                usize::try_from(unsigned(count)).unwrap_or(usize::MAX),
-            );
-        }
-    }
-    Ok(counts)
 }
 
 /// Where a restore has got to.
@@ -366,7 +232,7 @@ impl Restore {
     }
 }
 
-/// The labels that [`json_labels`] has written.
+/// The labels that `json_labels` has written.
 fn labels_of(text: &str) -> Result<Arc<Labels>, serde_json::Error> {
     let stored: Labels = serde_json::from_str(text)?;
     let labels = stored

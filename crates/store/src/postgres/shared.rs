@@ -7,11 +7,13 @@ use backon::{BackoffBuilder, ExponentialBuilder};
 use crane_core::{Timestamp, limits};
 
 use super::connect::Connector;
+use super::counts::KeptCounts;
 use super::failover::FailoverWatch;
 use super::historian::Jobs;
 use super::pool::Pool;
 use super::problem::Problem;
 use super::renewal::RenewalConn;
+use super::tenant_index::TenantIndex;
 use super::{Clock, lock};
 use crate::clock::boot_time;
 use crate::leases::Lease;
@@ -28,6 +30,8 @@ pub(crate) struct Shared {
     /// One connection that finds runs only by their ids.
     pub(crate) describing: Pool,
     pub(crate) jobs: Jobs,
+    pub(crate) counts: KeptCounts,
+    pub(crate) tenant_index: Option<TenantIndex>,
     pub(crate) metrics: Metrics,
     pub(crate) clock: Clock,
     pub(crate) retention: Retention,

@@ -1,4 +1,4 @@
-//! Every statement of the store.
+//! The statements of the store, but for those of lists.
 //!
 //! All of them run in READ COMMITTED and in transactions of their own. What they rely on: a
 //! statement that had to wait for a row looks at that row, and only at it, as it is then (PostgreSQL
@@ -149,93 +149,6 @@ pub(crate) const UNFINISHED: &str = summaries!(
     "ORDER BY r.created_at, r.run_id"
 );
 
-macro_rules! list {
-    ($condition:literal) => {
-        list!($condition, "")
-    };
-    // With and without child runs. These are counted apart, so that both counts can use an index.
-    ($condition:literal, $behind:literal) => {
-        [
-            list!($condition, $behind, ""),
-            list!(
-                $condition,
-                concat!($behind, r#" AND NOT labels @> '{"=child": ""}'"#),
-                concat!(
-                    r#" - (SELECT count(*) FROM runs WHERE labels @> '{"=child": ""}' AND "#,
-                    $condition,
-                    ")"
-                )
-            ),
-        ]
-    };
-    ($condition:expr, $behind:expr, $uncounted:expr) => {
-        concat!(
-            "SELECT t.total, r.run_id, r.status, r.round, r.created_at, r.completed_at, \
-                    r.wake_at, r.waits::text, j.seq, \
-                    r.certain_seq IS NOT DISTINCT FROM r.seq AS is_certain \
-             FROM (SELECT count(*)",
-            $uncounted,
-            " AS total FROM runs WHERE ",
-            $condition,
-            ") t LEFT JOIN LATERAL (SELECT * FROM runs WHERE ",
-            $condition,
-            $behind,
-            " ORDER BY created_at DESC, run_id DESC OFFSET $1 LIMIT $2) r ON true \
-             LEFT JOIN LATERAL (SELECT seq FROM journal j WHERE j.run_id = r.run_id \
-                                ORDER BY after DESC LIMIT 1) j ON true \
-             ORDER BY r.created_at DESC, r.run_id DESC"
-        )
-    };
-}
-
-/// A page of all runs, each with the total.
-pub(crate) const LIST: [&str; 2] = list!("true");
-/// A page of the runs with some statuses.
-pub(crate) const LIST_STATUS: [&str; 2] = list!("status = ANY ($3)");
-/// A page of the runs with some labels.
-pub(crate) const LIST_LABELS: [&str; 2] = list!("labels @> $3::text::jsonb");
-/// A page of the runs with some statuses and labels.
-pub(crate) const LIST_BOTH: [&str; 2] = list!("status = ANY ($3) AND labels @> $4::text::jsonb");
-
-/// A page of the runs with some statuses that were accepted in [$4, $5), behind a place ($6, $7).
-pub(crate) const LIST_WITHIN: [&str; 2] = list!(
-    "status = ANY ($3) AND created_at >= $4 AND created_at < $5",
-    " AND (created_at, run_id) < ($6, $7)"
-);
-/// The same with some labels.
-pub(crate) const LIST_WITHIN_LABELS: [&str; 2] = list!(
-    "status = ANY ($3) AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb",
-    " AND (created_at, run_id) < ($6, $7)"
-);
-
-/// The same with open waits of some kinds ($9 has all combinations that qualify), and with any labels.
-pub(crate) const LIST_WAITS: [&str; 2] = list!(
-    "wait_kinds IS NOT NULL AND wait_kinds = ANY ($9) AND status = ANY ($3) \
-     AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb",
-    " AND (created_at, run_id) < ($6, $7)"
-);
-
-/// The same for runs that are in doubt; an empty $9 admits all.
-pub(crate) const LIST_IN_DOUBT: [&str; 2] = list!(
-    "certain_seq IS DISTINCT FROM seq AND (cardinality($9::smallint[]) = 0 OR wait_kinds = ANY ($9)) \
-     AND status = ANY ($3) AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb",
-    " AND (created_at, run_id) < ($6, $7)"
-);
-
-/// The same for the ids in [$10, $11], of runs in doubt if $12, and without child runs if $13. The range is read first,
-/// by the primary key: for a page, the planner would otherwise walk through all runs in the order of their times.
-pub(crate) const LIST_IDS: &str = concat!(
-    "WITH runs AS MATERIALIZED (SELECT run_id, status, round, created_at, completed_at, wake_at, waits, wait_kinds, \
-         labels, seq, certain_seq FROM runs WHERE run_id BETWEEN $10 AND $11) ",
-    list!(
-        r#"(NOT $12 OR certain_seq IS DISTINCT FROM seq) AND NOT ($13 AND labels @> '{"=child": ""}')
-           AND (cardinality($9::smallint[]) = 0 OR wait_kinds = ANY ($9))
-           AND status = ANY ($3) AND created_at >= $4 AND created_at < $5 AND labels @> $8::text::jsonb"#,
-        " AND (created_at, run_id) < ($6, $7)",
-        ""
-    )
-);
-
 /// Ends the doubt about runs ($1) whose rows have not changed behind an event ($2). It waits for no append.
 pub(crate) const MARK_CERTAIN: &str = "UPDATE runs SET certain_seq = seq WHERE run_id IN ( \
      SELECT r.run_id FROM runs r JOIN unnest($1::uuid[], $2::bigint[]) x (run_id, seq) USING (run_id) \
@@ -248,6 +161,10 @@ pub(crate) const WAITS: &str = "SELECT w.kind, sum(w.count)::bigint, min(w.since
 
 /// Number of runs by status.
 pub(crate) const COUNTS: &str = "SELECT status, count(*) FROM runs GROUP BY status";
+
+/// The same for unfinished runs.
+pub(crate) const UNFINISHED_COUNTS: &str =
+    "SELECT status, count(*) FROM runs WHERE status < 10 GROUP BY status";
 
 /// Raises all epochs and ends all leases when the server's timeline is another than it was.
 pub(crate) const FOLLOW_TIMELINE: &str = "WITH now AS (

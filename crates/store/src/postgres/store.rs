@@ -20,6 +20,7 @@ use super::pool::Pool;
 use super::problem::Problem;
 use super::queue::{Job, Queue, Task, Waiter};
 use super::shared::{Delays, Outage, Shared};
+use super::tenant_index::{self, TenantIndex};
 use super::writer::Writer;
 use super::{Options, failover, historian, lock, renewal, shards};
 use crate::engine::Engine;
@@ -58,7 +59,9 @@ impl PostgresStore {
             renewal: Default::default(),
             pool: Pool::new(options.readers, Purpose::Read),
             describing: Pool::new(1, Purpose::Describe),
-            jobs: Jobs::default(),
+            jobs: Jobs::new(options.sql_views),
+            counts: Default::default(),
+            tenant_index: options.tenant_label.as_deref().map(TenantIndex::new),
             metrics: Metrics::default(),
             clock: Arc::clone(&options.now),
             retention: options.retention,
@@ -103,6 +106,13 @@ impl PostgresStore {
             &self.shared,
             "the watch of standbys",
             watch,
+        ));
+        let index = tenant_index::keep(Arc::clone(&self.shared));
+        drop(supervised(
+            engine,
+            &self.shared,
+            "the index of tenants",
+            index,
         ));
     }
 

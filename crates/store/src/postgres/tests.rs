@@ -11,6 +11,7 @@ mod files;
 mod format1;
 mod history;
 mod kit;
+mod large;
 mod outage;
 mod paused;
 mod payloads;

@@ -20,7 +20,7 @@ use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
 
 use crate::files::{Chunk, FileStore};
-use crate::postgres::{files, payloads, renewal, shards};
+use crate::postgres::{counts, files, list, payloads, renewal, shards};
 use crate::{
     Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
     Unfinished, Write,
@@ -56,7 +56,7 @@ impl RunStore for PostgresStore {
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         let shared = Arc::clone(&self.shared);
-        self.on_engine(async move { reads::list(&shared, &filter, page).await })
+        self.on_engine(async move { list::list(&shared, &filter, page).await })
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
@@ -66,7 +66,7 @@ impl RunStore for PostgresStore {
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {
         let shared = Arc::clone(&self.shared);
-        self.on_engine(async move { reads::counts(&shared).await })
+        self.on_engine(async move { counts::counts(&shared).await })
     }
 
     fn waits(&self) -> BoxFuture<'_, Result<Vec<OpenWaits>, Error>> {
