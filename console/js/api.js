@@ -75,12 +75,22 @@ export async function list(url, signal) {
   return { items: await read(response), total: Number(total), next, unreachable };
 }
 
+/** Reads a page of summaries of runs, without counting all that match. */
+export async function listRuns(filter, signal) {
+  const url = `/runs${query({ view: "summary", ...filter })}`;
+  // During an upgrade, a load balancer may choose a node that does not know the parameter.
+  return list(`${url}&total=false`, signal).catch((error) =>
+    error.details?.parameter === "total" ? list(url, signal) : Promise.reject(error),
+  );
+}
+
 /** Sends a string of this media type, and reads JSON. */
-export const send = async (url, type, body) =>
-  read(await request(url, { method: "POST", headers: { "content-type": type }, body }));
+export const send = async (url, type, body, method = "POST") =>
+  read(await request(url, { method, headers: { "content-type": type }, body }));
 
 /** Sends and reads JSON. */
 export const post = (url, value = {}) => send(url, "application/json", JSON.stringify(value));
+export const put = (url, value) => send(url, "application/json", JSON.stringify(value), "PUT");
 
 /**
  * Calls `receive(type, data)` for each event after `lastId` until `signal` aborts, and `receive("open")` for each

@@ -4,7 +4,16 @@ import { h } from "./dom.js";
 import { dialog } from "./parts/forms.js";
 import { facts } from "./parts/widgets.js";
 
-const PLACES = { r: "runs", w: "waiting", c: "schedules", t: "tools", s: "system", n: "new" };
+const PLACES = {
+  r: "runs",
+  w: "waiting",
+  c: "schedules",
+  h: "webhooks",
+  u: "tenants",
+  t: "tools",
+  s: "system",
+  n: "new",
+};
 const HELP = {
   "/": "Search",
   "j, k": "Next and previous run, step or question",
@@ -13,6 +22,8 @@ const HELP = {
   "g r": "Go to Runs",
   "g w": "Go to Waiting",
   "g c": "Go to Schedules",
+  "g h": "Go to Webhooks",
+  "g u": "Go to Tenants",
   "g t": "Go to Tools and models",
   "g s": "Go to System",
   "g n": "Go to New run",

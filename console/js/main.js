@@ -12,8 +12,10 @@ import { runPage } from "./pages/run.js";
 import { runsPage } from "./pages/runs.js";
 import { schedulesPage } from "./pages/schedules.js";
 import { systemPage } from "./pages/system.js";
+import { tenantsPage } from "./pages/tenants.js";
 import { toolsPage } from "./pages/tools.js";
 import { waitingPage } from "./pages/waiting.js";
+import { webhooksPage } from "./pages/webhooks.js";
 import { field, form, submit } from "./parts/forms.js";
 import { FOR_PEOPLE } from "./parts/question.js";
 import { button, notify } from "./parts/widgets.js";
@@ -22,6 +24,8 @@ const PAGES = [
   { name: "runs", title: "Runs", role: "read", show: runsPage },
   { name: "waiting", title: "Waiting", role: "read", show: waitingPage },
   { name: "schedules", title: "Schedules", role: "read", show: schedulesPage },
+  { name: "webhooks", title: "Webhooks", role: "read", show: webhooksPage },
+  { name: "tenants", title: "Tenants", role: "read", show: tenantsPage },
   { name: "tools", title: "Tools", role: "read", show: toolsPage },
   { name: "system", title: "System", role: "read", show: systemPage },
   { name: "new", title: "New run", role: "submit", show: newRunPage },

@@ -1,11 +1,11 @@
 // The list of runs, live. While somebody points at it or works in it, rows change but do not move.
 
 import { address, here, param, runLink } from "../address.js";
-import { follow, list, may, query } from "../api.js";
+import { follow, list, listRuns, may, query } from "../api.js";
 import { h, patch } from "../dom.js";
 import { ESTIMATED, cut, dollars, duration, milliseconds, number, sum, waiting } from "../format.js";
 import { elapsed } from "../model.js";
-import { paced, poll } from "../pace.js";
+import { paced, poll, sleep } from "../pace.js";
 import {
   badge,
   button,
@@ -24,6 +24,8 @@ import { figures } from "./runs/figures.js";
 import { matchingButton } from "./runs/matching.js";
 
 const PAGE = 50;
+/** Counting reads all runs that match, so a slow count is followed by a pause of this many times its duration. */
+const COUNT_PAUSE = 10;
 const STATUSES = ["running", "waiting", "failed", "completed", "cancelled", "pending"];
 const PERIODS = [
   ["", "Any time"],
@@ -83,12 +85,15 @@ class RunList {
     const draw = paced(signal, 500, () => this.draw());
     // A search has no exact counts.
     const recount = paced(signal, 3000, async () => {
+      const start = performance.now();
       for (const status of text || tool ? [] : STATUSES) {
         this.counts[status] = (
           await list(`/runs${query({ view: "summary", limit: 1, status, since, label, parent })}`, signal)
         ).total;
       }
       draw();
+      const took = performance.now() - start;
+      if (took > 1000) await sleep(Math.min(COUNT_PAUSE * took, 60_000));
     });
     // Without the status, so that the stream also has the runs that leave it.
     follow(`/runs/events${query({ text, tool, label, parent })}`, signal, (type, run) => {
@@ -102,7 +107,7 @@ class RunList {
 
   async read(signal) {
     const stale = new Set(this.known.values());
-    this.page = await list(`/runs${query({ view: "summary", limit: PAGE, ...this.filter })}`, signal);
+    this.page = await listRuns({ limit: PAGE, ...this.filter }, signal);
     for (const [id, run] of this.known) if (stale.has(run) || this.filter.before) this.known.delete(id);
     for (const run of this.page.items) this.learn(run);
     this.shown = this.shown.filter((id) => this.known.has(id));

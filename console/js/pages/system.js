@@ -2,10 +2,10 @@
 
 import { here, param, runLink } from "../address.js";
 import { get, list, may, query, request } from "../api.js";
-import { h, patch, s } from "../dom.js";
+import { h, s } from "../dom.js";
 import { count, cut, duration, line, number, sum, words } from "../format.js";
-import { poll } from "../pace.js";
 import { dialog, field } from "../parts/forms.js";
+import { panel } from "../parts/panel.js";
 import {
   badge,
   button,
@@ -26,20 +26,15 @@ const SHARDS_IN_A_ROW = 128;
 const COLORS = 6;
 
 export function systemPage(root, signal) {
-  const [nodes, tree, audit] = [h(".stack"), h("div"), h("div")];
-  root.append(h("h1", {}, "System"), nodes, h(".halves", {}, tree, audit));
   // Each part loads and fails alone: this page is needed most when something is broken.
-  const part = (element, title, draw) => {
-    const refresh = poll(signal, 3000, async () =>
-      patch(element, await draw().catch((error) => card(title, h("p.error", {}, error.message)))),
-    );
-    addEventListener("hashchange", refresh, { signal });
-  };
-  part(nodes, "Nodes", async () => drawCluster(await get("/cluster", signal)));
-  part(tree, "Supervision", async () => drawTree(await get(`/supervision${query({ node: param("node") })}`, signal)));
-  part(audit, "What happened", async () =>
+  const nodes = panel("Nodes", signal, async () => drawCluster(await get("/cluster", signal)));
+  const tree = panel("Supervision", signal, async () =>
+    drawTree(await get(`/supervision${query({ node: param("node") })}`, signal)),
+  );
+  const audit = panel("What happened", signal, async () =>
     drawAudit(await list(`/audit${query({ limit: 20, kind: param("kind"), before: param("before") })}`, signal)),
   );
+  root.append(h("h1", {}, "System"), nodes, h(".halves", {}, tree, audit));
 }
 
 const isUp = (member) => member.state === "alive" && member.phase === "up";

@@ -65,8 +65,19 @@ export function controls(wait, done) {
   }
 }
 
+/** Who may decide an approval, in words. */
+function named({ groups, not_submitter: notSubmitter }) {
+  const members = groups?.length ? `Only members of ${groups.join(" or ")} can decide this` : "";
+  if (!notSubmitter) return `${members}.`;
+  return members
+    ? `${members}, and not whoever has started the run.`
+    : "Whoever has started the run cannot decide this.";
+}
+
 function buildControls(wait, done) {
-  const role = wait.kind === "approval" || wait.divergence ? "operate" : "submit";
+  const groups = wait.approvers?.groups ?? [];
+  if (groups.length && !groups.some((group) => session.me.groups?.includes(group))) return note(named(wait.approvers));
+  const role = (wait.kind === "approval" && !groups.length) || wait.divergence ? "operate" : "submit";
   if (!may(role)) return note(`To answer this, you need a token with the role ${role}.`);
   const answer = async (verb, body) => {
     const url = verb === "signal" ? path`/signals/${wait.text}` : path`/steps/${wait.step}/${verb}?since=${wait.since}`;
@@ -123,5 +134,6 @@ function decision(wait, answer) {
     button("Approve", () => answer("approve"), ".primary", "a"),
     button(call || isBudget ? "Edit and approve…" : "Approve with comment…", edit, "", "e"),
     button("Reject…", () => decide(`Reject ${wait.step}`, "Reject"), "", "r"),
+    wait.approvers && note(named(wait.approvers)),
   );
 }

@@ -75,6 +75,7 @@ function brief({ seq, at, type, step, attempt, by, data }) {
     data.worker ??
     data.step ??
     data.reason ??
+    data.groups?.join(", ") ??
     decision(data.data);
   return { seq, at, type, step, detail: cut(line(attempt > 1 && `attempt ${attempt}`, by && `by ${by}`, text), 200) };
 }

@@ -42,6 +42,7 @@ export function head(run, retried) {
           h("code", {}, run.id),
           button("Copy", () => copy(run.id), ".quiet"),
           soft("created ", moment(view.created_at), ` · on ${view.node}`),
+          view.priority && soft(`· ${view.priority} priority`),
           relatives(run),
           labels(view.labels),
         ),
