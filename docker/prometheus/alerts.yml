@@ -312,6 +312,64 @@ groups:
           command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
           runbook_url: "docs/alerts.md#cranetasksarelost"
 
+  - name: crane-customers
+    rules:
+      - alert: CraneTenantWaitsLong
+        expr: max by (job) (crane_tenant_oldest_wait_seconds) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "a tenant of {{ $labels.job }} has waited for more than ten minutes"
+          description: "It has a backlog of its own or is at a cap, or all places are taken."
+          command: "crane tenants list"
+          runbook_url: "docs/alerts.md#cranetenantwaitslong"
+
+      # A takeover sets the gauge for about one lease.
+      - alert: CraneCapsHaveNoOwner
+        expr: max by (job) (crane_caps_without_owner) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "no node of {{ $labels.job }} grants the permits of caps"
+          description: "Every call that a cap covers is waiting."
+          command: "crane caps list"
+          runbook_url: "docs/alerts.md#cranecapshavenoowner"
+
+      # Attempts are minutes or hours apart, so this looks back for an hour.
+      - alert: CraneDeliveriesFail
+        expr: >-
+          sum by (job) (increase(crane_deliveries_overdue_total[1h])) > 0 or
+          sum by (job) (increase(crane_deliveries_total{outcome="failed"}[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "notifications of {{ $labels.job }} do not reach their receiver"
+          description: "A delivery has failed three times or more, or has been given up."
+          command: "crane subscriptions list"
+          runbook_url: "docs/alerts.md#cranedeliveriesfail"
+
+      - alert: CraneSubscriptionIsPaused
+        expr: max by (job) (crane_subscriptions{state="paused"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} subscriptions of {{ $labels.job }} are paused"
+          description: "Their receivers have responded with 410, and get no notifications."
+          command: "crane subscriptions list"
+          runbook_url: "docs/alerts.md#cranesubscriptionispaused"
+
+      # Requests without a signature, or for an unknown hook, are usually those of scanners.
+      - alert: CraneHooksAreRefused
+        expr: >-
+          sum by (job, reason)
+          (rate(crane_hooks_refused_total{reason!~"unknown_hook|no_signature"}[15m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} keeps refusing webhooks ({{ $labels.reason }})"
+          description: "Events of a sender start no runs, or a stranger forges them."
+          command: "journalctl --unit crane --grep hook"
+          runbook_url: "docs/alerts.md#cranehooksarerefused"
+
   - name: crane-cluster
     rules:
       # Compares what each node sees with what others see, and with the nodes that respond to

@@ -716,3 +716,121 @@ tests:
               command: "crane tools show http --server http://a"
               runbook_url: "docs/alerts.md#cranetoolissaturated"
       - { alertname: CraneToolIsSaturated, eval_time: 14m, exp_alerts: [] }
+
+  - name: a tenant waits on one node, until its backlog is gone
+    interval: 1m
+    input_series:
+      - series: 'crane_tenant_oldest_wait_seconds{job="crane",instance="a"}'
+        values: "0+60x20 0x5"
+      - series: 'crane_tenant_oldest_wait_seconds{job="crane",instance="b"}'
+        values: "30x26"
+    alert_rule_test:
+      - { alertname: CraneTenantWaitsLong, eval_time: 14m, exp_alerts: [] }
+      - alertname: CraneTenantWaitsLong
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: { job: crane, severity: warning }
+            exp_annotations:
+              summary: "a tenant of crane has waited for more than ten minutes"
+              description: "It has a backlog of its own or is at a cap, or all places are taken."
+              command: "crane tenants list"
+              runbook_url: "docs/alerts.md#cranetenantwaitslong"
+      - { alertname: CraneTenantWaitsLong, eval_time: 23m, exp_alerts: [] }
+
+  - name: caps have a short takeover, and later no owner
+    interval: 30s
+    input_series:
+      - series: 'crane_caps_without_owner{job="crane",instance="a"}'
+        values: "0 1 1 0x5 1x9 0x4"
+      - series: 'crane_caps_without_owner{job="crane",instance="b"}'
+        values: "0x24"
+    alert_rule_test:
+      - { alertname: CraneCapsHaveNoOwner, eval_time: 1m, exp_alerts: [] }
+      - { alertname: CraneCapsHaveNoOwner, eval_time: 3m, exp_alerts: [] }
+      - alertname: CraneCapsHaveNoOwner
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: crane, severity: critical }
+            exp_annotations:
+              summary: "no node of crane grants the permits of caps"
+              description: "Every call that a cap covers is waiting."
+              command: "crane caps list"
+              runbook_url: "docs/alerts.md#cranecapshavenoowner"
+      - { alertname: CraneCapsHaveNoOwner, eval_time: 11m, exp_alerts: [] }
+
+  - name: failed attempts count only when a delivery is overdue or given up
+    interval: 1m
+    input_series:
+      - series: 'crane_delivery_attempts_total{job="crane",instance="a",outcome="failed"}'
+        values: "0+1x160"
+      - series: 'crane_deliveries_overdue_total{job="crane",instance="a"}'
+        values: "0x19 1x140"
+      - series: 'crane_deliveries_total{job="crane",instance="a",outcome="failed"}'
+        values: "0x99 1x60"
+      - series: 'crane_deliveries_total{job="crane",instance="a",outcome="completed"}'
+        values: "0+5x160"
+    alert_rule_test:
+      - { alertname: CraneDeliveriesFail, eval_time: 15m, exp_alerts: [] }
+      - alertname: CraneDeliveriesFail
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { job: crane, severity: warning }
+            exp_annotations:
+              summary: "notifications of crane do not reach their receiver"
+              description: "A delivery has failed three times or more, or has been given up."
+              command: "crane subscriptions list"
+              runbook_url: "docs/alerts.md#cranedeliveriesfail"
+      - { alertname: CraneDeliveriesFail, eval_time: 90m, exp_alerts: [] }
+      - alertname: CraneDeliveriesFail
+        eval_time: 105m
+        exp_alerts:
+          - exp_labels: { job: crane, severity: warning }
+            exp_annotations:
+              summary: "notifications of crane do not reach their receiver"
+              description: "A delivery has failed three times or more, or has been given up."
+              command: "crane subscriptions list"
+              runbook_url: "docs/alerts.md#cranedeliveriesfail"
+
+  - name: all nodes report the same paused subscriptions
+    interval: 1m
+    input_series:
+      - series: 'crane_subscriptions{job="crane",instance="a",state="paused"}'
+        values: "0x4 2x9 0x3"
+      - series: 'crane_subscriptions{job="crane",instance="b",state="paused"}'
+        values: "0x4 2x9 0x3"
+      - series: 'crane_subscriptions{job="crane",instance="a",state="active"}'
+        values: "3x18"
+    alert_rule_test:
+      - { alertname: CraneSubscriptionIsPaused, eval_time: 8m, exp_alerts: [] }
+      - alertname: CraneSubscriptionIsPaused
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { job: crane, severity: warning }
+            exp_annotations:
+              summary: "2 subscriptions of crane are paused"
+              description: "Their receivers have responded with 410, and get no notifications."
+              command: "crane subscriptions list"
+              runbook_url: "docs/alerts.md#cranesubscriptionispaused"
+      - { alertname: CraneSubscriptionIsPaused, eval_time: 17m, exp_alerts: [] }
+
+  - name: a wrong secret is reported, but no scanner and no single refusal
+    interval: 1m
+    input_series:
+      - series: 'crane_hooks_refused_total{job="crane",instance="a",reason="bad_signature"}'
+        values: "0+1x40 40x20"
+      - series: 'crane_hooks_refused_total{job="crane",instance="a",reason="unknown_hook"}'
+        values: "0+9x60"
+      - series: 'crane_hooks_refused_total{job="crane",instance="a",reason="old_timestamp"}'
+        values: "0 1x60"
+    alert_rule_test:
+      - { alertname: CraneHooksAreRefused, eval_time: 10m, exp_alerts: [] }
+      - alertname: CraneHooksAreRefused
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { job: crane, reason: bad_signature, severity: warning }
+            exp_annotations:
+              summary: "crane keeps refusing webhooks (bad_signature)"
+              description: "Events of a sender start no runs, or a stranger forges them."
+              command: "journalctl --unit crane --grep hook"
+              runbook_url: "docs/alerts.md#cranehooksarerefused"
+      - { alertname: CraneHooksAreRefused, eval_time: 60m, exp_alerts: [] }
