@@ -85,6 +85,8 @@ pub const RESTORE_PAGE: usize = 1_000;
 pub const HISTORY_WAITING: usize = 50_000;
 /// Ended runs that one statement makes readable for SQL.
 pub const HISTORY_BATCH: usize = 64;
+/// How long fewer of them wait for others.
+pub const HISTORY_DELAY: Duration = Duration::from_millis(100);
 /// Old runs that one statement removes.
 pub const RETIRE_BATCH: i64 = 500;
 /// Bytes of payloads after which a statement removes no further ones.

@@ -121,6 +121,10 @@ impl Jobs {
             if woken.is_err() {
                 lock(&self.inner).retire = true;
             }
+            // Two statements and a commit describe one run or many, so a few are left to gather.
+            if lock(&self.inner).may_gather() {
+                tokio::time::sleep(limits::HISTORY_DELAY).await;
+            }
         }
     }
 
@@ -146,6 +150,11 @@ enum Work {
 }
 
 impl Inner {
+    fn may_gather(&self) -> bool {
+        let is_few = (1..limits::HISTORY_BATCH).contains(&self.describe.len());
+        is_few && self.requests.is_empty() && !self.closed
+    }
+
     fn take(&mut self) -> Option<Work> {
         if !self.describe.is_empty() {
             let count = self.describe.len().min(limits::HISTORY_BATCH);
