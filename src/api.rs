@@ -12,6 +12,7 @@
 //! What never lives here: sockets, TLS, signals.
 
 mod answer;
+mod any_origin;
 mod audit;
 mod auth;
 mod backups;
@@ -26,7 +27,9 @@ mod error;
 mod events;
 mod fallback;
 mod files;
+mod follow_links;
 mod health;
+mod hooks;
 mod identity;
 mod in_process;
 mod key;
@@ -97,6 +100,8 @@ pub fn router(api: Api) -> Router {
         .merge(metrics::root_routes())
         .merge(docs::root_routes())
         .merge(links::routes())
+        .merge(follow_links::routes())
+        .merge(hooks::routes())
         .split_for_parts();
     match openapi::text(&document, &api, !api.config.tokens.is_empty()) {
         Ok(text) => api.keep_document(text),

@@ -26,6 +26,7 @@ mod files;
 mod folder;
 mod format;
 mod health;
+mod hooks;
 mod interrupt;
 mod launch;
 mod mcp;
@@ -134,6 +135,9 @@ enum Command {
     Plans(plans::Command),
     /// List, pause, resume and run the schedules of stored plans and workflows
     Schedules(schedules::Arguments),
+    /// Try the hook of a stored plan or a workflow, and list refused webhooks
+    #[command(subcommand)]
+    Hooks(hooks::Command),
     /// Upload and download files
     #[command(subcommand)]
     Files(files::Command),
@@ -214,6 +218,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Store(command) => store::run(command),
         Command::Plan(command) => plan::run(&command),
         Command::Schedules(arguments) => block_on(schedules::run(arguments)),
+        Command::Hooks(command) => block_on(hooks::run(command)),
         Command::Plans(command) => block_on(plans::run(command)),
         Command::Files(command) => block_on(files::run(command)),
         Command::Config(command) => config::run(&command, cli.log.as_deref()),

@@ -44,7 +44,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crane_actors::secrets::Secret;
+use crane_actors::secrets::{Secret, SecretHooks};
 use crane_core::Limits;
 use crane_store::Retention;
 use crane_tools::ToolsConfig;
@@ -88,6 +88,8 @@ pub struct Config {
     pub models: ModelsConfig,
     /// `[secrets]`
     pub secrets: BTreeMap<String, Secret>,
+    /// The hooks that may use each of them.
+    pub secret_hooks: SecretHooks,
     /// The environment variables from which secrets are read.
     pub secret_variables: Vec<String>,
     /// `[planner]`

@@ -246,7 +246,7 @@ impl Node {
         let runtime = Runtime::start(Options {
             store: store.clone(),
             tools: [crane_tools::standard(config.tools.clone()), mcp.tools()].concat(),
-            secrets: Secrets::new(config.secrets.clone()),
+            secrets: Secrets::new(config.secrets.clone()).with_hooks(config.secret_hooks.clone()),
             models: ModelOptions {
                 planner: config.planner.options(),
                 ..config.models.options()

@@ -53,6 +53,7 @@ fn workflow(declared: &Workflow) -> WorkflowSettings {
     WorkflowSettings {
         strict: Some(declared.strict),
         schedule: declared.schedule.clone(),
+        hook: declared.hook.clone(),
         concurrency: declared.concurrency.clone(),
         budget: declared.budget.clone(),
         timeout: timeout.map(str::to_owned),

@@ -27,6 +27,8 @@ pub mod activity;
 pub mod clock;
 pub mod files;
 pub mod follow;
+pub mod follow_links;
+pub mod hooks;
 pub mod links;
 pub mod memory;
 pub mod metrics;

@@ -107,6 +107,20 @@ impl Links {
         self.wanted.notified().await;
     }
 
+    /// Where people reach the node; `None` if that does not become known in time.
+    pub(crate) async fn address(&self) -> Option<Arc<str>> {
+        if self.address.borrow().is_none() {
+            self.wanted.notify_one();
+        }
+        let mut address = self.address.subscribe();
+        let known = async {
+            let known = address.wait_for(Option::is_some).await;
+            known.ok().and_then(|address| address.clone())
+        };
+        let known = tokio::time::timeout(ADDRESS_WAIT, known).await;
+        known.ok().flatten()
+    }
+
     /// The links for the placeholders in the input of a call.
     pub(crate) async fn give(
         &self,
@@ -118,16 +132,7 @@ impl Links {
         if placeholders.is_empty() {
             return Ok(Vec::new());
         }
-        if self.address.borrow().is_none() {
-            self.wanted.notify_one();
-        }
-        let mut address = self.address.subscribe();
-        let known = async {
-            let known = address.wait_for(Option::is_some).await;
-            known.ok().and_then(|address| address.clone())
-        };
-        let known = tokio::time::timeout(ADDRESS_WAIT, known).await;
-        let Some(address) = known.ok().flatten() else {
+        let Some(address) = self.address().await else {
             return Err(ToolError::permanent(
                 "the input has a link to answer the run, and nobody can open it: this node does not \
                  listen; execute the plan on a server (crane serve)",
@@ -165,6 +170,27 @@ impl Links {
         store: &dyn RunStore,
         token: &str,
     ) -> Result<Option<(RunId, LinkPlace)>, Error> {
+        // A text that was signed for another purpose begins with that, and not with a run.
+        Ok(self.verify(store, "", token).await?.and_then(read))
+    }
+
+    /// A token: the text with its proof for a `purpose`, with which no link begins.
+    pub(crate) async fn sign(
+        &self,
+        store: &dyn RunStore,
+        purpose: &str,
+        text: &str,
+    ) -> Result<String, Error> {
+        Ok(with_proof(self.mac_for(store, purpose).await?, text))
+    }
+
+    /// The text of a token, if this store has signed it for this purpose.
+    pub(crate) async fn verify<'t>(
+        &self,
+        store: &dyn RunStore,
+        purpose: &str,
+        token: &'t str,
+    ) -> Result<Option<&'t str>, Error> {
         let Some((text, proof)) = token.rsplit_once('.').filter(|(_, proof)| is_proof(proof))
         else {
             return Ok(None);
@@ -179,8 +205,9 @@ impl Links {
         };
         // Another request may have read the same meanwhile.
         let _ = self.key.set(key);
-        let is_own = mac(&key, text).verify_truncated_left(&proof.to_be_bytes());
-        Ok(is_own.ok().and_then(|()| read(text)))
+        let mac = mac(&key, purpose).chain_update(text);
+        let is_own = mac.verify_truncated_left(&proof.to_be_bytes()).is_ok();
+        Ok(is_own.then_some(text))
     }
 }
 
@@ -220,7 +247,11 @@ fn token(key: &Key, run: RunId, place: &LinkPlace) -> String {
         Some(item) => format!("{run}.{name}.{}", item.replace('*', "-")),
         None => format!("{run}.{name}"),
     };
-    let proof = mac(key, &text).finalize().into_bytes();
+    with_proof(mac(key, ""), &text)
+}
+
+fn with_proof(mac: Hmac<Sha256>, text: &str) -> String {
+    let proof = mac.chain_update(text).finalize().into_bytes();
     let proof = proof.iter().take(PROOF_CHARS / 2);
     proof.fold(format!("{text}."), |token, byte| {
         format!("{token}{byte:02x}")

@@ -12,6 +12,7 @@
 
 mod command;
 pub(crate) mod filter;
+mod hooks;
 mod masker;
 mod models;
 
@@ -30,6 +31,7 @@ use serde_json::Value;
 use crate::links::{self, GivenLink};
 use crate::tool::Outcome;
 pub use command::{RunCommand, SecretCommand};
+pub use hooks::SecretHooks;
 use masker::Masker;
 pub(crate) use models::Credentials;
 
@@ -114,6 +116,7 @@ pub struct Secret {
 #[derive(Default)]
 pub struct Secrets {
     configured: BTreeMap<String, Secret>,
+    hooks: SecretHooks,
     /// Finds the values of the configuration, and those that its files and commands have had since the start.
     masker: Arc<RwLock<Arc<Masker>>>,
 }
@@ -197,6 +200,7 @@ impl Secrets {
         Self {
             masker: Arc::new(RwLock::new(Arc::new(masker))),
             configured,
+            hooks: SecretHooks::new(),
         }
     }
 

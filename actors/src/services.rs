@@ -17,6 +17,7 @@ use crate::alarms::Alarms;
 use crate::clock::Clock;
 use crate::concurrency::local::LocalQueues;
 use crate::error::{LoadError, ReadError, StartError};
+use crate::hooks::Hooks;
 use crate::hub::{Hub, StepProgress};
 use crate::lease::Lease;
 use crate::links::Links;
@@ -55,6 +56,7 @@ pub(crate) struct Services {
     pub(crate) tenants: Tenants,
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
+    pub(crate) hooks: Hooks,
     pub(crate) spans: Option<Arc<dyn SpanSink>>,
     pub(crate) planner: Arc<dyn Planner>,
     pub(crate) model_planner: Option<ModelPlanner>,
@@ -130,6 +132,7 @@ impl Services {
             tools: Registry::new(ToolSet::new(options.tools)?.with_models(&options.models)?),
             secrets: options.secrets,
             links: Links::default(),
+            hooks: Hooks::new(),
             spans: options.spans,
             planner: options.planner,
             model_planner: options.models.planner,

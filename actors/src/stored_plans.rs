@@ -186,6 +186,11 @@ pub(crate) async fn exists(store: &dyn RunStore, name: &str) -> Result<bool, Rea
     Ok(head(store, name).await?.is_some())
 }
 
+/// The version of the plan that is stored under this name.
+pub(crate) async fn version(store: &dyn RunStore, name: &str) -> Result<Option<String>, ReadError> {
+    Ok(head(store, name).await?.map(|(_, head)| head.version))
+}
+
 /// The first stored plans behind the name `after`, by name.
 pub(crate) async fn list(
     store: &dyn RunStore,

@@ -46,9 +46,9 @@ impl FromRequestParts<Api> for Auditor {
 
 impl Auditor {
     /// Records an order that was accepted.
-    pub(super) fn record(self, action: &str, subject: &str, detail: &str) {
+    pub(super) fn record(&self, action: &str, subject: &str, detail: &str) {
         self.log.record(AuditNote {
-            by: self.by,
+            by: self.by.clone(),
             ..AuditNote::new(AuditKind::Order, action, subject, detail)
         });
     }
@@ -109,15 +109,15 @@ async fn get_audit(
     Ok(response)
 }
 
+/// Whether a text has the form of an entry's id.
+pub(super) fn is_id(id: &str) -> bool {
+    let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    id.len() == 24 && id.bytes().all(is_digit)
+}
+
 fn read(query: Option<&str>) -> Result<AuditQuery, ApiError> {
     let [node, limit, before] = query::values(query, ["node", "limit", "before"])?;
-    let is_id = |id: &String| {
-        id.len() == 24
-            && id
-                .bytes()
-                .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-    };
-    if !before.iter().all(is_id) {
+    if !before.iter().all(|id| is_id(id)) {
         return Err(ApiError::parameter(
             "before",
             "must be the header x-next of the last response",

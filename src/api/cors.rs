@@ -11,7 +11,13 @@ pub(super) fn layer(origins: &[String]) -> Option<CorsLayer> {
         [] => return None,
         [any] if any == "*" => AllowOrigin::any(),
         // The configuration has seen to it that they are values of a header.
-        some => AllowOrigin::list(some.iter().filter_map(|o| HeaderValue::from_str(o).ok())),
+        some => {
+            let listed = Vec::from_iter(some.iter().filter_map(|o| HeaderValue::from_str(o).ok()));
+            // This layer answers all preflight requests, also those for follow links.
+            AllowOrigin::predicate(move |origin, request| {
+                listed.contains(origin) || super::any_origin::is_open(request.uri.path())
+            })
+        }
     };
     let layer = CorsLayer::new()
         .allow_origin(allowed)
@@ -19,6 +25,7 @@ pub(super) fn layer(origins: &[String]) -> Option<CorsLayer> {
         .allow_headers([
             header::ACCEPT,
             header::AUTHORIZATION,
+            header::CACHE_CONTROL,
             header::CONTENT_TYPE,
             HeaderName::from_static("idempotency-key"),
             HeaderName::from_static("last-event-id"),

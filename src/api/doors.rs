@@ -6,6 +6,7 @@
 //!
 //! ```text
 //!   GET, HEAD, OPTIONS ────────────────────────────────> passes: changes nothing
+//!   the link to a question of a follow link ───────────> passes: it is a proof of its own
 //!   Sec-Fetch-Site: same-origin, none ─────────────────> passes
 //!   Sec-Fetch-Site: other     Origin in cors_origins ──> passes, otherwise 403
 //!   Origin alone              in cors_origins, own ────> passes, otherwise 403
@@ -22,6 +23,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, header};
 use crane_api_types::ErrorType;
 use serde_json::json;
 
+use super::any_origin;
 use super::error::{ApiError, shorten};
 use crate::config::ApiConfig;
 
@@ -58,7 +60,10 @@ impl Doors {
         {
             return Err(foreign_host(foreign));
         }
-        if request.method().is_safe() || self.is_own_or_allowed(request) {
+        if request.method().is_safe()
+            || self.is_own_or_allowed(request)
+            || any_origin::is_open(request.uri().path())
+        {
             return Ok(());
         }
         Err(foreign_origin(headers.get(header::ORIGIN)))

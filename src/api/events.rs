@@ -171,7 +171,7 @@ async fn list(tail: Tail) -> Result<Response, ApiError> {
     answer::array(pieces).await
 }
 
-fn last_event_id(headers: &HeaderMap) -> Result<Seq, ApiError> {
+pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Seq, ApiError> {
     let mut given = headers.get_all(LAST_EVENT_ID).iter();
     let Some(id) = given.next() else {
         return Ok(Seq(0));

@@ -15,6 +15,7 @@ mod frame;
 mod html;
 mod page;
 mod question;
+pub(super) mod question_link;
 
 use std::convert::Infallible;
 
@@ -22,11 +23,13 @@ use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use crane_actors::follow_links::QUESTION;
 use crane_actors::links::{LinkAnswer, run_of};
 use crane_api_types::{ErrorType, ReceivedAnswer};
 use crane_core::event::WaitKind;
 use crane_core::run::view::{LinkView, OpenWait};
-use crane_core::{Address, Attempt, Json};
+use crane_core::{Address, Attempt, Json, RunId};
 use crane_router::{ErrorKind, RouteError};
 use serde_json::Value;
 use utoipa_axum::router::OpenApiRouter;
@@ -38,6 +41,7 @@ use super::{answer, files, query};
 use content::Content;
 use page::Refused;
 use question::Question;
+use question_link::unknown;
 
 /// The route of links.
 pub(super) const ROUTE: &str = "/answer/{token}";
@@ -79,6 +83,7 @@ impl FromRequestParts<Api> for Token {
     responses(
         (status = OK, body = String, description = "A page for people", content_type = "text/html"),
         (status = NOT_FOUND, body = String, description = "The link is not valid, or its run was removed", content_type = "text/html"),
+        (status = GONE, body = String, description = "The link came from a follow link, which has expired", content_type = "text/html"),
         (status = INTERNAL_SERVER_ERROR, body = String, description = "The node failed", content_type = "text/html"),
         (status = SERVICE_UNAVAILABLE, body = String, description = "The node that has the run cannot be reached", content_type = "text/html"),
     ),
@@ -93,13 +98,12 @@ async fn get_link(
         let file = Box::pin(file(&api, &token, &id, &headers)).await;
         return file.map_or_else(|error| page::error(&error), frame::protect);
     }
-    match api.node.router().linked(&token).await {
-        Ok(Some(view)) => {
+    match view(&api, &token).await {
+        Ok(view) => {
             let step = parameter(query.as_deref(), "step");
             page::show(StatusCode::OK, &view, step.as_deref(), Refused::default())
         }
-        Ok(None) => page::error(&unknown()),
-        Err(error) => page::error(&refusal(error)),
+        Err(error) => page::error(&error),
     }
 }
 
@@ -131,6 +135,7 @@ async fn file(api: &Api, token: &str, id: &str, headers: &HeaderMap) -> Result<R
     responses(
         (status = OK, body = ReceivedAnswer, description = "The answer is saved"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The question has another answer, or is not open any more; or several steps are waiting, and the request must name one of details.steps"),
+        (status = GONE, body = crane_api_types::ApiError, description = "The link came from a follow link, which has expired"),
     ),
 )]
 async fn post_link(State(api): State<Api>, Token(token): Token, request: Request) -> Response {
@@ -139,15 +144,13 @@ async fn post_link(State(api): State<Api>, Token(token): Token, request: Request
         Ok(sent) => sent,
         Err(error) => return refuse(error, is_browser),
     };
-    let answered = api.node.router().answer_link(&token, sent.answer).await;
-    match (answered, run_of(&token)) {
-        (Ok(Some(view)), Some(_)) if is_browser => page::thanks(&view),
-        (Ok(Some(_)), Some(run_id)) => {
+    match Box::pin(send(&api, &token, sent.answer)).await {
+        Ok((_, view)) if is_browser => page::thanks(&view),
+        Ok((run_id, _)) => {
             let received = answer::json(StatusCode::OK, &ReceivedAnswer { run_id });
             frame::protect(received.into_response())
         }
-        (Ok(_), _) => refuse(unknown(), is_browser),
-        (Err(error), _) => match (refusal(error), sent.form) {
+        Err(error) => match (error, sent.form) {
             (error, Some(form)) if is_browser && error.error_type == ErrorType::ValidationError => {
                 let refused = Refused {
                     given: &form.given,
@@ -159,6 +162,27 @@ async fn post_link(State(api): State<Api>, Token(token): Token, request: Request
             (error, _) => refuse(error, is_browser),
         },
     }
+}
+
+/// Sends an answer, and returns the run and what the link leads to then.
+async fn send(api: &Api, token: &str, answer: LinkAnswer) -> Result<(RunId, LinkView), ApiError> {
+    if token.starts_with(QUESTION) {
+        return question_link::answer(api, token, answer).await;
+    }
+    let view = api.node.router().answer_link(token, answer).await;
+    run_of(token)
+        .zip(view.map_err(refusal)?)
+        .ok_or_else(unknown)
+}
+
+/// A body that is in memory as data, by the rules of links.
+pub(super) async fn data(headers: &HeaderMap, bytes: Bytes) -> Result<Value, ApiError> {
+    let length = bytes.len();
+    Ok(match content::read(headers, bytes.into(), length).await? {
+        Content::Data(data) => data,
+        Content::Text(text) => text.into(),
+        Content::Form { fields, files } => form::members(fields, files),
+    })
 }
 
 /// What was sent through a link.
@@ -233,6 +257,9 @@ fn filled_in(
 
 /// What a link leads to.
 async fn view(api: &Api, token: &str) -> Result<LinkView, ApiError> {
+    if token.starts_with(QUESTION) {
+        return Box::pin(question_link::view(api, token)).await;
+    }
     let view = api.node.router().linked(token).await;
     view.map_err(refusal)?.ok_or_else(unknown)
 }
@@ -291,12 +318,6 @@ fn hash(token: &str, key: Option<impl AsRef<[u8]>>) -> u128 {
     let (half, _) = hash.as_bytes().split_at(bytes.len());
     bytes.copy_from_slice(half);
     u128::from_be_bytes(bytes)
-}
-
-/// The link is forged, or its run was removed: nobody learns which.
-fn unknown() -> ApiError {
-    let detail = "this link is not valid: it is incomplete, or its run was removed";
-    ApiError::new(ErrorType::NotFound, detail)
 }
 
 /// The error of a run for those who have only a link to it.

@@ -27,9 +27,12 @@ use tokio::time::Instant;
 use tower::{Layer, Service};
 use utoipa::openapi::OpenApi;
 
+use super::any_origin;
 use super::auth::{self, Access};
 use super::error::Failure;
 use super::files;
+use super::follow_links;
+use super::hooks;
 use super::links;
 use super::measure::{self, RouteMetrics};
 use super::memory;
@@ -78,8 +81,8 @@ impl Middleware {
                 path: path.clone(),
                 metrics: RouteMetrics::of(path, item),
                 parameters: match path.as_str() {
-                    // Mail services and chats add parameters of their own to links.
-                    links::ROUTE => Parameters::default(),
+                    // Mail services, chats and the senders of webhooks add parameters of their own.
+                    links::ROUTE | follow_links::ROUTE | hooks::ROUTE => Parameters::default(),
                     // So do the clients of providers; the proxy drops those that it does not know.
                     proxy::DOCUMENTED => Parameters::default(),
                     _ => Parameters::of(item),
@@ -179,6 +182,7 @@ where
             begun: Instant::now(),
             id: request_id::of(request.headers()),
             method: request.method().clone(),
+            is_for_any_origin: any_origin::is_open(request.uri().path()),
             route,
         };
         let response = match checked {
@@ -238,6 +242,7 @@ struct Record {
     begun: Instant,
     id: HeaderValue,
     method: Method,
+    is_for_any_origin: bool,
     route: Arc<Route>,
 }
 
@@ -263,6 +268,9 @@ impl Record {
         }
         let headers = response.headers_mut();
         headers.insert(request_id::HEADER, self.id.clone());
+        if self.is_for_any_origin {
+            any_origin::allow(headers);
+        }
         // A page of another origin cannot load a response as a script.
         headers.insert(
             header::X_CONTENT_TYPE_OPTIONS,

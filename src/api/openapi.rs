@@ -163,6 +163,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         "/models",
         "/work",
         "/answer",
+        "/follow",
     ]
     .iter()
     .any(|part| path.contains(part))

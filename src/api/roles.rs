@@ -43,12 +43,15 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("GET", "/docs", Need::Nothing),
     ("GET", "/answer/{token}", Need::Nothing),
     ("POST", "/answer/{token}", Need::Nothing),
+    ("GET", "/follow/{token}", Need::Nothing),
+    ("POST", "/hooks/{name}", Need::Nothing),
     ("GET", "/me", Need::Token),
     ("POST", "/files", Need::RoleOrWork(Role::Submit)),
     // Its handler limits the role `work` to the files of its tasks.
     ("GET", "/files/{id}", Need::RoleOrWork(Role::Read)),
     ("POST", "/runs", SUBMIT),
     ("POST", "/runs/{id}/fork", SUBMIT),
+    ("POST", "/runs/{id}/follow", SUBMIT),
     // One that approves needs more: its handler checks that.
     ("POST", "/runs/{id}/signals/{name}", SUBMIT),
     ("POST", "/runs/{id}/steps/{address}/answer", SUBMIT),
@@ -62,6 +65,8 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/runs/bulk", OPERATE),
     ("POST", "/plans/{name}/pause", OPERATE),
     ("POST", "/plans/{name}/resume", OPERATE),
+    // A sample can take the key of a webhook that is still to come.
+    ("POST", "/plans/{name}/try-hook", OPERATE),
     ("POST", "/tools/{name}/breaker", OPERATE),
     // It spends money outside of all budgets.
     ("POST", "/models/{name}/try", OPERATE),

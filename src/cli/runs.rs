@@ -2,6 +2,7 @@
 
 mod bulk;
 mod control;
+mod follow_link;
 mod fork;
 mod fork_key;
 mod last;
@@ -56,6 +57,8 @@ pub(super) enum Command {
     ///
     /// It never asks for an approval or an answer: use `crane runs approve`, `reject` or `answer` for that.
     Watch(Watch),
+    /// Print a link under which a browser can follow a run without a token
+    FollowLink(follow_link::Arguments),
     /// Show the conversation of an agent, an llm step or a framework's model call
     Messages(messages::Arguments),
     /// Cancel an unfinished run
@@ -112,6 +115,7 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
         Command::Show(arguments) => read::show(arguments).await,
         Command::Events(arguments) => read::events(arguments).await,
         Command::Watch(arguments) => read::watch(arguments).await,
+        Command::FollowLink(arguments) => follow_link::print(arguments).await,
         Command::Result(arguments) => read::result(arguments).await,
         Command::Messages(arguments) => messages::print(arguments).await,
         Command::Fork(arguments) => fork::run(arguments).await,

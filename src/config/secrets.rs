@@ -1,11 +1,12 @@
-//! `[secrets.NAME]`: where a secret comes from, and which tools and hosts may have it.
+//! `[secrets.NAME]`: where a secret comes from, and which tools, hosts and hooks may have it.
 
 mod command;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crane_actors::secrets::{self, Secret, SecretCommand, Source};
+use crane_actors::schedules::state;
+use crane_actors::secrets::{self, Secret, SecretCommand, SecretHooks, Source};
 use crane_core::ToolName;
 use crane_tools::http::{self, AllowedError, Recipient, Recipients};
 
@@ -61,6 +62,21 @@ pub(super) fn read(
         secrets.insert(name, Secret { source, tools });
     }
     (secrets, recipients, warnings)
+}
+
+/// Reads which hooks may use each secret.
+pub(super) fn hooks(reader: &mut Reader) -> SecretHooks {
+    let name = |text: &str| match state::is_name(text) {
+        true => Ok(text.to_owned()),
+        false => Err("must be names of stored plans or workflows".to_owned()),
+    };
+    let mut all = SecretHooks::new();
+    for secret in reader.tables("secrets") {
+        let place = format!("secrets.{secret}");
+        let hooks = reader.section(&place).list("hooks", name, String::clone);
+        all.insert(secret, hooks);
+    }
+    all
 }
 
 fn secret(

@@ -55,6 +55,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
     let breaker = breaker(reader.section("tools.http.breaker"));
     let (secrets, recipients, unusable) = secrets::read(reader, variables);
     warnings.extend(unusable);
+    let secret_hooks = secrets::hooks(reader);
     let models = super::models::read(reader);
     let http = HttpConfig {
         breaker,
@@ -78,6 +79,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
             .keys()
             .filter_map(|name| reader.string(&format!("secrets.{name}.env")))
             .collect(),
+        secret_hooks,
         secrets,
         planner,
         mcp,

@@ -32,10 +32,12 @@ pub enum AuditKind {
     Breaker,
     /// A person or client has changed something.
     Order,
+    /// A webhook was refused. Strangers can cause that, so these entries are listed apart from the others.
+    Hook,
 }
 
 impl AuditKind {
-    /// All kinds.
+    /// The kinds that the audit log lists.
     pub const ALL: [Self; 4] = [Self::Restart, Self::Takeover, Self::Breaker, Self::Order];
 
     /// The kind as users read it.
@@ -45,6 +47,7 @@ impl AuditKind {
             Self::Takeover => "takeover",
             Self::Breaker => "breaker",
             Self::Order => "order",
+            Self::Hook => "hook",
         }
     }
 }

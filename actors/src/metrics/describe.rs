@@ -16,6 +16,14 @@ const COUNTERS: &[(&str, &str)] = &[
         "crane_schedule_skipped_total",
         "Ticks of schedules that got no run, by reason.",
     ),
+    (
+        "crane_hooks_accepted_total",
+        "Webhooks that were accepted, by outcome.",
+    ),
+    (
+        "crane_hooks_refused_total",
+        "Webhooks that were refused, by reason.",
+    ),
     ("crane_runs_submitted_total", "Runs accepted."),
     (
         "crane_runs_reopened_total",

@@ -6,6 +6,7 @@ use crane_store::Error;
 use serde_json::Value;
 
 use super::{ReadError, Runtime};
+use crate::hooks;
 use crate::schedules::{state, ticker};
 use crate::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
 use crate::submit::{self, Checker, NamedPlan, Request, UsedPlans};
@@ -34,6 +35,7 @@ impl Runtime {
         let plan = checker.plan(source, Some(&used));
         if let Some(plan) = &plan {
             ticker::check(&self.services, name, plan, &mut checker);
+            hooks::check::check(&self.services, name, plan, &mut checker);
         }
         if catalog::is_scheduled(&self.services, &ToolName::new(name)) {
             let problem = format!(
@@ -41,6 +43,7 @@ impl Runtime {
             );
             checker.add("name", problem);
         }
+        hooks::check::check_name(&self.services, name, &mut checker);
         let text = Json::from_value(source);
         let size = plan.as_ref().map_or(0, |_| text.size());
         if size > limits::STORED_PLAN_BYTES {

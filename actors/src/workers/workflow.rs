@@ -22,6 +22,9 @@ pub struct Workflow {
     pub budget: Option<Value>,
     /// The longest time of the whole workflow.
     pub timeout: Option<Value>,
+    /// Which webhooks start it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hook: Option<Value>,
 }
 
 impl Workflow {
@@ -38,6 +41,7 @@ impl Workflow {
             ("schedule", &self.schedule),
             ("concurrency", &self.concurrency),
             ("budget", &self.budget),
+            ("hook", &self.hook),
         ] {
             if let Some(value) = value {
                 plan[field] = value.clone();

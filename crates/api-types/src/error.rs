@@ -56,6 +56,8 @@ pub enum ErrorType {
     MethodNotAllowed,
     /// 409: the run is not in a state for it, or the key was used for another request.
     Conflict,
+    /// 410: the link has expired, or the run was erased.
+    Gone,
     /// 413: the body is too large.
     PayloadTooLarge,
     /// 415: the route does not accept this type of body.
@@ -75,7 +77,7 @@ pub enum ErrorType {
 
 impl ErrorType {
     /// All types that a server of this version sends.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::BadRequest,
         Self::Unauthorized,
         Self::Forbidden,
@@ -84,6 +86,7 @@ impl ErrorType {
         Self::ToolNotFound,
         Self::MethodNotAllowed,
         Self::Conflict,
+        Self::Gone,
         Self::PayloadTooLarge,
         Self::UnsupportedMediaType,
         Self::ValidationError,
@@ -103,6 +106,7 @@ impl ErrorType {
             Self::ToolNotFound => "tool_not_found",
             Self::MethodNotAllowed => "method_not_allowed",
             Self::Conflict => "conflict",
+            Self::Gone => "gone",
             Self::PayloadTooLarge => "payload_too_large",
             Self::UnsupportedMediaType => "unsupported_media_type",
             Self::ValidationError => "validation_error",
@@ -122,6 +126,7 @@ impl ErrorType {
             Self::NotFound | Self::RunNotFound | Self::ToolNotFound => 404,
             Self::MethodNotAllowed => 405,
             Self::Conflict => 409,
+            Self::Gone => 410,
             Self::PayloadTooLarge => 413,
             Self::UnsupportedMediaType => 415,
             Self::ValidationError => 422,

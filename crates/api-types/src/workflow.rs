@@ -29,6 +29,10 @@ pub struct WorkflowSettings {
     /// The longest time of the whole workflow, such as `3d`; no limit by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
+    /// Which webhooks start it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Value>>)]
+    pub hook: Option<Value>,
 }
 
 /// What the task of a workflow's function has in addition.

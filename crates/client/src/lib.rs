@@ -39,7 +39,9 @@ mod error;
 mod events;
 mod files;
 mod follow;
+mod follow_links;
 mod forks;
+mod hooks;
 mod models;
 mod operate;
 mod outage;
@@ -68,9 +70,10 @@ use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
 pub use crane_api_types::{
-    Divergence, DivergentCall, Event, Message, NewRun, OpenWait, PlanRun, Run, RunPlan, RunSummary,
-    Schedule, StoredPlan, StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration,
-    WorkerSession, WorkflowSettings,
+    Divergence, DivergentCall, Event, FollowLink, HookResponse, HookSample, Message, NewFollowLink,
+    NewRun, OpenWait, PlanRun, RefusedHook, Run, RunPlan, RunSummary, Schedule, StoredPlan,
+    StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration, WorkerSession,
+    WorkflowSettings,
 };
 pub use crane_core::Json;
 pub use crane_core::delta::StepDelta;

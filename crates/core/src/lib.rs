@@ -24,6 +24,7 @@ pub mod event;
 pub mod expr;
 pub mod fair;
 pub mod file;
+pub mod hook;
 pub mod ids;
 pub mod json;
 mod layout;

@@ -21,6 +21,7 @@ pub(crate) mod findings;
 mod forms;
 pub mod graph;
 mod hints;
+mod hook;
 mod ids;
 mod inputs;
 mod known;
@@ -50,6 +51,7 @@ use serde_json::{Map, Value};
 use crate::budget::Budget;
 use crate::concurrency::Concurrency;
 use crate::expr::{InputNames, SecretRef};
+use crate::hook::Hook;
 use crate::ids::{BodyIndex, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{self, Limits};
@@ -126,6 +128,8 @@ pub struct Plan {
     pub budget: Option<Budget>,
     /// When it starts, once it is stored.
     pub schedule: Option<Box<Schedule>>,
+    /// Which webhooks start it, once it is stored.
+    pub hook: Option<Box<Hook>>,
     /// How many of its runs may be active for one key.
     pub concurrency: Option<Box<Concurrency>>,
     /// What cannot be evaluated in a plan of an earlier version.
@@ -181,14 +185,17 @@ impl Plan {
         let Some(declared) = self.input.as_object().filter(|_| self.declares_input) else {
             return Vec::new();
         };
-        let unknown = given
-            .keys()
-            .filter(|name| !declared.contains_key(*name) && !self.inputs.may_use(name));
+        let unknown = given.keys().filter(|name| !self.takes_input(name));
         let unknown = unknown.take(limits::FINDINGS).map(|name| Finding {
             path: findings::Place::ROOT.key("input").key(name).to_string(),
             message: unknown_input(name, declared),
         });
         unknown.collect()
+    }
+
+    /// Whether a run of the plan may be given an input of this name.
+    pub fn takes_input(&self, name: &str) -> bool {
+        !self.declares_input || self.input.get(name).is_some() || self.inputs.may_use(name)
     }
 
     /// A list of steps.

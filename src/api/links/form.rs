@@ -247,6 +247,13 @@ pub(super) fn data(
     data.collect()
 }
 
+/// A form that answers no question as an object. A repeated name has a list.
+pub(super) fn members(given: Vec<(String, String)>, files: Vec<(String, Value)>) -> Value {
+    let texts = given.into_iter().map(|(name, text)| (name, text.into()));
+    let sent = by_name(texts.chain(files)).into_iter();
+    sent.map(|(name, sent)| (name, one_or_list(sent))).collect()
+}
+
 /// The values of each name, in the order in which the names first occur.
 fn by_name(sent: impl Iterator<Item = (String, Value)>) -> Vec<(String, Vec<Value>)> {
     let mut places = HashMap::new();

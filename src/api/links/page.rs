@@ -190,12 +190,13 @@ pub(super) fn error(error: &ApiError) -> Response {
     let title = match status {
         StatusCode::NOT_FOUND => "This link leads nowhere",
         StatusCode::CONFLICT => "Your answer does not count",
+        StatusCode::GONE => "This link has expired",
         status if status.is_server_error() => "This does not work at the moment",
         _ => "This answer cannot be read",
     };
     page(status, Standing::Bad("Sorry"), title, |html| {
         html.line("p", &sentence(&error.detail));
-        if status != StatusCode::NOT_FOUND {
+        if !matches!(status, StatusCode::NOT_FOUND | StatusCode::GONE) {
             html.element("p", &[], |html| {
                 html.element("a", &[("href", "?")], |html| html.text("Look again"));
             });

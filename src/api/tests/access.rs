@@ -9,6 +9,7 @@ use crate::token::{Caller, TokenHash};
 const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/runs", Role::Submit),
     ("post", "/runs/{id}/fork", Role::Submit),
+    ("post", "/runs/{id}/follow", Role::Submit),
     ("post", "/files", Role::Submit),
     ("post", "/runs/bulk", Role::Operate),
     ("delete", "/runs/{id}", Role::Operate),
@@ -26,6 +27,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/plans/{name}/run", Role::Submit),
     ("post", "/plans/{name}/pause", Role::Operate),
     ("post", "/plans/{name}/resume", Role::Operate),
+    ("post", "/plans/{name}/try-hook", Role::Operate),
     ("put", "/plans/{name}", Role::Admin),
     ("delete", "/plans/{name}", Role::Admin),
     ("post", "/tools/{name}/test", Role::Submit),
@@ -49,7 +51,16 @@ const CHANGES: &[(&str, &str, Role)] = &[
 /// The role that an operation needs; `None` if every caller may use it.
 fn needed(method: &str, path: &str) -> Option<Role> {
     let path = path.strip_prefix(BASE).unwrap_or(path);
-    if path.starts_with("/health") || ["/docs", "/me", "/answer/{token}"].contains(&path) {
+    if path.starts_with("/health")
+        || [
+            "/docs",
+            "/me",
+            "/answer/{token}",
+            "/follow/{token}",
+            "/hooks/{name}",
+        ]
+        .contains(&path)
+    {
         return None;
     }
     if path.starts_with("/proxy") {

@@ -75,6 +75,14 @@ async fn put_tool(
             "its worker has changed the schedule",
         );
     }
+    if hook(&declaration)
+        != known
+            .as_ref()
+            .and_then(|(record, _)| hook(&record.declaration))
+    {
+        let subject = format!("workflow {name}");
+        auditor.record("put_hook", &subject, "its worker has changed the hook");
+    }
     let tool = Tool {
         // Another worker may have declared the tool since.
         schema: hash.as_deref().map(str::to_owned),
@@ -85,6 +93,10 @@ async fn put_tool(
 
 fn schedule(declaration: &Declaration) -> Option<&Value> {
     declaration.workflow.as_ref()?.schedule.as_ref()
+}
+
+fn hook(declaration: &Declaration) -> Option<&Value> {
+    declaration.workflow.as_ref()?.hook.as_ref()
 }
 
 /// Deletes a declared tool. New plans that name it are refused, and runs that need it wait.
@@ -171,6 +183,7 @@ fn workflow(sent: WorkflowSettings) -> Workflow {
     Workflow {
         strict: sent.strict.unwrap_or(false),
         schedule: sent.schedule,
+        hook: sent.hook,
         concurrency: sent.concurrency,
         budget: sent.budget,
         timeout: sent.timeout.map(Value::from),

@@ -101,6 +101,7 @@ fn settings(workflow: &WorkflowSettings) -> impl Iterator<Item = String> {
     let strict = workflow.strict.filter(|strict| *strict).map(Value::from);
     let all = [
         ("schedule", workflow.schedule.clone()),
+        ("hook", workflow.hook.clone()),
         ("concurrency", workflow.concurrency.clone()),
         ("budget", workflow.budget.clone()),
         ("strict", strict),

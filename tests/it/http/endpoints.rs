@@ -39,6 +39,8 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/runs/events", "/runs/events?status=none", "", 400),
     ("GET", "/stats", "/stats", "", 200),
     ("GET", "/audit", "/audit", "", 200),
+    ("GET", "/refused-hooks", "/refused-hooks", "", 200),
+    ("POST", "/runs/{id}/follow", "/runs/ID/follow", "", 200),
     ("POST", "/runs/{id}/fork", "/runs/ID/fork", "", 201),
     (
         "POST",
@@ -136,6 +138,14 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("POST", "/plans/{name}/run", "/plans/one/run", "", 201),
     ("POST", "/plans/{name}/pause", "/plans/one/pause", "", 409),
     ("POST", "/plans/{name}/resume", "/plans/two/resume", "", 404),
+    // tests/webhooks has plans with hooks.
+    (
+        "POST",
+        "/plans/{name}/try-hook",
+        "/plans/one/try-hook",
+        "",
+        404,
+    ),
     ("DELETE", "/plans/{name}", "/plans/one", "", 200),
     ("GET", "/models", "/models", "", 200),
     // models.rs has a node with models.
@@ -283,7 +293,8 @@ fn no_operation_of_the_document_is_left_out_here() {
             // At the root: the page, the metrics, and links, which links.rs tries with real tokens.
             let status = match path.as_str() {
                 "/docs" | "/metrics" => 200,
-                "/answer/{token}" => 404,
+                "/answer/{token}" | "/follow/{token}" => 404,
+                "/hooks/{name}" => 405,
                 other => panic!("{other} is not tried here"),
             };
             assert_eq!(serving.ask("GET", path, "", b"").status, status);

@@ -30,6 +30,7 @@ pub(super) async fn check(
                 .findings
                 .extend(plan.budget.and_then(|budget| budget.above(most)));
             ticker::check(services, name.as_str(), &plan, &mut checker);
+            crate::hooks::check::check(services, name.as_str(), &plan, &mut checker);
         }
         Err(findings) => checker.findings = findings,
     }
@@ -44,6 +45,13 @@ pub(super) async fn check(
             );
             checker.add("schedule", problem);
         }
+    }
+    if workflow.hook.is_some()
+        && stored_plans::exists(services.store.as_ref(), name.as_str()).await?
+    {
+        let problem =
+            format!("a stored plan is named \"{name}\", and hooks go by name; rename one of them");
+        checker.add("hook", problem);
     }
     match checker.findings.into_iter().next().map(as_setting) {
         Some(Finding { path, message }) => Err(DeclareError::Invalid(finding(

@@ -32,6 +32,10 @@ pub struct RunPlan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = BTreeMap<String, Value>)]
     pub concurrency: Option<Value>,
+    /// Which webhooks start it, once it is stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = BTreeMap<String, Value>)]
+    pub hook: Option<Value>,
     /// What a run of it may use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<BudgetLimits>,

@@ -149,6 +149,11 @@ pub(crate) trait Known {
         false
     }
 
+    /// Why no expression may begin with this name here, not even with one that all steps know.
+    fn refusal(&self, _: &str) -> Option<String> {
+        None
+    }
+
     /// Whether somebody can answer to this name: a signal, or a step that asks a person.
     ///
     /// # Errors

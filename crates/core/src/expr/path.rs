@@ -76,17 +76,23 @@ pub enum Word {
     Output,
     /// `key`: in an undo, the idempotency key that its step has used.
     Key,
+    /// `body`: in a hook, the body of the webhook.
+    Body,
+    /// `headers`: in a hook, its headers.
+    Headers,
 }
 
 impl Word {
     /// All words.
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Item,
         Self::Index,
         Self::Turn,
         Self::Last,
         Self::Output,
         Self::Key,
+        Self::Body,
+        Self::Headers,
     ];
 
     /// The word as it is written.
@@ -98,6 +104,8 @@ impl Word {
             Self::Last => "last",
             Self::Output => "output",
             Self::Key => "key",
+            Self::Body => "body",
+            Self::Headers => "headers",
         }
     }
 
@@ -108,6 +116,7 @@ impl Word {
             Self::Turn | Self::Last => "inside a loop with until",
             Self::Output => "in the condition of an until",
             Self::Key => "in an undo",
+            Self::Body | Self::Headers => "in a hook",
         }
     }
 }

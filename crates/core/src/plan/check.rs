@@ -33,6 +33,7 @@ pub(super) const FIELDS: &[&str] = &[
     "budget",
     "schedule",
     "concurrency",
+    "hook",
 ];
 
 /// What a plan is checked against besides its own rules. A stored plan was checked when it was
@@ -106,6 +107,7 @@ fn checked(
     let mut compiler = Compiler::new(&here);
     let read = lists.read(&written, &here, &mut compiler, findings);
     let (schedule, concurrency) = super::starting::read(fields, &root, &mut compiler, findings);
+    let hook = super::hook::read(fields, &root, findings);
     let inputs = compiler.inputs;
     let steps = read.steps?;
     let root_body = Body::new(BodyKind::Root, steps, read.output, ids);
@@ -125,6 +127,7 @@ fn checked(
         slice,
         budget,
         schedule,
+        hook,
         concurrency,
         refusals: Default::default(),
         forms: Default::default(),

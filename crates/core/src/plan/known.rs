@@ -86,6 +86,7 @@ impl Known for Here<'_> {
             Word::Turn | Word::Last => self.inside == Some(LoopKind::Until),
             Word::Output => return self.is_condition || self.is_undo,
             Word::Key => return self.is_undo,
+            Word::Body | Word::Headers => return false,
         };
         here || self.around.is_some_and(|around| around.knows(word))
     }

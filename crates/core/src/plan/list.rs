@@ -181,6 +181,7 @@ impl<'a> Lists<'a> {
         let read = self.read(&written, &here, &mut compiler, findings);
         // Only checked: they apply to runs of their own.
         super::starting::read(fields, place, &mut compiler, findings);
+        super::hook::read(fields, place, findings);
         let kind = BodyKind::Plan(Box::new(NamedPlan {
             name: name.into(),
             goal,

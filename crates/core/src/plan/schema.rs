@@ -43,6 +43,7 @@ pub fn schema(limits: &Limits) -> Value {
             "budget": { "$ref": "#/$defs/budget" },
             "schedule": { "$ref": "#/$defs/schedule" },
             "concurrency": { "$ref": "#/$defs/concurrency" },
+            "hook": { "$ref": "#/$defs/hook" },
             "output": {
                 "description": "The result of the run, with ${...}; by default the output of the last step."
             }
@@ -65,6 +66,7 @@ pub fn schema(limits: &Limits) -> Value {
             // Client generators fail on an inline object inside one that may be null.
             "labels": { "description": "Labels of runs.", "type": ["object", "null"], "additionalProperties": { "type": "string" } },
             "concurrency": concurrency_schema(),
+            "hook": super::hook::schema(),
             "retry": retry(limits),
             "plan": inner_plan()
         }
@@ -85,6 +87,7 @@ fn inner_plan() -> Value {
             "budget": { "$ref": "#/$defs/budget" },
             "schedule": { "$ref": "#/$defs/schedule" },
             "concurrency": { "$ref": "#/$defs/concurrency" },
+            "hook": { "$ref": "#/$defs/hook" },
             "output": { "description": "Its result; by default the output of the last step." }
         }
     })

@@ -172,6 +172,9 @@ impl Serialize for PlanView<'_> {
         if let Some(concurrency) = &self.0.concurrency {
             map.serialize_entry("concurrency", &concurrency.written)?;
         }
+        if let Some(hook) = &self.0.hook {
+            map.serialize_entry("hook", &hook.written)?;
+        }
         if let Some(plans) = &self.0.written_plans {
             map.serialize_entry("plans", &hide::input(plans))?;
         }

@@ -38,6 +38,9 @@ impl Reader<'_> {
 
     /// The variable of a name, and how many of its members that covers.
     fn name(&mut self, word: &str, members: &[Member<'_, '_>]) -> (Expr<'static>, usize) {
+        if let Some(problem) = self.here.refusal(word) {
+            return self.wrong(problem);
+        }
         let (root, used) = match word {
             "input" => (Root::Input, 0),
             "run" => match members.first() {

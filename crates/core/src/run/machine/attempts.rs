@@ -143,7 +143,7 @@ impl Run {
     }
 
     /// Whether the step was last asked for a summary.
-    pub(in crate::run) fn is_summary(&self, step: StepIndex) -> bool {
+    pub fn is_summary(&self, step: StepIndex) -> bool {
         self.facts.models.asked_for_summary(step)
             || self.kept(step).is_some_and(|kept| kept.is_summary)
     }

@@ -190,6 +190,7 @@ impl ScopeSource for Inside<'_> {
             Word::Key => Some(format!("\"{}\"", self.run.key_to_undo(self.undone?)?).into()),
             Word::Turn => Some(Cow::Owned(self.turn()?.1.to_string())),
             Word::Last | Word::Output => Some(self.word_document(word)?.as_str().into()),
+            Word::Body | Word::Headers => None,
         }
     }
 
@@ -211,6 +212,7 @@ impl ScopeSource for Inside<'_> {
                     .or_else(|| self.value(self.run.result_of(self.part))),
             },
             Word::Item | Word::Index | Word::Turn | Word::Key => return None,
+            Word::Body | Word::Headers => return None,
         };
         Some(document.unwrap_or(&*NULL))
     }
