@@ -1,6 +1,8 @@
 //! Files, tracebacks, agents and proxied calls that an earlier version has stored. `tests/stores/make-applications`
 //! writes them.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crane_core::{Timestamp, limits};
 use crane_models::Wire;
 use crane_models::testing::{FakeProvider, Scripted};
@@ -67,16 +69,6 @@ fn continue_agent(node: &Serving, id: &str) {
     }
 }
 
-fn base64url(text: &str) -> String {
-    const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let digits = text.as_bytes().chunks(3).flat_map(|group| {
-        let byte = |at: usize| usize::from(group.get(at).copied().unwrap_or(0));
-        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-        (0..=group.len()).map(move |at| char::from(DIGITS[bits >> (18 - 6 * at) & 63]))
-    });
-    digits.collect()
-}
-
 /// Takes the next function, repeats its two requests to the model, and ends it.
 fn replay(node: &Serving) {
     let tools = ["first", "second"];
@@ -85,7 +77,11 @@ fn replay(node: &Serving) {
     let task = node.post("/work", &poll).json()["tasks"][0].take();
     let proxy = json!({ "key_sha256": KEY.1, "started_ms": 0, "now_ms": 0 });
     let opened = send(node, &task, 1, json!({ "after": 0, "proxy": proxy }));
-    let token = format!("{}.{}", KEY.0, base64url(task["task"].as_str().unwrap()));
+    let token = format!(
+        "{}.{}",
+        KEY.0,
+        URL_SAFE_NO_PAD.encode(task["task"].as_str().unwrap())
+    );
     let function = json!({ "name": "echo", "arguments": "{\"order\": 7}" });
     let call = json!({ "id": "c", "type": "function", "function": function });
     let messages = [

@@ -1,5 +1,7 @@
 //! The model proxy, asked at the owner of the run and at the other node.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crane_actors::secrets::{Secret, Source};
 use crane_models::Wire;
 use crane_models::testing::{FakeProvider, Hold, ProviderFault, Scripted};
@@ -51,17 +53,6 @@ fn config(provider: &FakeProvider) -> Config {
     config.models.models.get_mut("m").unwrap().0.key = Some("KEY".to_owned());
     config.limits.payload_bytes = 1 << 20;
     config
-}
-
-fn base64url(text: &str) -> String {
-    const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let groups = text.as_bytes().chunks(3).flat_map(|group| {
-        let bits = (0..3).fold(0, |bits, at| {
-            bits << 8 | usize::from(*group.get(at).unwrap_or(&0))
-        });
-        (0..=group.len()).map(move |at| char::from(DIGITS[bits >> (18 - 6 * at) & 63]))
-    });
-    groups.collect()
 }
 
 fn chat(prompt: &str) -> Value {
@@ -126,7 +117,11 @@ impl Agent {
     }
 
     fn request(&self, route: &str, body: &Value) -> Request<Body> {
-        let token = format!("{}.{}", KEYS[self.keys - 1].0, base64url(&self.task));
+        let token = format!(
+            "{}.{}",
+            KEYS[self.keys - 1].0,
+            URL_SAFE_NO_PAD.encode(&self.task)
+        );
         let mut request = post(&format!("/proxy/{token}/-/{route}"), body);
         let headers = request.headers_mut();
         headers.insert("authorization", "Bearer placeholder".parse().unwrap());
@@ -336,7 +331,7 @@ async fn failures_of_the_provider_are_passed_on_and_not_recorded() {
 async fn refusals_have_the_form_of_the_provider_and_reach_none() {
     let agent = Agent::start(json!({ "model_calls": 1 }), |_| Scripted::text("Hello")).await;
     let forged = post(
-        &format!("/proxy/one.{}/-/{CHAT}", base64url("task")),
+        &format!("/proxy/one.{}/-/{CHAT}", URL_SAFE_NO_PAD.encode("task")),
         &chat("hi"),
     );
     let mut read = agent.request(CHAT, &chat("hi"));
@@ -394,7 +389,7 @@ async fn refusals_have_the_form_of_the_provider_and_reach_none() {
             error["error"]["message"].as_str().unwrap().contains(text),
             "{error}"
         );
-        assert!(!answer.text.contains(&base64url(&agent.task)));
+        assert!(!answer.text.contains(&URL_SAFE_NO_PAD.encode(&agent.task)));
     }
     assert_eq!(agent.provider.count(), 1);
     let short = agent.pair.a.post("/proxy/one.token/-", &chat("hi")).await;
