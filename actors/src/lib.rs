@@ -24,6 +24,7 @@
 //! only actor other nodes can reach.
 
 pub mod activity;
+pub mod caps;
 pub mod clock;
 pub mod files;
 pub mod follow;

@@ -1,5 +1,6 @@
 //! The typed handle of a node's supervision tree; it hides the actors from callers.
 
+mod caps;
 mod checking;
 mod children;
 mod commands;
@@ -80,6 +81,9 @@ impl Runtime {
             }
         }
         services.refresh_shared_rows().await?;
+        let weak = Arc::downgrade(&services);
+        (services.caps)
+            .start(move |tenant| weak.upgrade().map_or(1, |it| it.tenants.weight(tenant)));
         catalog::restore(&services, None).await?;
         Sweeper::new(&services, &shards).start();
         crate::files::start_sweeping(&services);

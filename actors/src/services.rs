@@ -14,6 +14,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::activity::{Activity, AuditKind, AuditNote};
 use crate::alarms::Alarms;
+use crate::caps::Caps;
 use crate::clock::Clock;
 use crate::concurrency::local::LocalQueues;
 use crate::error::{LoadError, ReadError, StartError};
@@ -54,6 +55,7 @@ pub(crate) struct Services {
     pub(crate) tools: Registry,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) tenants: Tenants,
+    pub(crate) caps: Caps,
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
     pub(crate) hooks: Hooks,
@@ -110,7 +112,9 @@ impl Services {
             Owning::Leased(leased) => Some(Arc::new(Lease::new(leased))),
         };
         let memory = Memory::new(options.limits.memory_bytes);
+        let caps = Caps::new(options.store.clone(), options.clock.clone());
         Ok(Self {
+            caps,
             places: Places::new(options.limits.pending_runs),
             slots: Arc::new(Semaphore::new(options.limits.active_runs)),
             texts: Texts::new(options.secrets.text_filter()),
@@ -160,6 +164,7 @@ impl Services {
     /// Reads what other nodes have changed in the tables of which this node keeps copies.
     pub(crate) async fn refresh_shared_rows(&self) -> Result<(), Error> {
         self.tenants.settings.refresh().await?;
+        self.caps.refresh().await?;
         Ok(())
     }
 
@@ -168,6 +173,9 @@ impl Services {
         let is_new = self
             .terms
             .begin(ShardTerm::new(fence, self.lease.clone(), hot));
+        if let Some(term) = self.terms.get(fence.shard).filter(|_| is_new) {
+            self.caps.own(term);
+        }
         self.schedules_changed.notify_one();
         is_new
     }

@@ -5,6 +5,18 @@ use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
 /// Counters with their help.
 const COUNTERS: &[(&str, &str)] = &[
     (
+        "crane_cap_permits_total",
+        "Calls and runs that have passed their caps.",
+    ),
+    (
+        "crane_cap_permits_expired_total",
+        "Grants of caps that expired before a call used them.",
+    ),
+    (
+        "crane_cap_reports_total",
+        "Reports of this node to another one that owns the caps.",
+    ),
+    (
         "crane_tasks_total",
         "Tasks of workers, by tool and outcome.",
     ),
@@ -107,6 +119,14 @@ const COUNTERS: &[(&str, &str)] = &[
 
 /// Gauges with their help.
 const GAUGES: &[(&str, &str)] = &[
+    (
+        "crane_caps_waiting",
+        "Pairs of a resource and a tenant whose calls wait for a cap.",
+    ),
+    (
+        "crane_caps_without_owner",
+        "1 while calls have waited over a second for the node that owns the caps.",
+    ),
     (
         "crane_model_cost_usd_total",
         "Cost of the reported tokens in US dollars, by model.",

@@ -16,6 +16,7 @@
 pub mod breaker;
 pub mod budget;
 pub mod bulk;
+pub mod cap;
 pub mod cause;
 mod command;
 pub mod concurrency;

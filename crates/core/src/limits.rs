@@ -1,6 +1,7 @@
 //! Every bound of the system, in one place: past a bound the caller gets a clear error.
 
 mod agents;
+mod caps;
 mod children;
 mod cluster;
 mod forks;
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use crate::budget::Budget;
 pub use agents::*;
+pub use caps::*;
 pub use children::*;
 pub use cluster::*;
 pub use forks::*;

@@ -1,0 +1,62 @@
+//! The right of one call to run under its caps.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crane_core::cap::Taken;
+
+use super::{Caps, Inner};
+
+/// In place of a number of tokens: the call was not made.
+const NOT_MADE: u64 = u64::MAX;
+
+/// A place under all caps of a call; given back when dropped.
+pub(crate) struct CapPermit {
+    caps: Caps,
+    taken: Taken,
+    /// The tokens that it is settled with: the estimate, until it is told better.
+    tokens: AtomicU64,
+    is_handed_over: bool,
+}
+
+impl CapPermit {
+    pub(super) fn new(caps: Arc<Inner>, taken: Taken, estimate: u64) -> Self {
+        Self {
+            caps: Caps(caps),
+            taken,
+            tokens: AtomicU64::new(estimate.min(NOT_MADE - 1)),
+            is_handed_over: false,
+        }
+    }
+
+    /// Reports the tokens that the call has used. With `None` it was not made.
+    pub(crate) fn used(&self, tokens: Option<u64>) {
+        let tokens = tokens.map_or(NOT_MADE, |tokens| tokens.min(NOT_MADE - 1));
+        self.tokens.store(tokens, Ordering::Relaxed);
+    }
+
+    /// The call goes on under the next owner of its run. Its place stays counted until that has adopted it.
+    pub(crate) fn hand_over(mut self) {
+        self.is_handed_over = true;
+    }
+}
+
+impl Drop for CapPermit {
+    fn drop(&mut self) {
+        let tokens = Some(*self.tokens.get_mut()).filter(|tokens| *tokens != NOT_MADE);
+        let (mut state, now) = self.caps.lock();
+        match self.is_handed_over {
+            true => state.holder.hand_over(self.taken, now),
+            false => state.holder.release(self.taken, tokens),
+        }
+        drop(state);
+        self.caps.0.has_work.notify_one();
+    }
+}
+
+impl fmt::Debug for CapPermit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("CapPermit")
+    }
+}

@@ -1,0 +1,1 @@
+//! The caps of one node, in paused time.
