@@ -1,12 +1,10 @@
 """A shop's chat. It streams its answers, sees only the orders of its customer, and asks before a refund."""
 
-from collections.abc import AsyncIterator
 from typing import Annotated
 
 import crane
 import shop
 from fastapi import Body, Depends, FastAPI, HTTPException
-from fastapi.responses import StreamingResponse
 from fastapi.staticfiles import StaticFiles
 
 worker, client = crane.Worker(), crane.Client()
@@ -38,20 +36,20 @@ async def send(customer: Customer, text: Annotated[str, Body()]) -> None:
 
 
 @app.get("/messages/last")
-async def follow(customer: Customer) -> StreamingResponse:
-    async def lines() -> AsyncIterator[str]:
-        for run in await client.list(labels={"customer": customer}, limit=1):
-            async for item in client.stream(run):
-                if item.type in ("run_accepted", "step_delta", "step_waiting", "signal_received", "run_completed"):
-                    yield item.model_dump_json(by_alias=True) + "\n"
+async def follow(customer: Customer) -> dict[str, object] | None:
+    """Returns the last message, and the link under which the page follows its run."""
+    for run in await client.list(labels={"customer": customer}, limit=1):
+        return {"input": run.input, "link": (await client.follow_link(run)).url}
 
-    return StreamingResponse(lines(), media_type="application/x-ndjson")
+
+@app.get("/approvals")
+async def approvals(customer: Customer) -> dict[str, str | None]:
+    return {f"{wait.run_id}/{wait.step}": wait.text for wait in await client.waits(labels={"customer": customer})}
 
 
 @app.post("/approvals/{run}/{step}")
 async def decide(customer: Customer, run: str, step: str, approved: Annotated[bool, Body()]) -> None:
-    own = {(str(wait.run_id), wait.step) for wait in await client.waits(labels={"customer": customer})}
-    if (run, step) not in own:
+    if f"{run}/{step}" not in await approvals(customer):
         raise HTTPException(404, "This question is not open.")
     await (client.approve if approved else client.reject)(run, step)
 

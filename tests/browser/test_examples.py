@@ -1,6 +1,5 @@
 """The examples chat and invoices, each started by the command of its README."""
 
-import json
 import os
 import shutil
 import signal
@@ -79,10 +78,8 @@ def keeps_customers_apart(browser: Browser) -> None:
     browser.until("!document.querySelector('.own')")
     say(browser, "Refund A-18")
     browser.see(".question button", "Yes")
-    step, run = browser.run("""
-        const { value } = await (await fetch('messages/last')).body.getReader().read();
-        return [document.querySelector('.question').dataset.step, new TextDecoder().decode(value).split('\\n')[0]]""")
-    approval = f"{CHAT}/approvals/{json.loads(run)['run_id']}/{step}"
+    approval = f"{CHAT}/approvals/" + browser.run("return document.querySelector('.question').dataset.path")
+    assert fetch(f"{CHAT}/approvals", cookie="user=ada") == (200, b"{}")
     assert fetch(approval, True, cookie="user=ada")[0] == 404
     assert fetch(approval, True, cookie="user=ben")[0] == 200
     browser.see(".reply", "There is no order A-18 in this account")

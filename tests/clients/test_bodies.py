@@ -86,7 +86,9 @@ def fill(client, count, size):
         assert any("step_taken" in line for line in events.iter_lines())
     link = client.get(f"{API}/work/{task['task']}/input").json()["link"]
     file = client.post(f"{API}/files?name=a.txt", content=text).json()["$file"]["id"]
-    return {"id": run["run_id"], "name": "t0", "task": task["task"], "token": link.rpartition("/")[2], "file": file}
+    follow = send("POST", f"/runs/{run['run_id']}/follow", {"ttl": "1h"})["url"].rpartition("/")[2]
+    values = {"id": run["run_id"], "name": "t0", "task": task["task"], "token": link.rpartition("/")[2], "file": file}
+    return {**values, "follow": follow}
 
 
 @contextmanager
@@ -116,7 +118,8 @@ def requests_for(client, values):
     paths = client.get(f"{API}/openapi.json").json()["paths"]
     for path in [*(path for path, methods in paths.items() if "get" in methods), "/", "/console/js/main.js"]:
         address = "a" if path.endswith("/messages") else "b"
-        url = str(client.base_url) + path.replace("/files/{id}", "/files/{file}").format(**values, address=address)
+        named = path.replace("/files/{id}", "/files/{file}").replace("/follow/{token}", "/follow/{follow}")
+        url = str(client.base_url) + named.format(**values, address=address)
         if path.endswith("/runs/events"):
             yield url, "*/*", True
             continue

@@ -15,6 +15,7 @@ const PAGES_WITH_PLANS: &[&str] = &[
     "child-runs",
     "concurrency",
     "expressions",
+    "hooks",
     "plan-reference",
     "plans",
     "retries",

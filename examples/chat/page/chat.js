@@ -1,5 +1,5 @@
 // Sends a message, and shows the last turn of the chat as it happens. All text stays text.
-/* global document, location */
+/* global document, location, EventSource */
 
 const log = /** @type {HTMLElement} */ (document.querySelector('[role=log]'))
 const form = /** @type {HTMLFormElement} */ (document.querySelector('form'))
@@ -16,57 +16,68 @@ async function post(url, body) {
 /** @type {(tag: string, className: string, textContent: string) => HTMLElement} */
 const element = (tag, className, textContent) => Object.assign(document.createElement(tag), { className, textContent })
 
-/** @type {(response: Response) => AsyncGenerator<Item>} */
-async function* itemsOf(response) {
-  if (!response.ok || !response.body) throw new Error(`HTTP ${response.status}`)
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
-  for (let rest = '', piece; !(piece = await reader.read()).done;) {
-    const lines = (rest + piece.value).split('\n')
-    rest = lines.pop() ?? ''
-    for (const line of lines) yield JSON.parse(line)
-  }
+/** @type {(url: string) => Promise<unknown>} */
+async function get(url) {
+  const response = await fetch(url)
+  if (!response.ok) throw new Error(`HTTP ${response.status}`)
+  return response.json()
 }
 
-/**
- * An event of the run, or a piece of text.
- * @typedef {{type: string, run_id: string, step: string, from: number, text: string, data: Data}} Item
- * @typedef {{input: {text: string}, result: string, kind: string, text: string}} Data
- */
-
-/** @type {(item: Item) => HTMLElement} */
-function question({ run_id: run, step, data }) {
-  const order = data.text.match(/"order":"([^"]*)"/)?.[1]
-  const asked = element('p', 'question', order ? `Refund order ${order}?` : data.text)
-  asked.dataset.step = step
+/** @type {(approval: [string, string]) => HTMLElement} */
+function question([path, text]) {
+  const order = text.match(/"order":"([^"]*)"/)?.[1]
+  const asked = element('p', 'question', order ? `Refund order ${order}?` : text)
+  asked.dataset.path = path
   for (const approved of [true, false]) {
     const button = asked.appendChild(element('button', '', approved ? 'Yes' : 'No'))
-    button.onclick = () => post(`approvals/${run}/${step}`, approved)
+    button.onclick = () => post(`approvals/${path}`, approved)
   }
   return asked
 }
 
 /**
- * Draws the last turn into `turn`, from its beginning.
+ * A message of a follow link: the status of the run, or a piece of text.
+ * @typedef {{type: string, status: string, questions: unknown[], result?: string, from: number, text: string}} Message
+ */
+
+/**
+ * Draws the last turn into `turn` until its run has ended. Fails when the stream does.
  * @param {HTMLElement} turn
  */
 async function draw(turn) {
-  const reply = element('p', 'reply', '…')
-  let isAnswered = false
-  for await (const item of itemsOf(await fetch('messages/last'))) {
-    if (item.type === 'run_accepted') turn.replaceChildren(element('p', 'own', item.data.input.text), reply)
-    if (item.type === 'step_delta') reply.textContent = (item.from ? reply.textContent : '') + item.text
-    if (item.type === 'step_waiting' && item.data.kind === 'approval') reply.before(question(item))
-    if (item.type === 'signal_received') close(turn, `[data-step="${item.step}"]`)
-    if (item.type === 'run_completed') [reply.textContent, isAnswered] = [item.data.result, true]
-    log.scrollTop = log.scrollHeight
-  }
-  close(turn, '.question')
-  if (!isAnswered) reply.textContent = 'Sorry, that went wrong. Please try again.'
-}
+  const last = /** @type {{input: {text: string}, link: string} | null} */ (await get('messages/last'))
+  if (!last) return
+  const [questions, reply] = [element('div', '', ''), element('p', 'reply', '…')]
+  turn.replaceChildren(element('p', 'own', last.input.text), questions, reply)
+  const source = new EventSource(last.link)
 
-/** @type {(turn: HTMLElement, questions: string) => void} */
-function close(turn, questions) {
-  for (const button of turn.querySelectorAll(`${questions} button`)) button.remove()
+  /** @type {(message: Message) => Promise<boolean>} */
+  async function show(message) {
+    if (message.type === 'text') {
+      reply.textContent = (message.from ? reply.textContent : '') + message.text
+      return false
+    }
+    // The link shows only that an approval is open. What the customer may read of it is for the shop to decide.
+    const open = /** @type {Record<string, string>} */ (message.questions.length ? await get('approvals') : {})
+    questions.replaceChildren(...Object.entries(open).map(question))
+    if (!['completed', 'failed', 'cancelled'].includes(message.status)) return false
+    reply.textContent = message.result ?? 'Sorry, that went wrong. Please try again.'
+    return true
+  }
+
+  await new Promise((ended, failed) => {
+    // Messages are shown in their order, although some have to wait for the shop.
+    let shown = Promise.resolve()
+    source.onmessage = ({ data }) => {
+      shown = shown.then(async () => {
+        if (await show(JSON.parse(data))) ended(null)
+        log.scrollTop = log.scrollHeight
+      })
+      shown.catch(failed)
+    }
+    // A new link also helps when this one has expired, or when the node has come back at another port.
+    source.onerror = () => shown.then(failed, failed)
+  }).finally(() => source.close())
 }
 
 /** Follows the last turn to its end, also while the server restarts. */

@@ -25,7 +25,7 @@ const NAMES: &str = "
     journal_append_seconds journal_batch_records journal_bytes_total checkpoint_seconds
     snapshot_bytes_total recovery_seconds recovered_runs_total store_errors_total storage_bytes
     workers worker_slots tasks_waiting tasks_oldest_seconds task_wait_seconds tasks_total
-    payload_bytes_total
+    payload_bytes_total hooks_accepted_total hooks_refused_total
     http_requests_total http_request_seconds event_stream_subscribers build_info";
 
 #[test]

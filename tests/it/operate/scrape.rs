@@ -97,6 +97,15 @@ const REASONS: &[&str] = &[
     "breaker_open",
     "queue_full",
     "waited_too_long",
+    // refused webhooks
+    "unknown_hook",
+    "no_secret",
+    "too_large",
+    "no_signature",
+    "bad_signature",
+    "old_timestamp",
+    "bad_body",
+    "not_accepted",
 ];
 
 /// How runs, steps, calls and tasks end.
@@ -114,6 +123,11 @@ const OUTCOMES: &[&str] = &[
     "given_again",
     "suspended",
     "diverged",
+    // accepted webhooks
+    "started",
+    "duplicate",
+    "ignored",
+    "challenge",
 ];
 
 fn is_known(label: &str, value: &str) -> bool {
@@ -176,7 +190,7 @@ fn is_known(label: &str, value: &str) -> bool {
         "reason" => among(REASONS),
         "code" => among(&[
             "200", "201", "202", "204", "206", "400", "401", "402", "403", "404", "405", "409",
-            "413", "415", "416", "422", "429", "500", "502", "503",
+            "410", "413", "415", "416", "422", "429", "500", "502", "503",
         ]),
         "route" => value == "other" || value.starts_with('/') && value.split('/').all(is_pattern),
         "le" => value == "+Inf" || value.parse::<f64>().is_ok(),

@@ -1,0 +1,254 @@
+"""Hooks on one node that requires a token of everybody but the senders of webhooks."""
+
+import json
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any
+
+import pytest
+import senders
+from nodes import Node, Response
+from senders import OTHER_SECRET, SECRET
+
+SENDERS: dict[str, tuple[object, Any]] = {
+    "standard": ("standard", senders.standard),
+    "stripe": ("stripe", senders.of_stripe),
+    "slack": ("slack", senders.slack),
+    "github": ("github", senders.github),
+    "hex": ({"hmac": "X-Proof"}, senders.in_hex),
+    "base64": ({"hmac": "X-Proof"}, senders.in_base64),
+}
+TOKEN = "a-token-that-only-the-tests-have"
+HOOKS = json.dumps([*SENDERS, "own", "flood", "flow.v1"])
+SETTINGS = f"""
+api.tokens = ["{TOKEN}"]
+limits.request_bytes = 100000
+secrets.S = {{ env = "S", hooks = {HOOKS} }}
+secrets.NEXT = {{ file = "next", hooks = {HOOKS} }}
+secrets.OF_TOOLS = {{ env = "S", tools = ["echo"] }}
+"""
+ECHO = [{"id": "a", "tool": "echo", "input": {"got": "${input}"}}]
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    with closing(Node(tmp_path_factory.mktemp("node"), SETTINGS, {"S": SECRET}, TOKEN)) as node:
+        node.ready()
+        for name, (verify, _) in SENDERS.items():
+            put(node, name, verify=verify)
+        yield node
+        assert SECRET not in node.log
+
+
+def put(node: Node, name: str = "own", plan: dict[str, Any] | None = None, **hook: object) -> None:
+    hook = {"verify": "stripe", "secrets": ["S"], **hook}
+    node.api("PUT", f"/plans/{name}", {"hook": hook, "steps": ECHO, **(plan or {})})
+
+
+def post(node: Node, name: str, body: str, headers: dict[str, str], kind: str = "application/json") -> Response:
+    return node.send("POST", f"/hooks/{name}?source=anything", body, {"Content-Type": kind, **headers})
+
+
+def send(node: Node, event: object, name: str = "own", **headers: str) -> Response:
+    """Sends an event as Stripe does."""
+    body = json.dumps(event)
+    return post(node, name, body, {**senders.of_stripe(body), **headers})
+
+
+def started(node: Node, response: Response) -> Any:
+    assert response.status == 202, response
+    return node.api("GET", f"/runs/{response.json['run_id']}")
+
+
+def runs(node: Node) -> int:
+    return int(node.ask("GET", "/runs").headers["x-total-count"])
+
+
+def refused(node: Node, name: str) -> list[str]:
+    return [one["reason"] for one in node.api("GET", f"/refused-hooks?hook={name}&limit=100")]
+
+
+@pytest.mark.parametrize("name", SENDERS)
+def test_a_signed_webhook_starts_one_run(node: Node, name: str) -> None:
+    # Only the raw bytes have this signature: any JSON library would write them differently.
+    body = '{ "id":"evt_1",\n\t"event_id": "Ev1", "text": "Grüße \\u00e9 ${input} secret://S" }'
+    headers, before = SENDERS[name][1](body), runs(node)
+    run = started(node, post(node, name, body, headers))["run_id"]
+    assert node.until(run, "completed")["result"] == {"got": json.loads(body)}
+    # The content type is not signed, so changing it must not make a new webhook.
+    for kind in ["application/json", "text/plain"]:
+        again = post(node, name, body, headers, kind)
+        assert (again.status, again.json) == (200, {"run_id": run, "duplicate": True})
+    assert runs(node) == before + 1
+
+
+@pytest.mark.parametrize("name", SENDERS)
+def test_a_bad_signature_creates_nothing(node: Node, name: str) -> None:
+    sign, body, before = SENDERS[name][1], '{"id": "evt_2", "cents": 1}', runs(node)
+    for sent, headers in [(body, {}), (body, sign(body, OTHER_SECRET)), (body.replace("1", "9"), sign(body))]:
+        assert post(node, name, sent, headers).status == 401
+    assert runs(node) == before
+    assert refused(node, name)[:3] == ["bad_signature", "bad_signature", "no_signature"]
+    assert f'"hook":"{name}","reason":"bad_signature"' in node.log
+    # The control: the same request with its own signature.
+    started(node, post(node, name, body, sign(body)))
+
+
+@pytest.mark.parametrize("name", ["standard", "stripe", "slack"])
+def test_an_old_timestamp_creates_nothing(node: Node, name: str) -> None:
+    sign, body, before = SENDERS[name][1], '{"id": "evt_3"}', runs(node)
+    for age in [400, -400]:
+        response = post(node, name, body, sign(body, age=age))
+        assert (response.status, response.json["details"]) == (401, {"reason": "old_timestamp"})
+    assert runs(node) == before
+    started(node, post(node, name, body, sign(body, age=200)))
+
+
+def test_an_oversized_or_unreadable_body_creates_nothing(node: Node) -> None:
+    put(node)
+    before = runs(node)
+    assert send(node, {"text": "x" * 100_000}).status == 413
+    assert post(node, "own", "{", senders.of_stripe("{")).status == 400
+    # Nothing is parsed for a stranger.
+    assert post(node, "own", "{", {}).status == 401
+    assert (runs(node), refused(node, "own")[:3]) == (before, ["no_signature", "bad_body", "too_large"])
+    assert "too_large" in node.log
+
+
+def test_a_copy_with_another_body_is_a_duplicate(node: Node) -> None:
+    put(node, input={"n": "${body.n}"})
+    run = started(node, send(node, {"id": "evt_4", "n": 1}))["run_id"]
+    for other in [{"n": 2}, {}]:
+        assert send(node, {"id": "evt_4", **other}).json == {"run_id": run, "duplicate": True}
+    assert started(node, send(node, {"id": "evt_4"}, "stripe"))["run_id"] != run
+    first, second = [post(node, "standard", body, senders.standard(body, id="m")) for body in ["{}", '{"a": 1}']]
+    assert second.json == {**first.json, "duplicate": True}
+
+
+def test_expressions_choose_and_shape_the_run(node: Node) -> None:
+    put(
+        node,
+        when="${body.type == 'invoice.paid'}",
+        key="${body.invoice.id}",
+        input={"invoice": "${body.invoice.id}", "headers": "${headers}"},
+        labels={"customer": "${body.invoice.customer}"},
+    )
+    paid = {"type": "invoice.paid", "invoice": {"id": "in_1", "customer": "acme"}}
+    run = started(node, send(node, paid, Region="eu", Cookie="a=b"))
+    assert (run["input"]["invoice"], run["labels"]) == ("in_1", {"customer": "acme"})
+    assert run["input"]["headers"]["region"] == "eu"
+    assert not {"cookie", "stripe-signature"} & set(run["input"]["headers"])
+    assert send(node, {**paid, "id": "evt_5"}).json["run_id"] == run["run_id"]
+    before = runs(node)
+    ignored = send(node, {"type": "customer.created"})
+    assert (ignored.status, ignored.json) == (200, {"ignored": True})
+    failed = send(node, {"type": "invoice.paid", "invoice": {"id": "in_2"}})
+    assert (failed.status, failed.json["details"]["errors"][0]["path"]) == (422, "hook.labels")
+    assert (runs(node), refused(node, "own")[0]) == (before, "invalid")
+
+
+def test_a_plan_that_declares_its_input_gets_those_members(node: Node) -> None:
+    steps = [{"id": "a", "tool": "echo", "input": {"cents": "${input.cents}"}}]
+    put(node, plan={"input": {"cents": 0, "note": "none"}, "steps": steps})
+    assert started(node, send(node, {"id": "evt_6", "cents": 5}))["input"] == {"cents": 5, "note": "none"}
+
+
+def test_forms_and_text_are_read_as_at_an_answer_link(node: Node) -> None:
+    put(node, verify="slack", input={"body": "${body}"})
+    form = "command=%2Frefund&text=A+17&tag=a&tag=b"
+    run = started(node, post(node, "own", form, senders.slack(form), "application/x-www-form-urlencoded"))
+    assert run["input"]["body"] == {"command": "/refund", "text": "A 17", "tag": ["a", "b"]}
+    assert started(node, post(node, "own", "hi", senders.slack("hi"), "text/plain"))["input"]["body"] == "hi"
+    assert "set input" in post(node, "slack", "hi", senders.slack("hi"), "text/plain").json["detail"]
+
+
+def test_only_a_verified_challenge_of_slack_is_answered(node: Node) -> None:
+    body, before = '{"type": "url_verification", "challenge": "c-123"}', runs(node)
+    forged = post(node, "slack", body, senders.slack(body, OTHER_SECRET))
+    assert forged.status == 401 and "c-123" not in forged.text
+    answered = post(node, "slack", body, senders.slack(body))
+    assert (answered.status, answered.json, runs(node)) == (200, {"challenge": "c-123"}, before)
+
+
+def test_secrets_overlap_while_they_are_rotated(node: Node) -> None:
+    def status(body: str, secret: str) -> int:
+        return post(node, "own", body, senders.of_stripe(body, secret)).status
+
+    put(node, secrets=["NEXT"])
+    assert (status('{"n": 1}', OTHER_SECRET), refused(node, "own")[0]) == (503, "no_secret")
+    put(node, secrets=["NEXT", "S"])
+    assert [status('{"n": 1}', SECRET), status('{"n": 2}', OTHER_SECRET)] == [202, 401]
+    (node.folder / "next").write_text(OTHER_SECRET + "\n")
+    assert [status('{"n": 2}', OTHER_SECRET), status('{"n": 3}', SECRET)] == [202, 202]
+    put(node, secrets=["NEXT"])
+    assert status('{"n": 4}', SECRET) == 401
+    # A sender that rotates sends several signatures.
+    old, new = [senders.standard("{}", secret, id="both") for secret in [OTHER_SECRET, SECRET]]
+    new["webhook-signature"] = f"{old['webhook-signature']} v1a,AAAA {new['webhook-signature']}"
+    started(node, post(node, "standard", "{}", new))
+
+
+def test_a_hook_gets_only_the_secrets_that_name_it(node: Node) -> None:
+    for name, secret, advice in [
+        ("own", "OF_TOOLS", "secrets.OF_TOOLS.hooks"),
+        ("other", "S", "secrets.S.hooks"),
+        ("own", "MISSING", "add [secrets.MISSING]"),
+    ]:
+        hook = {"verify": "github", "secrets": [secret]}
+        assert advice in node.ask("PUT", f"/plans/{name}", {"hook": hook, "steps": ECHO}).json["detail"]
+    hook = {"verify": "github", "secrets": ["S"]}
+    assert "secrets.S.hooks" in node.ask("PUT", "/tools/other", {"workflow": {"hook": hook}}).json["detail"]
+    leak = {"steps": [{"id": "a", "tool": "echo", "input": {"text": "secret://S"}}]}
+    assert node.ask("POST", "/runs", {"plan": leak}).status == 422
+
+
+def test_a_hook_ends_with_its_field_or_its_plan(node: Node) -> None:
+    put(node)
+    started(node, send(node, {"id": "evt_7"}))
+    node.api("PUT", "/plans/own", {"steps": ECHO})
+    without_field = send(node, {"id": "evt_8"})
+    node.api("DELETE", "/plans/own")
+    assert (without_field.status, without_field.text) == (404, send(node, {"id": "evt_8"}).text)
+
+
+def test_a_workflow_has_a_hook_like_a_plan(node: Node) -> None:
+    schema = {"type": "object", "properties": {"cents": {"type": "integer"}}, "additionalProperties": False}
+    declaration = {"input_schema": schema, "workflow": {"hook": {"verify": "stripe", "secrets": ["S"]}}}
+    assert node.api("PUT", "/tools/flow.v1", declaration)["workflow"]["hook"]["verify"] == "stripe"
+    assert started(node, send(node, {"id": "evt_9", "cents": 5}, "flow.v1"))["input"] == {"cents": 5}
+    assert send(node, {"id": "evt_10", "cents": "five"}, "flow.v1").status == 422
+    assert "hooks go by name" in node.ask("PUT", "/tools/stripe", declaration).json["detail"]
+    node.api("PUT", "/tools/flow.v1", {"workflow": {}})
+    assert send(node, {"id": "evt_11"}, "flow.v1").status == 404
+
+
+@pytest.mark.parametrize("name", SENDERS)
+def test_the_command_line_sends_a_sample(node: Node, name: str) -> None:
+    (node.folder / "sample.json").write_text('{"sample": true}')
+    run = node.crane("hooks", "try", name, "--body", "sample.json").stdout.strip()
+    assert node.api("GET", f"/runs/{run}")["input"] == {"sample": True}
+
+
+def test_the_command_line_explains_refusals(node: Node) -> None:
+    put(node, when="headers['x-event'] == 'push'")
+    (node.folder / "sample.json").write_text("{}")
+    sample = ["hooks", "try", "own", "--body", "sample.json"]
+    assert "ignored" in node.crane(*sample, "--header", "X-Event: ping").stderr
+    assert "hook.when" in node.crane(*sample, code=2).stderr
+    assert post(node, "own", "{}", {}).status == 401
+    assert "stripe-signature is missing" in node.crane("hooks", "refused", "own").stdout
+
+
+def test_a_flood_is_counted_and_displaces_nothing(node: Node) -> None:
+    put(node, "flood")
+    series = 'crane_hooks_refused_total{reason="no_signature"}'
+    counted, audit = node.metric(series), node.api("GET", "/audit")
+    for _ in range(100):
+        assert post(node, "flood", "{}", {}).status == 401
+    assert node.metric(series) == counted + 100
+    # Twenty in a minute, and a new one may have begun.
+    assert 20 <= len(refused(node, "flood")) < 100
+    assert node.api("GET", "/audit") == audit
+    first = node.ask("GET", "/refused-hooks?hook=flood&limit=3")
+    second = node.api("GET", f"/refused-hooks?hook=flood&limit=3&before={first.headers['x-next']}")
+    assert first.json + second == node.api("GET", "/refused-hooks?hook=flood&limit=6")
