@@ -13,18 +13,19 @@ import { badge, card, empty, meter, note, soft, table } from "../../parts/widget
  * @property {string} [rate]
  * @property {number} [burst]
  * @property {string} [tokens]
+ * @property {string} [owner]
  * @property {number} [running]
  * @property {number} [waiting_tenants]
  */
 
 const NO_OWNER = "No node keeps the caps at the moment, so the calls that they cover wait. See the page System.";
 
-/** @param {{caps: Cap[], owner?: string | null}} response */
-export function capsCard({ caps, owner }) {
+/** @param {Cap[]} caps */
+export function capsCard(caps) {
   if (!caps.length) return card("Caps", empty("No caps. Limit a tool or a model for all nodes with crane caps put."));
   return card(
     "Caps",
-    !owner && h("p.callout", { "data-status": "failed" }, NO_OWNER),
+    caps.some((cap) => !cap.owner) && h("p.callout", { "data-status": "failed" }, NO_OWNER),
     table(["Cap", "Limits", "Running", "Held back"], caps.map(row)),
   );
 }
