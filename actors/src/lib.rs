@@ -24,6 +24,7 @@
 //! only actor other nodes can reach.
 
 pub mod activity;
+pub mod admission;
 pub mod caps;
 pub mod clock;
 pub mod files;
@@ -63,7 +64,6 @@ mod lease;
 mod mailbox;
 mod options;
 pub mod payloads;
-mod places;
 mod planning;
 mod plans;
 mod quarantine;

@@ -9,6 +9,7 @@ mod follow_links;
 mod forking;
 mod hooks;
 mod links;
+mod load;
 mod models;
 mod observing;
 mod owning;
@@ -38,7 +39,6 @@ use crate::payloads::PayloadReader;
 use crate::probe::Prober;
 use crate::runs::Runs;
 use crate::services::Services;
-use crate::shard::Inherited;
 use crate::shards::{ShardMsg, Shards};
 use crate::supervisor::{NodeArgs, NodeMsg, NodeSupervisor, unfinished_by_shard};
 use crate::workers::{catalog, service::TaskService, sweeper::Sweeper};
@@ -97,12 +97,14 @@ impl Runtime {
         if restore == Restore::None {
             unfinished = vec![Vec::new(); shards.count()];
         }
+        // The first shard to start must not take all slots.
+        let held_back = services.admission.slots.hold_back();
         let (fatal_sender, fatal) = watch::channel(None);
         let (started, start) = oneshot::channel();
         let args = NodeArgs {
             services: services.clone(),
             shards: shards.clone(),
-            unfinished: Inherited::divide(unfinished, &services.slots),
+            unfinished,
             fatal: fatal_sender,
             started,
         };
@@ -112,6 +114,7 @@ impl Runtime {
         start
             .await
             .map_err(|_| StartError::Actors("a child failed to start".to_owned()))?;
+        drop(held_back);
         let node = Mailbox::new(node, &services.metrics.kind(ActorKind::Node).depth);
         Ok(Self {
             services,

@@ -10,9 +10,10 @@ use crane_core::trace::Span;
 use crane_core::{Json, Limits, Plan, Record, Run, RunId, ShardId, limits};
 use crane_store::{Append, Error, Fence, RunImage, RunStore, Write, codec};
 use serde_json::Value;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 
 use crate::activity::{Activity, AuditKind, AuditNote};
+use crate::admission::Admission;
 use crate::alarms::Alarms;
 use crate::caps::Caps;
 use crate::clock::Clock;
@@ -27,7 +28,6 @@ use crate::metrics::{ActorKind, Failure, RuntimeMetrics};
 use crate::models::ledger::Ledger;
 use crate::options::{Options, Owning};
 use crate::payloads::PayloadReader;
-use crate::places::Places;
 use crate::planner::cache::PromptCache;
 use crate::planner::{ModelPlanner, Planner};
 use crate::plans::{ParsedPlan, PlanCache};
@@ -54,7 +54,7 @@ pub(crate) struct Services {
     pub(crate) limits: Limits,
     pub(crate) tools: Registry,
     pub(crate) ledger: Arc<Ledger>,
-    pub(crate) tenants: Tenants,
+    pub(crate) tenants: Arc<Tenants>,
     pub(crate) caps: Caps,
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
@@ -80,10 +80,8 @@ pub(crate) struct Services {
     /// Tasks for workers, and their sessions.
     pub(crate) tasks: SharedQueues,
     pub(crate) proxy: Proxy,
-    /// One permit for each run that has an actor.
-    pub(crate) slots: Arc<Semaphore>,
-    /// Accepted runs that wait for a slot.
-    pub(crate) places: Arc<Places>,
+    /// Decides whether runs and calls may start.
+    pub(crate) admission: Admission,
     /// Runs that wait for concurrency keys.
     pub(crate) queues: LocalQueues,
     /// Notified when schedules or the owned shards have changed.
@@ -113,10 +111,12 @@ impl Services {
         };
         let memory = Memory::new(options.limits.memory_bytes);
         let caps = Caps::new(options.store.clone(), options.clock.clone());
+        let label = options.tenant_label.clone();
+        let tenants = Arc::new(Tenants::new(label, options.store.clone()));
+        let clock = options.clock.clone();
         Ok(Self {
+            admission: Admission::new(&options.limits, tenants.clone(), caps.clone(), clock),
             caps,
-            places: Places::new(options.limits.pending_runs),
-            slots: Arc::new(Semaphore::new(options.limits.active_runs)),
             texts: Texts::new(options.secrets.text_filter()),
             payloads: PayloadReader(options.store.clone(), memory.clone()),
             uploads: tokio::sync::watch::Sender::new(()),
@@ -129,7 +129,7 @@ impl Services {
             ),
             activity: Activity::new(options.store.clone(), options.clock.clone()),
             quarantine: Quarantine::new(options.store.clone()),
-            tenants: Tenants::new(options.tenant_label, options.store.clone()),
+            tenants,
             store: options.store,
             clock: options.clock,
             limits: options.limits,

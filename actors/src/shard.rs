@@ -19,7 +19,6 @@
 mod activation;
 mod admission;
 mod closing;
-mod inherited;
 mod ownership;
 mod queue;
 mod supervision;
@@ -30,9 +29,11 @@ use std::sync::Arc;
 
 use crane_core::RunId;
 use crane_core::restart::RestartIntensity;
+use crane_core::tenant::Share;
+use crane_store::Unfinished;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
-use tokio::sync::OwnedSemaphorePermit;
 
+use crate::admission::slots::{Need, RunPermit};
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
 use crate::queued::Queued;
@@ -41,7 +42,6 @@ use crate::services::{ActorGuard, Services};
 use crate::shards::{ShardMsg, Shards};
 use crate::term::{ShardTerm, UnderWay};
 use closing::Closing;
-pub(crate) use inherited::Inherited;
 use queue::Queue;
 use timers::Timers;
 
@@ -57,7 +57,7 @@ pub(crate) struct ShardArgs {
     /// Which of the node's shards it is.
     pub(crate) index: usize,
     /// What it takes up, when that was read already; else the shard reads it.
-    pub(crate) inherited: Option<Inherited>,
+    pub(crate) inherited: Option<Vec<Unfinished>>,
 }
 
 /// How a shard stands to one run's actor.
@@ -79,15 +79,23 @@ struct Hold {
     /// In which epoch of its shard all this happens.
     under: UnderWay,
     /// Its slot; `None` for a run that was only woken to be cancelled, or to record what was sent to it.
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<RunPermit>,
+    /// Whether it asks for a slot as soon as it is loaded, which is when its tenant is known.
+    wants_slot: bool,
+    /// What it asks for if it has to queue for a slot.
+    need: Need,
+    share: Share,
     buffer: VecDeque<Queued>,
 }
 
 impl Hold {
-    fn new(term: Arc<ShardTerm>, permit: Option<OwnedSemaphorePermit>) -> Self {
+    fn new(term: Arc<ShardTerm>, permit: Option<RunPermit>) -> Self {
         Self {
             under: UnderWay::new(term),
             permit,
+            wants_slot: false,
+            need: Need::Resume,
+            share: Share::default(),
             buffer: VecDeque::new(),
         }
     }
@@ -111,12 +119,8 @@ pub(crate) struct ShardState {
     actors: HashMap<ActorId, RunId>,
     timers: Timers,
     pending: Queue,
-    /// Whether this shard has asked for a slot.
-    asked_for_slot: bool,
     budgets: HashMap<RunId, RestartIntensity>,
     closings: Vec<Closing>,
-    /// Slots that were set aside for what it takes up at the start.
-    granted: Option<OwnedSemaphorePermit>,
 }
 
 impl ShardState {
@@ -138,8 +142,11 @@ impl Actor for RunShard {
         args: ShardArgs,
     ) -> Result<ShardState, ActorProcessingErr> {
         let depth = &args.shards.counts(args.index).depth;
+        let me = Mailbox::new(myself, depth);
+        let (slots, shard) = (args.services.admission.slots.clone(), me.clone());
+        let recipient = move |run, permit| shard.send(ShardMsg::Slot(run, permit));
         let mut state = ShardState {
-            me: Mailbox::new(myself, depth),
+            me,
             services: ActorGuard::new(args.services, ActorKind::Shard),
             shards: args.shards,
             index: args.index,
@@ -147,18 +154,15 @@ impl Actor for RunShard {
             runs: HashMap::new(),
             actors: HashMap::new(),
             timers: Timers::default(),
-            pending: Queue::default(),
-            asked_for_slot: false,
+            pending: Queue::new(slots, Arc::new(recipient)),
             budgets: HashMap::new(),
             closings: Vec::new(),
-            granted: None,
         };
         if let Some(inherited) = args.inherited {
             state.hold_all();
-            for run in inherited.runs {
+            for run in inherited {
                 state.take_up(&run);
             }
-            state.granted = inherited.slots;
         }
         Ok(state)
     }
@@ -168,8 +172,6 @@ impl Actor for RunShard {
         _myself: ActorRef<Mail<ShardMsg>>,
         state: &mut ShardState,
     ) -> Result<(), ActorProcessingErr> {
-        state.use_granted_slots();
-        state.fill_slots();
         state.timers.arm(&state.me, &state.services.clock);
         state.show_load();
         Ok(())
@@ -185,15 +187,15 @@ impl Actor for RunShard {
         let mut activation = None;
         match mail.message {
             ShardMsg::Submit(submit) => activation = state.submit(*submit),
-            ShardMsg::Accepted(run, epoch, place) => state.accepted(run, epoch, place),
+            ShardMsg::Accepted(run, epoch, waiting) => state.accepted(run, epoch, *waiting),
             ShardMsg::Deliver(run, queued) => state.deliver(run, queued),
             ShardMsg::Describe(run, describer) => state.describe(run, describer),
             ShardMsg::Resume(run) => state.resume(run),
             ShardMsg::Owned => state.reconcile(),
             ShardMsg::Restored(runs) => state.restored(runs),
             ShardMsg::Loaded(run, epoch, result) => activation = state.loaded(run, epoch, *result),
-            ShardMsg::Slot(permit) => state.got_slot(permit),
-            ShardMsg::SetTimer(run, epoch, at) => state.set_timer(run, epoch, at),
+            ShardMsg::Slot(run, permit) => state.got_slot(run, permit),
+            ShardMsg::SetTimer(run, epoch, at, share) => state.set_timer(run, epoch, at, share),
             ShardMsg::TimersDue => state.fire_timers(),
             ShardMsg::Idle(actor) => state.idle(actor),
             ShardMsg::Busy(actor) => state.busy(actor),

@@ -2,14 +2,16 @@
 
 use std::sync::{PoisonError, RwLock};
 
+use crane_core::tenant::Share;
 use crane_core::{Epoch, Run, RunId, ShardId, Timestamp};
 use crane_store::Unfinished;
 use ractor::ActorId;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
+use crate::admission::places::Place;
+use crate::admission::slots::{RunPermit, Wish};
 use crate::error::LoadError;
 use crate::mailbox::Mailbox;
-use crate::places::Place;
 use crate::queued::Queued;
 use crate::submit::Submit;
 use crate::supervision::ShardCounts;
@@ -94,7 +96,7 @@ pub(crate) enum ShardMsg {
     /// A new run.
     Submit(Box<Submit>),
     /// An accepted run that found no slot is durable now.
-    Accepted(RunId, Epoch, Place),
+    Accepted(RunId, Epoch, Box<(Wish, Place)>),
     /// Something for a run that exists.
     Deliver(RunId, Queued),
     /// Answer with the run as it is; dropped when it has no actor.
@@ -107,11 +109,11 @@ pub(crate) enum ShardMsg {
     Restored(Vec<(Epoch, Unfinished)>),
     /// A run was read from the store.
     Loaded(RunId, Epoch, Box<Result<Option<LoadedRun>, LoadError>>),
-    /// A slot is free.
-    Slot(OwnedSemaphorePermit),
+    /// The slot for which this run has waited.
+    Slot(RunId, RunPermit),
     /// Wake this run then; replaces an earlier time. By epoch and not by actor: one that has set the
     /// timer that wakes it may have stopped before this arrives.
-    SetTimer(RunId, Epoch, Timestamp),
+    SetTimer(RunId, Epoch, Timestamp, Share),
     /// The earliest timer may be due.
     TimersDue,
     /// This run actor has nothing to do for a while.

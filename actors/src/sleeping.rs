@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crane_core::{Event, Record, RunId, StepIndex, Timestamp};
 
+use crate::admission::gates::Endpoint;
 use crate::tool::Origin;
 use crate::tools::entry::{PutOff, Refused, ToolEntry};
-use crate::tools::gates::Endpoint;
 
 type Sleepers = HashMap<RunId, BTreeMap<StepIndex, Sleeper>>;
 

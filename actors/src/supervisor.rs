@@ -24,7 +24,7 @@ use crate::journal::JournalActor;
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::{ActorKind, Failure, FailureKind};
 use crate::services::{ActorGuard, Services};
-use crate::shard::{Inherited, RunShard, ShardArgs};
+use crate::shard::{RunShard, ShardArgs};
 use crate::shards::{ShardMsg, Shards};
 use crate::tools::supervisor::ToolSupervisor;
 
@@ -48,8 +48,8 @@ pub(crate) enum NodeMsg {
 pub(crate) struct NodeArgs {
     pub(crate) services: Arc<Services>,
     pub(crate) shards: Arc<Shards>,
-    /// The unfinished runs to take up, and the slots for them, by shard.
-    pub(crate) unfinished: Vec<Inherited>,
+    /// The unfinished runs to take up, by shard.
+    pub(crate) unfinished: Vec<Vec<Unfinished>>,
     /// Set when the node cannot keep running.
     pub(crate) fatal: watch::Sender<Option<Arc<str>>>,
     pub(crate) started: oneshot::Sender<()>,
@@ -92,7 +92,7 @@ pub(crate) struct NodeState {
     fatal: watch::Sender<Option<Arc<str>>>,
     children: HashMap<ActorId, Child>,
     budgets: HashMap<Child, RestartIntensity>,
-    start: Option<(Vec<Inherited>, oneshot::Sender<()>)>,
+    start: Option<(Vec<Vec<Unfinished>>, oneshot::Sender<()>)>,
 }
 
 impl Actor for NodeSupervisor {
@@ -200,7 +200,7 @@ impl NodeState {
         &mut self,
         myself: &ActorRef<Mail<NodeMsg>>,
         index: usize,
-        inherited: Option<Inherited>,
+        inherited: Option<Vec<Unfinished>>,
     ) -> Result<(), ActorProcessingErr> {
         let again = inherited.is_none();
         let args = ShardArgs {

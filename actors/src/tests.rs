@@ -15,6 +15,7 @@ mod counts;
 mod crash_loops;
 mod elsewhere;
 mod endpoints;
+mod fairness;
 mod files;
 mod following;
 mod growing;
@@ -28,6 +29,7 @@ mod owning;
 mod plans;
 mod quick_steps;
 mod shared;
+pub(crate) mod slots;
 mod supervision;
 mod text;
 mod tools;
@@ -122,7 +124,7 @@ impl Node {
             secrets: Default::default(),
             models: Default::default(),
             spans: None,
-            tenant_label: None,
+            tenant_label: world.tenant_label.clone(),
             planner: Arc::new(NoPlanner),
             limits: limits.clone(),
             clock: Clock::new({

@@ -1,7 +1,7 @@
 //! The tools of a node: which there are, when each may be called, and the call itself.
 //!
 //! ```text
-//!   Registry ── changes ──> ToolSupervisor ──> ToolActor per tool     queue, alarms, stored breakers
+//!   Registry ── changes ──> ToolSupervisor ──> ToolActor per tool     grants, alarms, stored breakers
 //!      │ get                                       ^
 //!      v                                           │ all permits taken, or the breaker is open
 //!   ToolEntry ── call: schema ──> acquire ─────────┴──> CallPermit ──> Tool::call ──> report
@@ -11,20 +11,16 @@
 
 pub(crate) mod actor;
 pub(crate) mod call;
-mod calls;
 pub(crate) mod entry;
-pub(crate) mod gate;
-pub(crate) mod gates;
 pub(crate) mod outage;
-mod quota;
 pub(crate) mod registry;
 pub(crate) mod rows;
 pub(crate) mod schema;
 pub(crate) mod supervisor;
-mod throttle;
 mod wait_limit;
 
-pub use gate::{Cause, LastError};
-pub use gates::EndpointView;
+pub use crate::admission::Cause;
+pub(crate) use crate::admission::gate;
+pub use crate::admission::gate::{EndpointView, LastError};
 pub(crate) use registry::Registry;
 pub use registry::{Error, ToolSet};

@@ -1,4 +1,4 @@
-//! Records in its run that a call waits in the queue of its tool: for a place, the rate, or a breaker.
+//! Records in its run that a call waits in the queue of its tool: for a place, the rate, a cap or a breaker.
 //!
 //! ```text
 //!   acquire ──┬── within 200 ms ───────────────────────────────────────────────> the permit
@@ -19,12 +19,12 @@ use futures_util::FutureExt as _;
 use ractor::ActorId;
 use tokio::sync::oneshot;
 
+use crate::admission::{Admission, Request};
 use crate::clock::Clock;
 use crate::mailbox::Mailbox;
 use crate::queued::{Queued, Reply};
 use crate::run::RunMsg;
 use crate::tools::entry::{CallPermit, Refused, ToolEntry};
-use crate::tools::gates::Endpoint;
 
 /// The way from an attempt to its run, for recording that its call waits.
 #[derive(Clone, Copy, Debug)]
@@ -45,8 +45,8 @@ impl WaitRecorder<'_> {
     pub(crate) async fn record(
         self,
         acquire: impl Future<Output = Result<CallPermit, Refused>>,
-        (entry, endpoint): (&ToolEntry, &Endpoint),
-        clock: &Clock,
+        (entry, request): (&ToolEntry, Request<'_>),
+        admission: &Admission,
     ) -> Result<CallPermit, Refused> {
         let mut acquire = pin!(acquire);
         if let Some(at_once) = acquire.as_mut().now_or_never() {
@@ -59,19 +59,20 @@ impl WaitRecorder<'_> {
                 break acquired?;
             }
             pause = limits::PASSIVATE_AFTER;
-            let kind = entry.waits_for(endpoint, clock.now());
+            let blocked = entry.obstacle(admission, request);
+            let kind = blocked.kind();
             if recorded.replace(kind) != Some(kind) {
                 let input = Input::CallQueued {
                     step,
                     attempt,
                     kind,
-                    next_call_at: entry.gates.next_call_at(endpoint, clock.now()),
+                    next_call_at: blocked.next_call_at(),
                 };
                 self.send(input, Reply::None);
             }
         };
         if recorded.is_some() {
-            self.record_permit(clock).await?;
+            self.record_permit(&admission.clock).await?;
             permit.restart();
         }
         Ok(permit)

@@ -140,6 +140,14 @@ const GAUGES: &[(&str, &str)] = &[
         "Downloads, runs, steps and requests that wait for room for a large value.",
     ),
     (
+        "crane_tenants_waiting",
+        "Tenants that have a run or a call in a queue of this node.",
+    ),
+    (
+        "crane_tenant_oldest_wait_seconds",
+        "The longest wait of a tenant's run or call in a queue of this node.",
+    ),
+    (
         "crane_workers",
         "Sessions of workers in the cluster, by state: idle, busy, closing.",
     ),

@@ -4,8 +4,8 @@ use crane_core::breaker::State;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 
 use super::count::Count;
+use crate::admission::gates::Load;
 use crate::tool::Usage;
-use crate::tools::gates::Load;
 
 /// How the steps of one tool ended.
 #[derive(Debug)]

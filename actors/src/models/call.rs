@@ -6,6 +6,7 @@ use crane_core::breaker::CallOutcome;
 use crane_core::event::Labels;
 use crane_core::limits;
 use crane_core::model::{Completion, ModelCall, ModelFailure, TokenUsage};
+use crane_core::tenant::Priority;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::TraceContext;
 use tokio::time::Instant;
@@ -13,6 +14,7 @@ use tokio::time::Instant;
 use super::entry::ModelEntry;
 use super::ledger::LabelReservation;
 use super::port::OnText;
+use crate::admission::Request;
 use crate::conversations::files;
 use crate::secrets::Credentials;
 use crate::services::Services;
@@ -20,7 +22,6 @@ use crate::term::ShardTerm;
 use crate::tool::Origin;
 use crate::tools::call::{admit, verdict_of};
 use crate::tools::entry::{CallPermit, PutOff, Refused, WaitLimit};
-use crate::tools::gates::Endpoint;
 use crate::waiting::WaitRecorder;
 
 /// On whose behalf a model is called, and how long that may take.
@@ -30,6 +31,7 @@ pub(crate) struct Calling<'a> {
     pub(crate) origin: Option<&'a Origin>,
     /// The labels of the run, whose budgets pay for the call.
     pub(crate) labels: &'a Labels,
+    pub(crate) priority: Priority,
     pub(crate) trace: Option<TraceContext>,
     /// Longest time of the request, up to the timeout of the model.
     pub(crate) timeout: Option<Duration>,
@@ -148,20 +150,24 @@ pub(super) async fn admit_and_reserve(
     how: &Calling<'_>,
 ) -> Result<(CallPermit, LabelReservation), Refused> {
     let (ledger, clock, price) = (&services.ledger, &services.clock, entry.settings.spec.price);
-    let gate: (_, &Endpoint) = (&entry.gate, &None);
+    let share = services.admission.share(how.labels, how.priority);
+    let request = Request {
+        tokens: call.estimate.total(),
+        ..Request::task(&entry.gate.spec().name, &share)
+    };
+    let gate = (&entry.gate, request);
     let wait_limit = how.wait_limit.with_fallback(call.has_fallback);
     let begun = Instant::now();
     loop {
         let left = wait_limit.after(begun.elapsed());
         let acquire = move || async move {
             ledger.wait_for_room(call, price, how.labels, left).await?;
-            let tokens = call.estimate.total();
-            gate.0.acquire(gate.1, tokens, left, clock).await
+            entry.gate.acquire(&services.admission, request, left).await
         };
         let admitted = admit(services, term, gate, how.recorder, acquire).await;
         let mut permit = admitted.inspect_err(|refused| {
-            let now = clock.now();
-            services.sleeping.add(how.origin, gate, refused, now);
+            let gate = (&entry.gate, request.endpoint);
+            (services.sleeping).add(how.origin, gate, refused, clock.now());
         })?;
         let reserved = ledger
             .reserve(call, price, how.labels, how.origin, entry.model.timeout())

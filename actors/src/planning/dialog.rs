@@ -199,6 +199,7 @@ impl Dialog<'_> {
         let how = Calling {
             origin: None,
             labels: &self.run.labels,
+            priority: self.run.priority,
             trace: self.trace(start),
             timeout: None,
             wait_limit: WaitLimit::TRY,

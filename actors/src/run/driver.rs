@@ -337,7 +337,7 @@ impl RunState {
             Rest::Busy => false,
             // Its children may need the slot.
             Rest::Until(_)
-                if self.run.has_open_children() && self.services.slots.available_permits() == 0 =>
+                if self.run.has_open_children() && self.services.admission.slots.is_short() =>
             {
                 true
             }

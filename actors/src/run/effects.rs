@@ -43,8 +43,10 @@ impl RunState {
                 },
                 Effect::AbortStep { step, attempt } => self.abort_step((step, attempt)),
                 Effect::SetTimer { at } => {
-                    let epoch = self.term.epoch();
-                    self.shard.send(ShardMsg::SetTimer(self.run.id, epoch, at));
+                    let (epoch, share) =
+                        (self.term.epoch(), self.services.tenants.share(&self.run));
+                    self.shard
+                        .send(ShardMsg::SetTimer(self.run.id, epoch, at, share));
                 }
                 Effect::MakePlan { .. } => self.make_plan(),
                 Effect::Load(references) => Box::pin(self.load(&references)).await?,

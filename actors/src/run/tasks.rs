@@ -99,7 +99,7 @@ impl RunState {
         let is_recent = self.worked_at.is_some_and(|at| {
             at.elapsed() < limits::PASSIVATE_AFTER || at.elapsed() < self.time_for_functions()
         });
-        let lingers = is_recent && self.has_slot && self.services.slots.available_permits() > 0;
+        let lingers = is_recent && self.has_slot && !self.services.admission.slots.is_short();
         if lingers && !std::mem::replace(&mut self.is_lingering, true) {
             self.me
                 .actor()

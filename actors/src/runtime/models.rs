@@ -8,6 +8,7 @@ use crane_core::event::Labels;
 use crane_core::limits;
 use crane_core::model::{Completion, Message, ModelCall, ModelRequest, TokenUsage};
 use crane_core::money::Usd;
+use crane_core::tenant::Priority;
 use crane_core::tool::{ToolCatalog, ToolError};
 
 use super::Runtime;
@@ -120,6 +121,7 @@ impl Runtime {
         let how = Calling {
             origin: None,
             labels: &Labels::new(),
+            priority: Priority::Normal,
             trace: None,
             timeout: None,
             wait_limit: WaitLimit::of_step(Some(Duration::ZERO)),

@@ -176,6 +176,7 @@ impl Runtime {
         self.services.metrics.show_waits(&waits, now);
         self.services.tasks.lock().show_metrics(now);
         self.services.caps.show_metrics();
+        self.show_tenant_load();
         let memory = self.services.memory.in_use();
         metrics::gauge!("crane_memory_held_bytes").set(memory.bytes as f64);
         metrics::gauge!("crane_memory_waiters").set(memory.waiters as f64);

@@ -7,6 +7,7 @@ use crane_core::breaker::{self, Mode, Snapshot};
 use crane_core::ids::SHARD_COUNT;
 use crane_core::model::{AGENT, LLM};
 use crane_core::run::{self, Input};
+use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
 use crane_core::{Json, ShardId};
 use crane_store::{Row, RowQuery};
@@ -169,6 +170,7 @@ impl Runtime {
         let (sender, answer) = oneshot::channel();
         // On a task of its own, so that a panic of the tool is an answer and not the caller's end.
         background(async move {
+            let share = Share::default();
             let call = Call {
                 input,
                 large: None,
@@ -178,6 +180,7 @@ impl Runtime {
                 trace: None,
                 followers: Followers::default(),
                 timeout: None,
+                share: &share,
                 wait_limit: WaitLimit::TRY,
                 recorder: None,
             };

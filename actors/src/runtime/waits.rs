@@ -1,14 +1,16 @@
-//! Adds to a loaded run what only its owner knows of its waits: the task queues, breakers and rates.
+//! Adds to a loaded run what only its owner knows of its waits: the task queues, breakers, rates and caps.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
+use crane_core::run::StepState;
 use crane_core::{Run, StepIndex, StepStatus, ToolName};
 
 use super::Runtime;
+use crate::admission::Request;
+use crate::admission::gates::{Holdup, Holdups};
 use crate::tools::entry::ToolEntry;
-use crate::tools::gates::{Holdup, Holdups};
 
 impl Runtime {
     /// Shows the calls that wait for their tools as waiting. Of tasks, the queues may know more than the journal.
@@ -30,7 +32,36 @@ impl Runtime {
                 }
             }
         }
+        if self.may_wait_for_cap(&run) && self.holds(run.id.shard()) {
+            self.show_caps(&mut run);
+        }
         run
+    }
+
+    fn may_wait_for_cap(&self, run: &Run) -> bool {
+        self.services.admission.has_caps() && run.steps.iter().any(StepState::is_in_tool_queue)
+    }
+
+    /// Names the caps for which the calls of a run wait in the queues of this node's tools and models.
+    fn show_caps(&self, run: &mut Run) {
+        let (admission, share) = (&self.services.admission, self.services.tenants.share(run));
+        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        let queued = steps.filter(|step| run.is_in_tool_queue(*step));
+        let blocked = queued.filter_map(|step| {
+            let model = run.model_use(step).map(|used| &*used.model);
+            let entry = self.entry_of(run.tool(step)?, model)?;
+            let input = run.step(step)?.input.as_ref().filter(|_| model.is_none());
+            let endpoint = input.and_then(|input| entry.tool().endpoint(&input.to_value()));
+            let endpoint = endpoint.map(Arc::from);
+            let request = Request {
+                endpoint: &endpoint,
+                ..Request::task(&entry.spec().name, &share)
+            };
+            Some((step, admission.cap_in_the_way(request)?))
+        });
+        for (step, blocked) in blocked.collect::<Vec<_>>() {
+            blocked.show(run, step);
+        }
     }
 
     /// The gated calls of a run, each with its wait and with what holds it up. Looks once at each tool and model.
@@ -74,8 +105,8 @@ impl Runtime {
         }
     }
 
-    /// Whether only the owner of a run knows how its calls stand now: they are tasks of workers, or wait for a rate or
-    /// for their next attempt.
+    /// Whether only the owner of a run knows how its calls stand now: they are tasks of workers, or wait for a rate,
+    /// a cap or their next attempt.
     pub fn needs_owner(&self, run: &Run) -> bool {
         let is_task = |step: StepIndex| {
             let tool = run.tool(step);
@@ -84,6 +115,7 @@ impl Runtime {
         let mut steps = run.steps.iter().enumerate();
         !run.status().is_ended()
             && (run.gated_calls().next().is_some()
+                || self.may_wait_for_cap(run)
                 || steps.any(|(position, state)| match state.status {
                     _ if state.is_in_tool_queue() => false,
                     StepStatus::Running => is_task(StepIndex::from_position(position)),

@@ -4,13 +4,14 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crane_core::run::{Input, Phase};
+use crane_core::tenant::Share;
 use crane_core::{Epoch, Run, RunId, Timestamp, limits};
 use crane_store::Error;
 use ractor::{Actor, ActorId, ActorProcessingErr};
 use tokio::sync::oneshot;
 
-use super::queue::Rank;
 use super::{Hold, ShardState, Slot};
+use crate::admission::slots::{Need, Rank};
 use crate::error::{ChangeError, LoadError};
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
@@ -24,6 +25,12 @@ use crate::workers::sweeper::Sweeper;
 pub(super) struct Activation {
     args: Box<RunArgs>,
     hold: Hold,
+}
+
+/// Whether an input is refused while its run cannot have a slot. The result of a worker is recorded without one.
+fn needs_slot(queued: &Queued) -> bool {
+    matches!(queued.input, Input::Retry(_) | Input::StepReported { .. })
+        && !matches!(queued.reply, Reply::Durable(_))
 }
 
 impl LoadedRun {
@@ -92,26 +99,42 @@ impl ShardState {
                 hold.buffer.push_back(queued);
             }
             None if !term.wakes() => queued.reply.refuse(ChangeError::Elsewhere(shard)),
+            None if self.services.admission.slots.is_full() && needs_slot(&queued) => {
+                self.refuse_for_slot(queued);
+            }
             None => {
-                let permit = match self.pending.is_empty() {
-                    true => self.services.slots.clone().try_acquire_owned().ok(),
-                    false => None,
-                };
-                let goes_on = matches!(queued.input, Input::Retry(_) | Input::StepReported { .. });
-                // The result of a worker is recorded without a slot.
-                if permit.is_none() && goes_on && !matches!(queued.reply, Reply::Durable(_)) {
-                    queued.reply.refuse(ChangeError::TooMany {
-                        limit: self.services.limits.active_runs,
-                    });
-                    return;
-                }
                 // Cancelling does not wait for a slot: it must work on a full node. Nor does what is sent to
                 // a run: it is recorded, and what follows waits for a slot. So the run itself does not wait
                 // any more.
                 self.pending.remove(run);
-                let mut hold = Hold::new(term, permit);
+                let mut hold = Hold::new(term, None);
+                hold.wants_slot = true;
                 hold.buffer.push_back(queued);
                 self.load(run, hold);
+            }
+        }
+    }
+
+    fn refuse_for_slot(&self, queued: Queued) {
+        let limit = self.services.limits.active_runs;
+        queued.reply.refuse(ChangeError::TooMany { limit });
+    }
+
+    /// Counts the slot of a loaded run for its tenant, or tries to get one for a run that was woken.
+    fn settle_slot(&self, run: &Run, hold: &mut Hold) {
+        hold.share = self.services.tenants.share(run);
+        if let Some(permit) = &mut hold.permit {
+            permit.assign(&hold.share.tenant);
+        } else if std::mem::take(&mut hold.wants_slot) {
+            // A run that waits for a concurrency key has passed the caps before.
+            let is_new = run.phase == Phase::Pending && !run.is_queued();
+            let need = if is_new { Need::Start } else { Need::Resume };
+            hold.permit = self.services.admission.slots.try_take(need, &hold.share);
+            if hold.permit.is_none() {
+                hold.need = need;
+                if let Some(queued) = hold.buffer.pop_front_if(|first| needs_slot(first)) {
+                    self.refuse_for_slot(queued);
+                }
             }
         }
     }
@@ -152,6 +175,7 @@ impl ShardState {
                 return None;
             }
         };
+        self.settle_slot(&run, &mut hold);
         // An actor that failed may not have published what it had written, the run's end above all.
         if run.status().is_ended() || self.budgets.contains_key(&id) {
             self.services.hub.look_again(id);
@@ -203,20 +227,19 @@ impl ShardState {
     /// A run that was to get an actor gets none.
     fn leave(&mut self, hold: Hold) {
         drop(hold);
-        self.fill_slots();
         self.report_closed();
     }
 
-    pub(super) fn set_timer(&mut self, run: RunId, epoch: Epoch, at: Timestamp) {
+    pub(super) fn set_timer(&mut self, run: RunId, epoch: Epoch, at: Timestamp, share: Share) {
         if self.is_of_now(run.shard(), epoch) {
-            self.timers.set(run, at);
+            self.timers.set(run, at, share);
             self.timers.arm(&self.me, &self.services.clock);
         }
     }
 
     pub(super) fn fire_timers(&mut self) {
         let due = self.timers.due(self.services.clock.now());
-        for run in due {
+        for (run, share) in due {
             match self.runs.get_mut(&run) {
                 Some(Slot::Active(actor, _)) => {
                     actor.send(RunMsg::Input(Queued::silent(Input::TimerFired)));
@@ -224,10 +247,9 @@ impl ShardState {
                 Some(Slot::Passivating(_, hold) | Slot::Loading(hold) | Slot::Backoff(hold)) => {
                     hold.buffer.push_back(Queued::silent(Input::TimerFired));
                 }
-                None => self.enqueue(run, Rank::Usual, None),
+                None => self.enqueue(run, self.wish(share, Rank::Usual), None),
             }
         }
-        self.fill_slots();
         self.timers.arm(&self.me, &self.services.clock);
     }
 

@@ -4,16 +4,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crane_core::run::{Input, Rest};
-use crane_core::{Epoch, Run, RunId};
+use crane_core::tenant::Share;
+use crane_core::{Epoch, Run, RunId, RunStatus, Timestamp};
 use crane_store::{Append, Error, Unfinished};
 
 use super::activation::Activation;
-use super::inherited::is_under_way;
-use super::queue::Rank;
 use super::{Hold, ShardState, Slot};
+use crate::admission::places::Place;
+use crate::admission::slots::{Need, Rank, RunPermit, Wish};
 use crate::background::background;
 use crate::lease::is_loss;
-use crate::places::Place;
 use crate::queued::{Queued, Reply};
 use crate::shards::{LoadedRun, ShardMsg};
 use crate::submit::{Submit, SubmitError};
@@ -40,18 +40,15 @@ impl ShardState {
             drop(submit.reply.send(Err(SubmitError::Exists(run))));
             return None;
         }
-        let permit = if crate::bulk::is_bulk(&submit.submission) {
+        let admission = &self.services.admission;
+        let share = admission.share_of(Some(&submit.submission.accepted));
+        let permit = match crate::bulk::is_bulk(&submit.submission) {
             // A slot of its own: it must not queue behind the runs that it cancels.
-            Arc::new(tokio::sync::Semaphore::new(1))
-                .try_acquire_owned()
-                .ok()
-        } else if self.pending.is_empty() {
-            self.services.slots.clone().try_acquire_owned().ok()
-        } else {
-            None
+            true => Some(RunPermit::extra()),
+            false => admission.slots.try_take(Need::Start, &share),
         };
         let Some(permit) = permit else {
-            self.accept_pending(submit, &term);
+            self.accept_pending(submit, share, &term);
             return None;
         };
         let mut inputs = VecDeque::with_capacity(3);
@@ -62,18 +59,21 @@ impl ShardState {
         });
         inputs.extend(submit.next.map(Queued::silent));
         inputs.push_back(Queued::silent(Input::Start));
-        let hold = Hold::new(term, Some(permit));
+        let mut hold = Hold::new(term, Some(permit));
+        hold.share = share;
         let run = Run::empty(run);
         self.services.metrics.queue_wait.record(0.0);
         Some(self.activation(run, inputs, hold, submit.watcher))
     }
 
     /// Makes a run durable without an actor; it gets one when a slot is free.
-    fn accept_pending(&mut self, submit: Submit, term: &Arc<ShardTerm>) {
-        let Some(place) = Place::try_take(&self.services.places) else {
-            let limit = self.services.limits.pending_runs;
-            drop(submit.reply.send(Err(SubmitError::TooMany { limit })));
-            return;
+    fn accept_pending(&mut self, submit: Submit, share: Share, term: &Arc<ShardTerm>) {
+        let place = match self.services.admission.places.try_take(&share.tenant) {
+            Ok(place) => place,
+            Err(limit) => {
+                drop(submit.reply.send(Err(SubmitError::TooMany { limit })));
+                return;
+            }
         };
         let mut run = Run::empty(submit.run);
         let mut inputs = vec![(submit.by, Input::Submit(submit.submission))];
@@ -96,7 +96,8 @@ impl ShardState {
                 Ok(()) if run.status().is_ended() => Ok(run),
                 Ok(()) => {
                     // This shard actor may have been restarted, and has read the store before.
-                    shards.send(id.shard(), ShardMsg::Accepted(id, epoch, place));
+                    let waiting = Box::new((first_start(share, run.created_at), place));
+                    shards.send(id.shard(), ShardMsg::Accepted(id, epoch, waiting));
                     drop(reply.send(Ok(run)));
                     return;
                 }
@@ -113,18 +114,18 @@ impl ShardState {
     }
 
     /// An accepted run that found no slot is durable.
-    pub(super) fn accepted(&mut self, run: RunId, epoch: Epoch, place: Place) {
+    pub(super) fn accepted(&mut self, run: RunId, epoch: Epoch, (wish, place): (Wish, Place)) {
         // Of an epoch that is over: the node that owns the shard now has read it in the store.
         if self.is_of_now(run.shard(), epoch) {
-            self.enqueue(run, Rank::Usual, Some(place));
-            self.fill_slots();
+            // A repeated submission may have queued it without knowing its tenant.
+            self.pending.remove(run);
+            self.enqueue(run, wish, Some(place));
         }
     }
 
     /// Takes up a run that was left alone.
     pub(super) fn resume(&mut self, run: RunId) {
-        self.enqueue(run, Rank::Usual, None);
-        self.fill_slots();
+        self.enqueue(run, self.wish(Share::default(), Rank::Usual), None);
     }
 
     /// An unfinished run of the store: one that only waits gets its timer if it has one, others a place
@@ -134,84 +135,50 @@ impl ShardState {
         if self.runs.contains_key(&run) || self.timers.contains(run) {
             return;
         }
+        let share = self.services.tenants.share_of_unfinished(unfinished);
         match unfinished.summary.rest() {
             // It keeps its turn.
             _ if self.pending.contains(run) => {}
-            Rest::Until(at) => self.timers.set(run, at),
+            Rest::Until(at) => self.timers.set(run, at, share),
             Rest::UntilTold => {}
             Rest::Busy => {
-                let rank = match is_under_way(unfinished) {
-                    true => Rank::UnderWay,
-                    false => Rank::Usual,
+                let place = self.services.admission.places.take(&share.tenant);
+                let wish = match unfinished.summary.status {
+                    RunStatus::Pending => first_start(share, unfinished.summary.created_at),
+                    _ => self.wish(share, Rank::UnderWay),
                 };
-                let place = Place::take(&self.services.places);
-                self.enqueue(run, rank, Some(place));
+                self.enqueue(run, wish, Some(place));
             }
+        }
+    }
+
+    /// The wish of a run that could continue from now on.
+    pub(super) fn wish(&self, share: Share, rank: Rank) -> Wish {
+        Wish {
+            need: Need::Resume,
+            share,
+            rank,
+            since: self.services.clock.now(),
         }
     }
 
     /// Puts a durable run into the queue, unless it has an actor or its shard takes nothing up.
-    pub(super) fn enqueue(&mut self, run: RunId, rank: Rank, place: Option<Place>) {
+    pub(super) fn enqueue(&mut self, run: RunId, wish: Wish, place: Option<Place>) {
         let takes_up = self
             .term(run.shard())
             .is_some_and(|term| !term.is_closing());
         if takes_up && !self.runs.contains_key(&run) {
-            self.pending.push(run, rank, place);
+            self.pending.push(run, wish, place);
         }
     }
 
-    /// Gives the slots that were set aside for this shard to the first of its queue.
-    pub(super) fn use_granted_slots(&mut self) {
-        let Some(mut slots) = self.granted.take() else {
-            return;
-        };
-        while !self.pending.is_empty()
-            && let Some(slot) = slots.split(1)
+    /// Loads a run whose turn has come. If it has left the queue meanwhile, its slot goes to the next.
+    pub(super) fn got_slot(&mut self, run: RunId, permit: RunPermit) {
+        if self.pending.remove(run).is_some()
+            && !self.runs.contains_key(&run)
+            && let Some(term) = self.held_now(run.shard()).cloned()
         {
-            self.give(slot);
-        }
-    }
-
-    /// Starts loading pending runs as long as there are slots; then asks for the next one.
-    pub(super) fn fill_slots(&mut self) {
-        while !self.pending.is_empty() && !self.asked_for_slot {
-            match self.services.slots.clone().try_acquire_owned() {
-                Ok(permit) => self.give(permit),
-                Err(_) => self.ask_for_slot(),
-            }
-        }
-    }
-
-    fn ask_for_slot(&mut self) {
-        self.asked_for_slot = true;
-        let slots = self.services.slots.clone();
-        let shard = self.me.clone();
-        background(async move {
-            if let Ok(permit) = slots.acquire_owned().await {
-                shard.send(ShardMsg::Slot(permit));
-            }
-        });
-    }
-
-    /// A slot that was asked for is free.
-    pub(super) fn got_slot(&mut self, permit: tokio::sync::OwnedSemaphorePermit) {
-        self.asked_for_slot = false;
-        self.give(permit);
-        self.fill_slots();
-    }
-
-    /// Gives a slot to the run that waited longest. Must not look for the next one: there may be as
-    /// many as a node has slots, and each would take stack.
-    fn give(&mut self, permit: tokio::sync::OwnedSemaphorePermit) {
-        while let Some(run) = self.pending.pop() {
-            if self.runs.contains_key(&run) {
-                continue;
-            }
-            let Some(term) = self.held_now(run.shard()).cloned() else {
-                continue;
-            };
             self.load(run, Hold::new(term, Some(permit)));
-            break;
         }
     }
 
@@ -232,5 +199,15 @@ impl ShardState {
             let result = Box::new(LoadedRun::read(&services, run).await);
             shard.send(ShardMsg::Loaded(run, epoch, result));
         });
+    }
+}
+
+/// The wish of a run that was accepted at this time, and has not begun.
+fn first_start(share: Share, since: Timestamp) -> Wish {
+    Wish {
+        need: Need::Start,
+        share,
+        rank: Rank::Usual,
+        since,
     }
 }

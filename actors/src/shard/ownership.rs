@@ -16,12 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::retry::RetryPolicy;
+use crane_core::tenant::Share;
 use crane_core::{Epoch, RunId, ShardId, limits};
 use crane_store::{Error, Unfinished};
 use futures_util::StreamExt;
 
-use super::queue::Rank;
 use super::{Hold, ShardState, Slot};
+use crate::admission::slots::Rank;
 use crate::background::background;
 use crate::lease::is_loss;
 use crate::mailbox::Mailbox;
@@ -66,7 +67,6 @@ impl ShardState {
             self.restore(begun);
         }
         if !ended.is_empty() {
-            self.fill_slots();
             self.report_closed();
         }
     }
@@ -101,6 +101,8 @@ impl ShardState {
     /// written; callers that wait are answered.
     fn end(&mut self, shards: &HashSet<ShardId>) {
         let has_ended = |run: RunId| shards.contains(&run.shard());
+        // First, so that none of them gets a slot that becomes free here.
+        self.pending.remove_all(has_ended);
         for (_, slot) in self.runs.extract_if(|run, _| has_ended(*run)) {
             let hold = match slot {
                 Slot::Active(actor, hold) | Slot::Passivating(actor, hold) => {
@@ -115,7 +117,6 @@ impl ShardState {
         }
         self.services.tasks.lock().drop_moved();
         self.timers.clear_all(has_ended);
-        self.pending.remove_all(has_ended);
         self.budgets.retain(|run, _| !has_ended(*run));
     }
 
@@ -124,11 +125,10 @@ impl ShardState {
         for term in &terms {
             for run in term.hot() {
                 if run.shard() == term.shard() {
-                    self.enqueue(*run, Rank::Hot, None);
+                    self.enqueue(*run, self.wish(Share::default(), Rank::Hot), None);
                 }
             }
         }
-        self.fill_slots();
         let (services, shard) = (self.services.clone(), self.me.clone());
         background(read_all(services, shard, terms));
     }
@@ -140,7 +140,6 @@ impl ShardState {
                 self.take_up(&unfinished);
             }
         }
-        self.fill_slots();
         self.timers.arm(&self.me, &self.services.clock);
     }
 }

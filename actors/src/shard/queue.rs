@@ -1,79 +1,51 @@
-//! Durable runs that wait for a slot: by rank, then in the order in which they came.
+//! The durable runs of a shard that wait for a slot. Their order is that of the node's [`Slots`].
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::Arc;
 
 use crane_core::RunId;
 
-use crate::places::Place;
+use crate::admission::places::Place;
+use crate::admission::slots::{Rank, Recipient, Slots, Ticket, Wish};
 
-/// Who comes first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
-    /// It was active on the node that has just handed it over.
-    Hot,
-    /// It had begun before a crash or a takeover.
-    UnderWay,
-    /// Any other.
-    Usual,
-}
-
-/// The runs that wait for a slot of this shard.
-#[derive(Debug, Default)]
+/// The runs that wait for a slot of this shard. They leave the node's queue when this is dropped.
 pub(super) struct Queue {
-    order: BTreeMap<(Rank, u64), RunId>,
-    members: HashMap<RunId, Member>,
-    /// How many ever came.
-    count: u64,
-}
-
-#[derive(Debug)]
-struct Member {
-    key: (Rank, u64),
-    /// Woken runs wait without having one.
-    _place: Option<Place>,
+    slots: Arc<Slots>,
+    recipient: Recipient,
+    /// Woken runs wait without a place.
+    members: HashMap<RunId, (Ticket, Option<Place>)>,
 }
 
 impl Queue {
+    pub(super) fn new(slots: Arc<Slots>, recipient: Recipient) -> Self {
+        Self {
+            slots,
+            recipient,
+            members: HashMap::new(),
+        }
+    }
+
     /// Adds a run; one that waits already keeps its turn.
-    pub(super) fn push(&mut self, run: RunId, rank: Rank, place: Option<Place>) {
-        if self.members.contains_key(&run) {
-            return;
-        }
-        let key = (rank, self.count);
-        self.count += 1;
-        self.order.insert(key, run);
-        let member = Member { key, _place: place };
-        self.members.insert(run, member);
+    pub(super) fn push(&mut self, run: RunId, wish: Wish, place: Option<Place>) {
+        let join = || (self.slots.wait(run, wish, &self.recipient), place);
+        self.members.entry(run).or_insert_with(join);
     }
 
-    /// Takes out the run whose turn it is.
-    pub(super) fn pop(&mut self) -> Option<RunId> {
-        let (_, run) = self.order.pop_first()?;
-        self.members.remove(&run);
-        Some(run)
-    }
-
-    /// Takes a run out, wherever it is.
-    pub(super) fn remove(&mut self, run: RunId) {
-        if let Some(member) = self.members.remove(&run) {
-            self.order.remove(&member.key);
-        }
+    /// Takes a run out, wherever it is. Returns what it has waited for.
+    pub(super) fn remove(&mut self, run: RunId) -> Option<Wish> {
+        let (ticket, _) = self.members.remove(&run)?;
+        self.slots.withdraw(&ticket);
+        Some(ticket.wish)
     }
 
     /// Takes out every run for which `leaves` is true, and returns those of them that had begun.
     pub(super) fn remove_all(&mut self, leaves: impl Fn(RunId) -> bool) -> Vec<RunId> {
         let mut hot = Vec::new();
-        let members = &mut self.members;
-        self.order.retain(|(rank, _), run| {
-            let leaves = leaves(*run);
-            if leaves {
-                members.remove(run);
-                if *rank < Rank::Usual {
-                    hot.push(*run);
-                }
-            }
-            !leaves
-        });
+        for (run, (ticket, _)) in self.members.extract_if(|run, _| leaves(*run)) {
+            self.slots.withdraw(&ticket);
+            hot.extend((ticket.wish.rank < Rank::Usual).then_some(run));
+        }
         hot
     }
 
@@ -81,50 +53,61 @@ impl Queue {
         self.members.contains_key(&run)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.order.is_empty()
-    }
-
     pub(super) fn len(&self) -> usize {
-        self.order.len()
+        self.members.len()
+    }
+}
+
+impl Drop for Queue {
+    fn drop(&mut self) {
+        self.remove_all(|_| true);
+    }
+}
+
+impl fmt::Debug for Queue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Queue({} runs)", self.len())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::slots::{Granted, run, wish};
 
-    fn run(number: u8) -> RunId {
-        RunId::from_time(u64::from(number), [number; 10])
+    fn queue(granted: &Granted) -> Queue {
+        Queue::new(granted.slots.clone(), granted.recipient())
     }
 
-    #[test]
-    fn hot_runs_come_first_and_each_run_once() {
-        let mut queue = Queue::default();
-        queue.push(run(1), Rank::Usual, None);
-        queue.push(run(2), Rank::Usual, None);
-        queue.push(run(3), Rank::Hot, None);
-        queue.push(run(4), Rank::UnderWay, None);
-        queue.push(run(3), Rank::Usual, None);
-        queue.push(run(1), Rank::Usual, None);
+    #[tokio::test]
+    async fn hot_runs_come_first_and_each_run_once() {
+        let granted = Granted::of(9, false).await;
+        let (held_back, mut queue) = (granted.slots.hold_back(), queue(&granted));
+        queue.push(run(1), wish(Rank::Usual, 0), None);
+        queue.push(run(2), wish(Rank::Usual, 0), None);
+        queue.push(run(3), wish(Rank::Hot, 0), None);
+        queue.push(run(4), wish(Rank::UnderWay, 0), None);
+        queue.push(run(3), wish(Rank::Usual, 0), None);
+        queue.push(run(1), wish(Rank::Usual, 0), None);
         queue.remove(run(2));
         assert!(!queue.contains(run(2)));
         assert_eq!(queue.len(), 3);
-        assert_eq!(queue.pop(), Some(run(3)));
-        assert_eq!(queue.pop(), Some(run(4)));
-        assert_eq!(queue.pop(), Some(run(1)));
-        assert_eq!(queue.pop(), None);
+        drop(held_back);
+        assert_eq!(granted.runs(), [run(3), run(4), run(1)]);
     }
 
-    #[test]
-    fn all_that_leave_are_gone_and_those_that_had_begun_are_named() {
-        let mut queue = Queue::default();
-        queue.push(run(1), Rank::Usual, None);
-        queue.push(run(2), Rank::Hot, None);
-        queue.push(run(3), Rank::Hot, None);
-        queue.push(run(4), Rank::UnderWay, None);
-        assert_eq!(queue.remove_all(|id| id != run(3)), [run(2), run(4)]);
-        assert_eq!(queue.pop(), Some(run(3)));
-        assert!(queue.is_empty() && queue.members.is_empty());
+    #[tokio::test]
+    async fn all_that_leave_are_gone_and_those_that_had_begun_are_named() {
+        let granted = Granted::of(9, false).await;
+        let (held_back, mut queue) = (granted.slots.hold_back(), queue(&granted));
+        queue.push(run(1), wish(Rank::Usual, 0), None);
+        queue.push(run(2), wish(Rank::Hot, 0), None);
+        queue.push(run(3), wish(Rank::Hot, 0), None);
+        queue.push(run(4), wish(Rank::UnderWay, 0), None);
+        let mut begun = queue.remove_all(|id| id != run(3));
+        begun.sort();
+        assert_eq!(begun, [run(2), run(4)]);
+        drop(held_back);
+        assert_eq!((granted.runs(), queue.len()), (vec![run(3)], 1));
     }
 }

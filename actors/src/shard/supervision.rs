@@ -9,8 +9,8 @@ use crane_store::{Append, Error, Write, commit};
 use ractor::actor::messages::BoxedState;
 use ractor::{ActorId, ActorProcessingErr};
 
-use super::queue::Rank;
 use super::{Hold, ShardState, Slot};
+use crate::admission::slots::{Rank, Wish};
 use crate::background::background;
 use crate::error::LoadError;
 use crate::mailbox::Mail;
@@ -33,8 +33,10 @@ impl ShardState {
                 self.services.store.passivate(run);
                 match hold.buffer.is_empty() {
                     true if run::ending(left) == Ending::NeedsSlot => {
+                        let (need, wish) =
+                            (hold.need, self.wish(hold.share.clone(), Rank::UnderWay));
                         drop(hold);
-                        self.enqueue(run, Rank::UnderWay, None);
+                        self.enqueue(run, Wish { need, ..wish }, None);
                     }
                     true => drop(hold),
                     false if hold.term().wakes() => self.load(run, hold),
@@ -57,9 +59,6 @@ impl ShardState {
                 }
             },
             Some(Slot::Loading(_) | Slot::Backoff(_)) | None => {}
-        }
-        if !self.pending.is_empty() {
-            self.fill_slots();
         }
         self.report_closed();
     }
@@ -167,14 +166,13 @@ impl ShardState {
 
     /// Drops all that is held for a run that was given up.
     pub(super) fn poisoned(&mut self, run: RunId, epoch: Epoch, has_work_left: bool) {
-        if self.take_backoff(run, epoch).is_some() {
+        if let Some(share) = self.take_backoff(run, epoch).map(|hold| hold.share) {
             self.budgets.remove(&run);
             self.timers.clear(run);
             // It may have undos or children left. If its actor fails at those as well, it ends without them.
             if has_work_left {
-                self.enqueue(run, Rank::Usual, None);
+                self.enqueue(run, self.wish(share, Rank::Usual), None);
             }
-            self.fill_slots();
             self.report_closed();
         }
     }

@@ -5,33 +5,35 @@ use std::collections::{BTreeSet, HashMap};
 use crate::clock::Clock;
 use crate::mailbox::{Mail, Mailbox};
 use crate::shards::ShardMsg;
+use crane_core::tenant::Share;
 use crane_core::{RunId, Timestamp};
 
 /// At most one timer a run.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     by_time: BTreeSet<(Timestamp, RunId)>,
-    by_run: HashMap<RunId, Timestamp>,
+    /// With for whom the run will wait for its slot.
+    by_run: HashMap<RunId, (Timestamp, Share)>,
     alarm: Option<(Timestamp, tokio::task::AbortHandle)>,
 }
 
 impl Timers {
-    pub(super) fn set(&mut self, run: RunId, at: Timestamp) {
+    pub(super) fn set(&mut self, run: RunId, at: Timestamp, share: Share) {
         self.clear(run);
         self.by_time.insert((at, run));
-        self.by_run.insert(run, at);
+        self.by_run.insert(run, (at, share));
     }
 
-    pub(super) fn clear(&mut self, run: RunId) {
-        if let Some(at) = self.by_run.remove(&run) {
-            self.by_time.remove(&(at, run));
-        }
+    pub(super) fn clear(&mut self, run: RunId) -> Option<Share> {
+        let (at, share) = self.by_run.remove(&run)?;
+        self.by_time.remove(&(at, run));
+        Some(share)
     }
 
     /// Forgets the timers of all runs for which `leaves` is true. The alarm may ring for nothing.
     pub(super) fn clear_all(&mut self, leaves: impl Fn(RunId) -> bool) {
         let by_time = &mut self.by_time;
-        self.by_run.retain(|run, at| {
+        self.by_run.retain(|run, (at, _)| {
             let leaves = leaves(*run);
             if leaves {
                 by_time.remove(&(*at, *run));
@@ -45,14 +47,13 @@ impl Timers {
     }
 
     /// Takes out the runs whose time has come.
-    pub(super) fn due(&mut self, now: Timestamp) -> Vec<RunId> {
+    pub(super) fn due(&mut self, now: Timestamp) -> Vec<(RunId, Share)> {
         let mut due = Vec::new();
         while let Some((at, run)) = self.by_time.first().copied() {
             if at > now {
                 break;
             }
-            self.clear(run);
-            due.push(run);
+            due.push((run, self.clear(run).unwrap_or_default()));
         }
         self.alarm = None;
         due

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crane_core::event::{Accepted, Labels};
 use crane_core::model::ModelCall;
 use crane_core::run::{Outcome, StartStep};
+use crane_core::tenant::Priority;
 use crane_core::trace::{SpanKey, TraceContext};
 use crane_core::{Json, RunId, Timestamp, limits};
 
@@ -146,6 +147,7 @@ impl Work {
                 .accepted
                 .as_ref()
                 .map_or(&no_labels, |accepted| &accepted.labels),
+            priority: (self.accepted.as_ref()).map_or_else(Priority::default, |run| run.priority),
             trace: self.trace(),
             timeout: self.start.timeout,
             wait_limit: self.wait_limit(services),
@@ -213,6 +215,7 @@ impl Work {
             Ok(filled) => filled,
             Err(error) => return Report::not_called(Outcome::Failed(error)),
         };
+        let share = services.admission.share_of(self.accepted.as_deref());
         let called = call::call(
             services,
             self.term.as_deref(),
@@ -226,6 +229,7 @@ impl Work {
                 trace: self.trace(),
                 followers: self.followers.clone(),
                 timeout: self.start.timeout,
+                share: &share,
                 wait_limit: self.wait_limit(services),
                 recorder,
             },

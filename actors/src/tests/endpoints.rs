@@ -150,6 +150,7 @@ async fn puts_a_call_at_the_end_when_it_gets_a_pause() {
     node.world.refusals.store(2, Ordering::SeqCst);
     let services = node.runtime.services();
     let web = services.tools.get("web").unwrap();
+    let share = crane_core::tenant::Share::default();
     let limited = |since| Call {
         input: json!({ "host": "limited" }),
         large: None,
@@ -159,6 +160,7 @@ async fn puts_a_call_at_the_end_when_it_gets_a_pause() {
         trace: None,
         followers: Followers::default(),
         timeout: None,
+        share: &share,
         wait_limit: WaitLimit::of_step(None).queued_since(since),
         recorder: None,
     };

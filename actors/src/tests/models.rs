@@ -1,6 +1,7 @@
 //! Calls of models in paused time: gates, rates and keys. `budgets` has the budgets of labels.
 
 mod budgets;
+mod fairness;
 mod resends;
 mod restarts;
 
@@ -183,6 +184,7 @@ impl Rig {
         let how = Calling {
             origin: None,
             labels: &labels,
+            priority: Default::default(),
             trace: None,
             timeout: None,
             wait_limit: WaitLimit::of_step(None),

@@ -136,7 +136,7 @@ async fn a_timer_of_an_old_epoch_does_not_replace_one_of_the_new() {
     // Until the shard is read.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let far = crane_core::Timestamp(i64::MAX);
-    let late = ShardMsg::SetTimer(run, old.epoch, far);
+    let late = ShardMsg::SetTimer(run, old.epoch, far, Default::default());
     member.node.runtime.send(run, late);
     let ended = tokio::time::timeout(Duration::from_secs(7_200), member.node.ended(run));
     let ended = ended.await.expect("the timer of the new epoch rings");

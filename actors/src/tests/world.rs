@@ -64,6 +64,8 @@ pub(super) struct World {
     pub(super) refusals: AtomicUsize,
     /// The attempts that `elsewhere` has given away.
     pub(super) taken: Mutex<Vec<Origin>>,
+    /// The tenant label of every node in this world.
+    pub(super) tenant_label: Option<Arc<str>>,
 }
 
 /// Gives its work away.
@@ -99,6 +101,7 @@ impl World {
             failing: AtomicBool::new(false),
             refusals: AtomicUsize::new(0),
             taken: Mutex::default(),
+            tenant_label: None,
         }
     }
 

@@ -1,19 +1,18 @@
-//! Guards one tool: queues calls that have to wait, by endpoint and the oldest first; keeps the
-//! breakers' state durable and visible; wakes up when time alone changes something.
+//! Guards one tool: gives permits to the calls in its queue; keeps the breakers' state durable and visible; wakes up
+//! when time alone changes something.
 
-use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use crane_core::Timestamp;
 use crane_core::breaker::{Reason, Transition};
-use crane_core::{Timestamp, limits};
+use crane_core::tenant::Tenant;
 use crane_store::Write;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 
-use super::entry::{ToolEntry, ToolMsg, Waiter};
-use super::gate::Wait;
-use super::gates::{Change, Endpoint, is_cut_off};
+use super::entry::{ToolEntry, ToolMsg};
 use super::rows;
 use crate::activity::{AuditKind, AuditNote};
+use crate::admission::gates::Change;
 use crate::lease::is_loss;
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
@@ -30,24 +29,11 @@ pub(crate) struct ToolArgs {
     pub(crate) entry: Arc<ToolEntry>,
 }
 
-/// Calls that wait for one endpoint.
-#[derive(Debug, Default)]
-struct Queue {
-    /// By their time, and then by the number of their arrival.
-    waiters: BTreeMap<(Timestamp, u64), Waiter>,
-    arrivals: u64,
-    /// Whether one of them may be impatient.
-    has_impatient: bool,
-    /// When the first of them can be tried again, if time alone decides that.
-    until: Option<Timestamp>,
-}
-
-/// Its queues.
+/// Its state.
 #[derive(Debug)]
 pub(crate) struct ToolState {
     services: ActorGuard,
     entry: Arc<ToolEntry>,
-    queues: HashMap<Endpoint, Queue>,
     /// When time alone changes a breaker.
     next_change: Option<Timestamp>,
     /// The timer that is set, so that there is never more than one.
@@ -55,57 +41,24 @@ pub(crate) struct ToolState {
 }
 
 impl ToolState {
-    fn wait(&mut self, waiter: Waiter) {
-        let endpoint = waiter.endpoint.clone();
-        let queue = self.queues.entry(endpoint.clone()).or_default();
-        if queue.waiters.len() >= limits::TOOL_QUEUE {
-            queue.waiters.retain(|_, waiter| !waiter.answer.is_closed());
-        }
-        queue.arrivals += 1;
-        queue.has_impatient |= !waiter.is_patient;
-        queue.waiters.insert((waiter.since, queue.arrivals), waiter);
-        self.grant(&endpoint);
-    }
-
-    /// Hands out what can be handed out for an endpoint, the oldest call first.
-    fn grant(&mut self, endpoint: &Endpoint) {
-        let Some(queue) = self.queues.get_mut(endpoint) else {
-            return;
-        };
-        let (entry, clock) = (&self.entry, &self.services.clock);
-        while let Some((place, waiter)) = queue.waiters.pop_first() {
-            if waiter.answer.is_closed() {
-                continue;
-            }
-            match entry.admit_tokens(endpoint, waiter.tokens, clock, true) {
-                // A waiter that has gone meanwhile drops the permit, which gives it back.
-                Ok(permit) => drop(waiter.answer.send(Ok(permit))),
-                Err(wait) => {
-                    queue.waiters.insert(place, waiter);
-                    queue.until = wait.until;
-                    if is_cut_off(wait.cause) && queue.has_impatient {
-                        refuse_impatient(queue, entry, wait, &self.services);
-                    }
-                    break;
-                }
-            }
-        }
-        if queue.waiters.is_empty() {
-            self.queues.remove(endpoint);
-        }
-    }
-
-    fn grant_all(&mut self) {
-        let endpoints: Vec<Endpoint> = self.queues.keys().cloned().collect();
+    fn unpark(&self, tenant: &Tenant) {
+        let endpoints = self.entry.queue().unpark(tenant);
         for endpoint in &endpoints {
-            self.grant(endpoint);
+            self.entry.grant(&self.services.admission, endpoint);
+        }
+    }
+
+    fn grant_all(&self) {
+        let endpoints = self.entry.queue().endpoints(&self.services.admission);
+        for endpoint in &endpoints {
+            self.entry.grant(&self.services.admission, endpoint);
         }
     }
 
     /// Sets the one timer to when time alone changes something.
     fn set_alarm(&mut self, myself: &ActorRef<Mail<ToolMsg>>) {
-        let waits = self.queues.values().filter_map(|queue| queue.until);
-        let next = waits.chain(self.next_change).min();
+        let next_try = self.entry.queue().next_try();
+        let next = next_try.into_iter().chain(self.next_change).min();
         let set = self.alarm.as_ref().map(|(at, _)| *at);
         if next == set {
             return;
@@ -174,15 +127,6 @@ impl ToolState {
     }
 }
 
-/// Answers the calls that do not wait for a breaker or a pause.
-fn refuse_impatient(queue: &mut Queue, entry: &ToolEntry, wait: Wait, services: &Services) {
-    queue.has_impatient = false;
-    for (_, waiter) in queue.waiters.extract_if(.., |_, waiter| !waiter.is_patient) {
-        let error = entry.unavailable(&waiter.endpoint, wait, &services.clock);
-        drop(waiter.answer.send(Err(error)));
-    }
-}
-
 fn audit_note(tool: &str, change: &Change, transition: &Transition) -> AuditNote {
     let to = transition.to.as_str();
     let subject = format!("tool {}", rows::key(tool, &change.endpoint));
@@ -227,7 +171,6 @@ impl Actor for ToolActor {
         Ok(ToolState {
             services: ActorGuard::new(args.services, ActorKind::Tool),
             entry: args.entry,
-            queues: HashMap::new(),
             next_change: None,
             alarm: None,
         })
@@ -239,6 +182,9 @@ impl Actor for ToolActor {
         state: &mut ToolState,
     ) -> Result<(), ActorProcessingErr> {
         state.publish();
+        // Messages to the actor before this one may have been lost.
+        state.entry.queue().unpark_all();
+        state.grant_all();
         state.set_alarm(&myself);
         Ok(())
     }
@@ -251,7 +197,7 @@ impl Actor for ToolActor {
     ) -> Result<(), ActorProcessingErr> {
         let _timer = state.services.metrics.kind(ActorKind::Tool).time();
         match mail.message {
-            ToolMsg::Freed(endpoint) => state.grant(&endpoint),
+            ToolMsg::Grant(endpoint) => state.entry.grant(&state.services.admission, &endpoint),
             ToolMsg::Look => {
                 if let Some((_, alarm)) = state.alarm.take() {
                     alarm.abort();
@@ -259,7 +205,7 @@ impl Actor for ToolActor {
                 state.publish();
                 state.grant_all();
             }
-            ToolMsg::Wait(waiter) => state.wait(waiter),
+            ToolMsg::Unpark(tenant) => state.unpark(&tenant),
         }
         if state.entry.gates.has_new_throttle() {
             state.publish();

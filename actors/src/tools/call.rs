@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
+use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::TraceContext;
 use crane_core::{Json, limits};
@@ -13,8 +14,8 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::entry::{CallPermit, PutOff, Refused, ToolEntry, WaitLimit};
-use super::gate::Verdict;
-use super::gates::Endpoint;
+use crate::admission::Request;
+use crate::admission::gate::Verdict;
 use crate::large_input::LargeInput;
 use crate::metrics::{CallEnd, Refusal};
 use crate::secrets::GivenSecret;
@@ -39,6 +40,8 @@ pub(crate) struct Call<'a> {
     pub(crate) followers: Followers,
     /// Longest time inside the tool; `None` means what the tool declares.
     pub(crate) timeout: Option<Duration>,
+    /// For whom it waits.
+    pub(crate) share: &'a Share,
     pub(crate) wait_limit: WaitLimit,
     /// Records a long wait in the run; `None` for a dry run.
     pub(crate) recorder: Option<WaitRecorder<'a>>,
@@ -106,11 +109,15 @@ pub(crate) async fn call(
         return Called::refused(services.secrets.mask_error(error));
     }
     let endpoint = entry.endpoint(&call.input, &services.clock);
-    let gated = entry.gated();
+    let (gated, admission) = (entry.gated(), &services.admission);
+    let request = Request {
+        endpoint: &endpoint,
+        ..Request::task(&entry.spec().name, call.share)
+    };
     let begun = Instant::now();
     loop {
         let may_call = term.is_none_or(ShardTerm::may_call);
-        let at_once = may_call.then(|| gated.admit(&endpoint, &services.clock, false).ok());
+        let at_once = may_call.then(|| gated.try_admit(admission, request).ok());
         let admitted = match at_once.flatten() {
             Some(permit) => Ok(permit),
             // Boxed, since few calls wait, and a future is moved as a whole.
@@ -120,9 +127,9 @@ pub(crate) async fn call(
                     call.input = Value::Null;
                     large.hold.set(0);
                 }
-                let (gate, recorder) = ((gated, &endpoint), call.recorder);
+                let (gate, recorder) = ((gated, request), call.recorder);
                 let wait_limit = call.wait_limit.after(begun.elapsed());
-                let acquire = || gated.acquire(&endpoint, 0, wait_limit, &services.clock);
+                let acquire = || gated.acquire(admission, request, wait_limit);
                 Box::pin(admit(services, term, gate, recorder, acquire)).await
             }
         };
@@ -157,7 +164,7 @@ pub(crate) async fn call(
             Err(error) if error.kind == ErrorKind::RateLimited && endpoint.is_some() => {
                 if !call.wait_limit.allows(begun.elapsed(), pause(error)) {
                     return match call.origin {
-                        Some(_) => Called::refused(entry.paused(&endpoint, &services.clock)),
+                        Some(_) => Called::refused(entry.paused(admission, &endpoint)),
                         None => called,
                     };
                 }
@@ -307,7 +314,7 @@ fn hide_links(
 pub(crate) async fn admit<F: Future<Output = Result<CallPermit, Refused>>>(
     services: &Services,
     term: Option<&ShardTerm>,
-    gate: (&Arc<ToolEntry>, &Endpoint),
+    gate: (&Arc<ToolEntry>, Request<'_>),
     recorder: Option<WaitRecorder<'_>>,
     acquire: impl Fn() -> F,
 ) -> Result<CallPermit, Refused> {
@@ -323,15 +330,17 @@ pub(crate) async fn admit<F: Future<Output = Result<CallPermit, Refused>>>(
 async fn leased_permit<F: Future<Output = Result<CallPermit, Refused>>>(
     services: &Services,
     term: Option<&ShardTerm>,
-    (entry, endpoint): (&Arc<ToolEntry>, &Endpoint),
+    (entry, request): (&Arc<ToolEntry>, Request<'_>),
     recorder: Option<WaitRecorder<'_>>,
     acquire: impl Fn() -> F,
 ) -> Result<CallPermit, Refused> {
     loop {
         let permit = match recorder {
             Some(recorder) => {
-                let gate = (entry.as_ref(), endpoint);
-                recorder.record(acquire(), gate, &services.clock).await?
+                let gate = (entry.as_ref(), request);
+                recorder
+                    .record(acquire(), gate, &services.admission)
+                    .await?
             }
             None => acquire().await?,
         };

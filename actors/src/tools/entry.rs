@@ -3,31 +3,35 @@
 //! ```text
 //!   call ── admit ──> a permit is free ──────────────> CallPermit ──> tool ──> report to the gate
 //!             │ no                                      (given back on drop, however its owner ends)
-//!             └──> the ToolActor queues it by endpoint, and grants later
+//!             └──> it waits in the queue until the ToolActor grants its permit
 //! ```
 //!
 //! An entry outlives the [`super::actor::ToolActor`] that guards it, so a crash of that actor loses
-//! neither the window of a breaker nor a permit.
+//! neither the window of a breaker, nor a permit, nor a place in the queue.
 
 mod permit;
 mod refused;
+mod wait;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
+use crane_core::Timestamp;
 use crane_core::breaker::Mode;
 use crane_core::event::WaitKind;
 use crane_core::model::LLM;
+use crane_core::tenant::Tenant;
 use crane_core::tool::{BREAKER, ErrorKind, ToolError, ToolSpec, UNAVAILABLE};
-use crane_core::{Timestamp, limits};
 use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::gate::{Cause, Wait};
-use super::gates::{Endpoint, Gates, is_cut_off};
 use super::schema::Schema;
 pub(crate) use super::wait_limit::WaitLimit;
+use crate::admission::gates::{Endpoint, Gates};
+use crate::admission::queue::CallQueue;
+use crate::admission::{Admission, Blocked, Cause, Request};
+use crate::caps::CapWaker;
 use crate::clock::Clock;
 use crate::mailbox::Mailbox;
 use crate::metrics::{Refusal, ToolMetrics};
@@ -35,6 +39,12 @@ use crate::models::entry::GATE_PREFIX;
 use crate::tool::Tool;
 pub(crate) use permit::CallPermit;
 pub(crate) use refused::{PutOff, Refused};
+
+/// The calls that wait for a tool. Its lock is taken before that of the gates.
+type Queue = CallQueue<oneshot::Sender<Result<CallPermit, Blocked>>>;
+
+/// The actor that guards an entry, once it has started.
+type Guard = RwLock<Option<Mailbox<ToolMsg>>>;
 
 /// A tool with all that belongs to it: its declaration, its schema, and what decides when it may be
 /// called.
@@ -46,7 +56,10 @@ pub(crate) struct ToolEntry {
     pub(crate) gates: Gates,
     /// The group whose gates its calls pass in place of its own.
     pub(super) group: Option<Arc<ToolEntry>>,
-    actor: RwLock<Option<Mailbox<ToolMsg>>>,
+    queue: Mutex<Queue>,
+    actor: Arc<Guard>,
+    /// Tells the actor when a cap may let a tenant through.
+    waker: CapWaker,
     /// Set once the node does not have this tool any more.
     retired: AtomicBool,
     /// Whether the last attempt of a step has neither waited nor taken long.
@@ -56,25 +69,12 @@ pub(crate) struct ToolEntry {
 /// A message to a tool actor.
 #[derive(Debug)]
 pub(crate) enum ToolMsg {
-    /// A permit for this endpoint came back.
-    Freed(Endpoint),
+    /// A permit for this endpoint came back, or a call has begun to wait for one.
+    Grant(Endpoint),
     /// Something has changed that may concern all endpoints: a breaker, the time, an order.
     Look,
-    /// A call waits for a permit.
-    Wait(Waiter),
-}
-
-/// A call that waits for a permit.
-#[derive(Debug)]
-pub(crate) struct Waiter {
-    pub(super) endpoint: Endpoint,
-    /// What it counts against the quota of a model.
-    pub(super) tokens: u64,
-    /// Whether it also waits for an open breaker or a pause.
-    pub(super) is_patient: bool,
-    /// Decides its place in the queue.
-    pub(super) since: Timestamp,
-    pub(super) answer: oneshot::Sender<Result<CallPermit, ToolError>>,
+    /// A cap may let the calls of this tenant through.
+    Unpark(Tenant),
 }
 
 impl ToolEntry {
@@ -90,12 +90,15 @@ impl ToolEntry {
         tool: Arc<dyn Tool>,
         label: &str,
     ) -> Self {
-        let spec = Arc::new(spec);
+        let (spec, actor) = (Arc::new(spec), Arc::<Guard>::default());
+        let guard = actor.clone();
         Self {
             metrics: ToolMetrics::new(label, spec.concurrency),
             gates: Gates::new(spec.clone()),
             group: None,
-            actor: RwLock::new(None),
+            queue: Mutex::default(),
+            actor,
+            waker: Arc::new(move |tenant: &Tenant| send(&guard, ToolMsg::Unpark(tenant.clone()))),
             retired: AtomicBool::new(false),
             is_quick: AtomicBool::new(false),
             spec,
@@ -142,6 +145,7 @@ impl ToolEntry {
     /// The node does not have this tool any more: calls in progress end, calls that wait fail.
     pub(super) fn retire(&self) {
         self.retired.store(true, Ordering::Release);
+        self.queue().clear();
     }
 
     /// Which gate a call with this input has to pass.
@@ -154,145 +158,134 @@ impl ToolEntry {
         endpoint
     }
 
-    /// Waits for a permit; fails when the call has waited for longer than it may.
-    pub(crate) async fn acquire(
+    /// Decides about a new call, which may not overtake those that wait.
+    pub(crate) fn try_admit(
         self: &Arc<Self>,
-        endpoint: &Endpoint,
-        tokens: u64,
-        wait_limit: WaitLimit,
-        clock: &Clock,
-    ) -> Result<CallPermit, Refused> {
-        match self.admit_tokens(endpoint, tokens, clock, false) {
-            Ok(permit) => return Ok(permit),
-            Err(wait) if !wait_limit.waits_for(wait.cause) => {
-                return Err(self.unavailable(endpoint, wait, clock).into());
-            }
-            Err(_) => {}
-        }
-        let _place = self.queue(endpoint, clock)?;
-        let is_patient = wait_limit.waits_for(Cause::Breaker);
-        let since = wait_limit.since.unwrap_or_else(|| clock.now());
-        tokio::select! {
-            granted = self.granted(endpoint, tokens, is_patient, since) => granted,
-            refused = self.overdue(endpoint, wait_limit, clock) => Err(refused),
-        }
-    }
-
-    /// The tool actor's answer to a call that waits.
-    async fn granted(
-        &self,
-        endpoint: &Endpoint,
-        tokens: u64,
-        is_patient: bool,
-        since: Timestamp,
-    ) -> Result<CallPermit, Refused> {
-        loop {
-            let (answer, granted) = oneshot::channel();
-            self.send(ToolMsg::Wait(Waiter {
-                endpoint: endpoint.clone(),
-                tokens,
-                is_patient,
-                since,
-                answer,
-            }));
-            match granted.await {
-                Ok(answer) => return answer.map_err(Refused::from),
-                // The step comes back at once and calls the tool that has taken its place, if any.
-                Err(_) if self.retired.load(Ordering::Acquire) => {
-                    let message = format!("the tool {} was replaced or removed", self.spec.name);
-                    let error = ToolError::new(ErrorKind::Unavailable, message);
-                    return Err(Refused::withdrawn(error));
+        admission: &Admission,
+        request: Request<'_>,
+    ) -> Result<CallPermit, Blocked> {
+        let mut permit = match self.pass(admission, request, &self.waker, false) {
+            Err(blocked) if blocked.cap.is_none() && admission.has_caps() => {
+                let is_open = self.queue().is_open_to(request);
+                match is_open {
+                    true => self.admit_task(admission, request, &self.waker)?,
+                    false => return Err(blocked),
                 }
-                // The tool actor died and its queue with it; the next one queues the call again.
-                Err(_) => tokio::time::sleep(limits::LAZY_DELAY).await,
             }
+            passed => passed?,
+        };
+        if admission.has_tenants() {
+            permit.in_use = Some(self.queue().hold(request));
         }
+        Ok(permit)
     }
 
-    /// Ends when a call has waited for longer than it may, or when it is clear that the endpoint is cut
-    /// off for a while: a run that sleeps meanwhile leaves its slot to others.
-    async fn overdue(&self, endpoint: &Endpoint, wait_limit: WaitLimit, clock: &Clock) -> Refused {
-        if wait_limit.limit.is_zero() {
-            return std::future::pending().await;
-        }
-        let end = Instant::now() + wait_limit.limit;
-        loop {
-            let left = end.saturating_duration_since(Instant::now());
-            let look = limits::PASSIVATE_AFTER;
-            tokio::time::sleep(if left.is_zero() { look } else { look.min(left) }).await;
-            let now = clock.now();
-            let wait = self.gates.obstacle(endpoint, now);
-            if Instant::now() >= end && wait_limit.ends_with(wait.cause) {
-                return self.unavailable(endpoint, wait, clock).into();
-            }
-            if !is_cut_off(wait.cause) {
-                continue;
-            }
-            let left = end.saturating_duration_since(Instant::now());
-            // Nobody knows when an operator gives a breaker free.
-            let sleep = wait
-                .until
-                .map_or(limits::REFUSED_PAUSE, |until| until.since(now));
-            if sleep > limits::PASSIVATE_AFTER && sleep < left {
-                let error = self.unavailable(endpoint, wait, clock);
-                return Refused::for_now(error, sleep);
-            }
-        }
+    /// Decides about a call whose turn it is in its queue. If a cap refuses it, `waker` will be called.
+    pub(crate) fn admit_task(
+        self: &Arc<Self>,
+        admission: &Admission,
+        request: Request<'_>,
+        waker: &CapWaker,
+    ) -> Result<CallPermit, Blocked> {
+        self.pass(admission, request, waker, true)
     }
 
-    /// Decides about one call. A `queued` one has waited for its turn; others may not overtake it.
+    /// Counts a task that a worker holds already: at its caps in any case, and at the gate if that has room.
+    pub(crate) fn adopt_task(
+        self: &Arc<Self>,
+        admission: &Admission,
+        request: Request<'_>,
+    ) -> Option<CallPermit> {
+        let now = admission.clock.now();
+        let (passed, changed) = self.gates.admit(request, true, now, || Ok(None));
+        if changed {
+            self.send(ToolMsg::Look);
+        }
+        let mut permit = self.permit(&admission.clock, request);
+        permit.admitted = passed.ok().map(|(admitted, _)| admitted);
+        permit.caps = admission.adopt_caps(request);
+        (permit.admitted.is_some() || permit.caps.is_some()).then_some(permit)
+    }
+
+    /// Decides about a call at the gate alone.
     pub(crate) fn admit(
         self: &Arc<Self>,
         endpoint: &Endpoint,
         clock: &Clock,
         queued: bool,
-    ) -> Result<CallPermit, Wait> {
-        self.admit_tokens(endpoint, 0, clock, queued)
-    }
-
-    /// The same for a call of a model with so many tokens.
-    pub(super) fn admit_tokens(
-        self: &Arc<Self>,
-        endpoint: &Endpoint,
-        tokens: u64,
-        clock: &Clock,
-        queued: bool,
-    ) -> Result<CallPermit, Wait> {
-        let (admitted, changed) = self.gates.admit(endpoint, tokens, queued, clock.now());
+    ) -> Result<CallPermit, Blocked> {
+        let share = Default::default();
+        let request = Request {
+            endpoint,
+            ..Request::task(&self.spec.name, &share)
+        };
+        let (passed, changed) = self.gates.admit(request, queued, clock.now(), || Ok(None));
         if changed {
             self.send(ToolMsg::Look);
         }
-        admitted.map(|admitted| CallPermit {
-            entry: self.clone(),
-            endpoint: endpoint.clone(),
-            clock: clock.clone(),
-            admitted: Some(admitted),
-            started: Instant::now(),
-        })
+        let mut permit = self.permit(clock, request);
+        permit.admitted = Some(passed?.0);
+        Ok(permit)
     }
 
-    /// What a call to this endpoint waits for, as readers see it.
-    pub(crate) fn waits_for(&self, endpoint: &Endpoint, now: Timestamp) -> WaitKind {
-        match self.gates.obstacle(endpoint, now).cause {
-            Cause::Busy => WaitKind::AllBusy,
-            Cause::Rate | Cause::Pause => WaitKind::Rate,
-            Cause::Breaker => WaitKind::Breaker,
+    fn pass(
+        self: &Arc<Self>,
+        admission: &Admission,
+        request: Request<'_>,
+        waker: &CapWaker,
+        queued: bool,
+    ) -> Result<CallPermit, Blocked> {
+        let caps = || admission.take_caps(request, waker);
+        let (passed, changed) = (self.gates).admit(request, queued, admission.clock.now(), caps);
+        if changed {
+            self.send(ToolMsg::Look);
+        }
+        let (admitted, caps) = passed?;
+        let mut permit = self.permit(&admission.clock, request);
+        (permit.admitted, permit.caps) = (Some(admitted), caps);
+        Ok(permit)
+    }
+
+    /// A permit that holds nothing yet.
+    fn permit(self: &Arc<Self>, clock: &Clock, request: Request<'_>) -> CallPermit {
+        CallPermit {
+            entry: self.clone(),
+            endpoint: request.endpoint.clone(),
+            clock: clock.clone(),
+            admitted: None,
+            caps: None,
+            in_use: None,
+            started: Instant::now(),
         }
     }
 
+    /// Why such a call waits at the moment.
+    pub(crate) fn obstacle(&self, admission: &Admission, request: Request<'_>) -> Blocked {
+        let at_gate = self.gates.obstacle(request.endpoint, admission.clock.now());
+        // A gate gives that reason when it knows no other.
+        let may_be_capped = at_gate.cause == Cause::Busy;
+        let cap = may_be_capped.then(|| admission.cap_in_the_way(request));
+        cap.flatten().unwrap_or(at_gate)
+    }
+
+    /// What the gate of an endpoint lets all calls wait for, as readers see it.
+    pub(crate) fn waits_for(&self, endpoint: &Endpoint, now: Timestamp) -> WaitKind {
+        self.gates.obstacle(endpoint, now).kind()
+    }
+
     /// The error of a call whose endpoint asks for a longer pause than it may wait.
-    pub(super) fn paused(&self, endpoint: &Endpoint, clock: &Clock) -> ToolError {
-        let wait = self.gates.obstacle(endpoint, clock.now());
-        self.unavailable(endpoint, wait, clock)
+    pub(super) fn paused(&self, admission: &Admission, endpoint: &Endpoint) -> ToolError {
+        let wait = self.gates.obstacle(endpoint, admission.clock.now());
+        self.unavailable(admission, endpoint, &wait)
     }
 
     /// The error of a call that does not wait any longer.
-    pub(super) fn unavailable(&self, endpoint: &Endpoint, wait: Wait, clock: &Clock) -> ToolError {
+    fn unavailable(&self, admission: &Admission, endpoint: &Endpoint, wait: &Blocked) -> ToolError {
         self.metrics.refused(match wait.cause {
             Cause::Breaker => Refusal::BreakerOpen,
             Cause::Busy | Cause::Rate | Cause::Pause => Refusal::WaitedTooLong,
         });
-        let now = clock.now();
+        let now = admission.clock.now();
         let view = self.gates.view(endpoint, now);
         let tool = &self.spec.name;
         let name = match endpoint {
@@ -325,8 +318,11 @@ impl ToolEntry {
             Cause::Rate => format!("{name} is at its rate limit"),
             Cause::Busy => format!("{name} is busy with {} calls", view.running),
         };
+        let reason = wait.cap.as_ref().map_or(reason, ToString::to_string);
         let last = match view.last_error {
-            Some(error) if is_cut_off(wait.cause) => format!("; last error: {}", error.message),
+            // It may be the error of another tenant's call.
+            Some(_) if admission.has_tenants() => String::new(),
+            Some(error) if wait.cause.is_cut_off() => format!("; last error: {}", error.message),
             _ => String::new(),
         };
         ToolError {
@@ -338,27 +334,20 @@ impl ToolEntry {
         }
     }
 
-    fn queue(self: &Arc<Self>, endpoint: &Endpoint, clock: &Clock) -> Result<Place, Refused> {
-        if !self.gates.enqueue(endpoint, clock.now()) {
-            self.metrics.refused(Refusal::QueueFull);
-            let (queue, tool) = (limits::TOOL_QUEUE, &self.spec.name);
-            let message = format!("{queue} calls of {tool} are waiting already");
-            let error = ToolError::new(ErrorKind::Unavailable, message);
-            return Err(Refused::for_now(error, limits::REFUSED_PAUSE));
-        }
-        Ok(Place {
-            entry: self.clone(),
-            endpoint: endpoint.clone(),
-            clock: clock.clone(),
-        })
+    pub(crate) fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends something to the tool actor. One that is being restarted looks at the gates first.
+    /// Sends something to the tool actor. One that is being restarted looks at the gates and the queue first.
     pub(crate) fn send(&self, message: ToolMsg) {
-        let actor = self.actor.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(actor) = actor.as_ref() {
-            actor.send(message);
-        }
+        send(&self.actor, message);
+    }
+}
+
+fn send(guard: &Guard, message: ToolMsg) {
+    let actor = guard.read().unwrap_or_else(PoisonError::into_inner);
+    if let Some(actor) = actor.as_ref() {
+        actor.send(message);
     }
 }
 
@@ -367,18 +356,5 @@ impl std::fmt::Debug for ToolEntry {
         f.debug_struct("ToolEntry")
             .field("tool", &self.spec.name)
             .finish_non_exhaustive()
-    }
-}
-
-/// A place in the queue of an endpoint; given back when dropped.
-struct Place {
-    entry: Arc<ToolEntry>,
-    endpoint: Endpoint,
-    clock: Clock,
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        self.entry.gates.dequeue(&self.endpoint, self.clock.now());
     }
 }

@@ -10,9 +10,9 @@ use crane_core::{Json, RunId, ShardId};
 use crane_store::{Fence, RowWrite, Table, Write};
 use serde::{Deserialize, Serialize};
 
-use super::gate::LastError;
-use super::gates::Endpoint;
-use super::throttle::Throttle;
+use crate::admission::gate::LastError;
+use crate::admission::gates::Endpoint;
+use crate::admission::throttle::Throttle;
 
 /// The name of the tables that the rows are in.
 pub(crate) const TABLE: &str = "crane.breakers";

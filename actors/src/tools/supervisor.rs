@@ -120,7 +120,6 @@ impl ToolSupervisorState {
         self.children.retain(|_, (actor, tool)| {
             let stays = is_current(tool);
             if !stays {
-                // The calls that wait in its queue learn that the tool has gone.
                 actor.stop(None);
             }
             stays

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use crane_core::{Timestamp, limits};
 
-use super::gate::Cause;
-use super::gates::is_cut_off;
+use crate::admission::{Blocked, Cause};
 
 /// How long a call may wait before it has a permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,13 +75,25 @@ impl WaitLimit {
         }
     }
 
+    /// The limit for a call that is blocked like this. A cap may only need a moment to get a permit from its owner.
+    #[must_use]
+    pub(super) fn behind(self, blocked: &Blocked) -> Self {
+        match blocked.cap.is_some() && self.for_all {
+            true => Self {
+                limit: self.limit.max(limits::UNRECORDED_WAIT),
+                ..self
+            },
+            false => self,
+        }
+    }
+
     /// Whether the call waits at all for this cause.
     pub(super) fn waits_for(self, cause: Cause) -> bool {
         let is_over = self.limit.is_zero() && self.ends_with(cause);
-        !(is_over || (self.has_fallback && is_cut_off(cause)))
+        !(is_over || (self.has_fallback && cause.is_cut_off()))
     }
 
     pub(super) fn ends_with(self, cause: Cause) -> bool {
-        self.for_all || is_cut_off(cause)
+        self.for_all || cause.is_cut_off()
     }
 }

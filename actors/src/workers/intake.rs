@@ -40,7 +40,7 @@ impl Sweeper {
         }
         let (id, mut content) = (task.id, content_of(run, &start));
         // A later attempt is recorded at once, so that crashes in a row do not poison a step that only waits.
-        if services.slots.available_permits() == 0 || id.attempt.0 > 1 {
+        if services.admission.slots.is_short() || id.attempt.0 > 1 {
             task.due = task.since;
         }
         if let Some(large) = LargeInput::take(services, run, &mut start) {

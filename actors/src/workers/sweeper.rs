@@ -53,7 +53,7 @@ impl Sweeper {
     }
 
     pub(super) fn sweep(&self) {
-        let is_full = self.services.slots.available_permits() == 0;
+        let is_full = self.services.admission.slots.is_short();
         let updates = self
             .services
             .tasks

@@ -46,6 +46,9 @@ pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
             && let Some(index) = run.find(&step.id).filter(|index| calls.contains(index))
         {
             run.show_waiting(index, kind);
+            if let Some(text) = &wait.text {
+                run.show_cap(index, kind, text, None);
+            }
             if let Some(at) = wait.next_call_at {
                 run.show_next_call(index, at);
             }
@@ -57,6 +60,9 @@ pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
 /// Why the tool of a step has not taken its call, beginning with the name that the JSON has.
 pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
     let kind = run.step(step)?.held_up()?;
+    if let Some(cap) = run.cap_text(step) {
+        return Some(format!("{}: {}", kind.as_str(), one_line(cap, usize::MAX)));
+    }
     let is_http = run.tool(step).is_some_and(|tool| tool.as_str() == "http");
     let meaning = match kind {
         WaitKind::NoWorker => ": no worker serves its tool",
@@ -212,7 +218,7 @@ async fn breaker_errors(run: &Run, client: &Client) -> Vec<String> {
 async fn rate_causes(run: &Run, client: &Client, option: &str) -> BTreeSet<String> {
     let calls = watch::steps(run).filter_map(|step| {
         let state = run.step(step)?;
-        let is_rate = state.held_up() == Some(WaitKind::Rate);
+        let is_rate = state.held_up() == Some(WaitKind::Rate) && run.cap_text(step).is_none();
         let sleeps = state.status == StepStatus::Waiting && state.retry_at().is_some();
         let model = run.model_use(step).map(|used| &*used.model);
         let tool = run.tool(step)?.as_str();
@@ -290,6 +296,9 @@ pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<Strin
     }
     hints.extend(breaker_errors(run, client).await);
     hints.extend(rate_causes(run, client, option).await);
+    if watch::steps(run).any(|step| run.cap_text(step).is_some()) {
+        hints.push(format!("hint: to list the caps: crane caps list{option}"));
+    }
     if run.is_queued() {
         hints.push(match holder(run, client).await {
             Some(id) => format!("hint: run {id} holds the key: crane runs show {id}{option}"),

@@ -207,9 +207,7 @@ async fn the_accounts_of_tenants_are_spread_from_a_new_day_on() {
             usd_per_day: Usd::from_dollars(50.0),
             required: false,
         };
-        let budgets = budgeted
-            .iter()
-            .map(|label| ((*label).to_owned(), budget));
+        let budgets = budgeted.iter().map(|label| ((*label).to_owned(), budget));
         let clock = Clock::new(move || START.after(day * 86_400 * SECOND));
         let ledger = Ledger::new(
             budgets.collect(),

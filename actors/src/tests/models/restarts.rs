@@ -1,12 +1,13 @@
 //! The pause, the quota and the order of the queue of a model after a restart.
 
 use crane_core::ids::SHARD_COUNT;
+use crane_core::tenant::Share;
 use crane_core::{Json, ShardId};
 use crane_store::RowQuery;
 
 use super::*;
+use crate::admission::{self, Blocked, Cause};
 use crate::tools::entry::ToolEntry;
-use crate::tools::gate::{Cause, Wait};
 use crate::tools::rows;
 
 impl Rig {
@@ -25,15 +26,17 @@ impl Rig {
     }
 
     /// Why a new call would have to wait.
-    fn obstacle(&self) -> Option<Wait> {
-        let clock = &self.runtime.services().clock;
-        self.gate().admit(&None, clock, false).err()
+    fn obstacle(&self) -> Option<Blocked> {
+        let (gate, share) = (self.gate(), Share::default());
+        let request = admission::Request::task(&gate.spec().name, &share);
+        let admission = &self.runtime.services().admission;
+        gate.try_admit(admission, request).err()
     }
 }
 
-fn wait(cause: Cause, second: u32) -> Wait {
+fn wait(cause: Cause, second: u32) -> Blocked {
     let until = Some(START.after(second * SECOND));
-    Wait { cause, until }
+    Blocked::at_gate(cause, until)
 }
 
 /// Returns the row of the model's gate when it is stored and differs from `old`.
@@ -109,12 +112,14 @@ async fn closes_a_quota_only_once_when_the_clock_is_set_back() {
 #[tokio::test(start_paused = true)]
 async fn puts_a_call_that_returns_ahead_of_younger_ones() {
     let rig = Rig::with(|model| model.requests_per_minute = Some(1)).await;
-    let (gate, clock) = (&rig.gate(), &rig.runtime.services().clock);
-    drop(gate.admit(&None, clock, false).unwrap());
+    let (gate, admission) = (&rig.gate(), &rig.runtime.services().admission);
+    let share = Share::default();
+    let request = admission::Request::task(&gate.spec().name, &share);
+    drop(gate.try_admit(admission, request).unwrap());
     let start = Instant::now();
     let calls = [None, Some(SECOND), Some(2 * SECOND)].map(|age| async move {
         let limit = WaitLimit::of_step(None).queued_since(age.map(|age| START.before(age)));
-        drop(gate.acquire(&None, 0, limit, clock).await.unwrap());
+        drop(gate.acquire(admission, request, limit).await.unwrap());
         start.elapsed().as_secs()
     });
     assert_eq!(join_all(calls).await, [180, 120, 60]);

@@ -7,9 +7,11 @@ use crane_core::breaker::CallOutcome;
 use tokio::time::Instant;
 
 use super::{ToolEntry, ToolMsg};
+use crate::admission::gate::Verdict;
+use crate::admission::gates::{Admitted, Endpoint};
+use crate::admission::queue::InUse;
+use crate::caps::CapPermit;
 use crate::clock::Clock;
-use crate::tools::gate::Verdict;
-use crate::tools::gates::{Admitted, Endpoint};
 
 /// The right to make one call; given back when dropped.
 pub(crate) struct CallPermit {
@@ -17,6 +19,9 @@ pub(crate) struct CallPermit {
     pub(super) endpoint: Endpoint,
     pub(super) clock: Clock,
     pub(super) admitted: Option<Admitted>,
+    pub(super) caps: Option<CapPermit>,
+    /// Set if the tool's queue counts the call for its tenant.
+    pub(super) in_use: Option<InUse>,
     pub(super) started: Instant,
 }
 
@@ -31,6 +36,16 @@ impl CallPermit {
         if let Some(admitted) = &self.admitted {
             self.entry.gates.used(admitted, tokens);
         }
+        if let Some(caps) = &self.caps {
+            caps.used(tokens);
+        }
+    }
+
+    /// Gives the permit back for a call that continues under another node. Its caps count it until that node does.
+    pub(crate) fn hand_over(mut self) {
+        if let Some(caps) = self.caps.take() {
+            caps.hand_over();
+        }
     }
 
     /// Reports how the call ended and gives the permit back. Returns how long it took.
@@ -41,6 +56,11 @@ impl CallPermit {
     }
 
     fn give_back(&mut self, verdict: Verdict, took: Duration) {
+        // Before the gate, since the next call is chosen as soon as that has room.
+        self.caps = None;
+        if let Some(in_use) = self.in_use.take() {
+            self.entry.queue().release(&in_use);
+        }
         let Some(admitted) = self.admitted.take() else {
             return;
         };
@@ -50,7 +70,7 @@ impl CallPermit {
         if freed.changed || freed.any {
             self.entry.send(ToolMsg::Look);
         } else if freed.same {
-            self.entry.send(ToolMsg::Freed(self.endpoint.clone()));
+            self.entry.send(ToolMsg::Grant(self.endpoint.clone()));
         }
     }
 }

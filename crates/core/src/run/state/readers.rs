@@ -1,6 +1,7 @@
 //! What readers add to their copy of a run: what only the owner's queues and gates know. No decision depends on it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::step::StepStatus;
 use super::wait::StepWait;
@@ -14,6 +15,8 @@ use crate::time::Timestamp;
 pub(in crate::run) struct Readers {
     /// For calls that wait for a rate, when it allows the next call.
     next_calls: BTreeMap<StepIndex, Timestamp>,
+    /// For calls that wait for a cap, the sentence that names it.
+    caps: BTreeMap<StepIndex, Arc<str>>,
 }
 
 impl Run {
@@ -68,6 +71,31 @@ impl Run {
     /// Shows when the rate that a call waits for allows the next call. Only for readers.
     pub fn show_next_call(&mut self, step: StepIndex, at: Timestamp) {
         self.readers.next_calls.insert(step, at);
+    }
+
+    /// Shows that a call which waits for a permit or a rate does so because of a cap, which `text` names. Only for
+    /// readers.
+    pub fn show_cap(
+        &mut self,
+        step: StepIndex,
+        cause: WaitKind,
+        text: &str,
+        next_call_at: Option<Timestamp>,
+    ) {
+        let state = self.steps.get_mut(step.position());
+        if let Some(StepWait::Observed { kind, .. }) =
+            state.and_then(|state| state.waiting.as_mut())
+            && matches!(*kind, WaitKind::AllBusy | WaitKind::Rate)
+        {
+            *kind = cause;
+            self.readers.caps.insert(step, text.into());
+            (self.readers.next_calls).extend(next_call_at.map(|at| (step, at)));
+        }
+    }
+
+    /// The text that [`Run::show_cap`] has set.
+    pub fn cap_text(&self, step: StepIndex) -> Option<&str> {
+        self.readers.caps.get(&step).map(|text| &**text)
     }
 
     /// The time that [`Run::show_next_call`] has set.

@@ -292,7 +292,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         since: state.attempted_at,
         until: state.until.or(state.retry_at()),
         gives_up_at: run.gives_up_at(step),
-        text: state.question.as_deref().map(Cow::from),
+        text: (run.cap_text(step).or(state.question.as_deref())).map(Cow::from),
         tool: run.tool(step),
         model: run.model_use(step).map(|used| &*used.model),
         origin: http_origin(run, step),

@@ -2,9 +2,9 @@
 //! pauses that it asks for. A value: no lock, no clock.
 //!
 //! ```text
-//!   admit ──> pause? ──> breaker open? ──> a permit free? ──> rate used up? ──> Permit
-//!               │ yes         │ yes             │ no               │ yes
-//!               └─────────────┴───── Wait ──────┴──────────────────┘
+//!   admit ──> pause? ──> breaker open? ──> a permit free? ──> rate used up? ──> a cap reached? ──> Passed
+//!               │ yes         │ yes             │ no               │ yes              │ yes
+//!               └─────────────┴──── Blocked ────┴──────────────────┴──────────────────┘
 //! ```
 //!
 //! An endpoint that comes back gets one call at first and one more at a time with each success: all
@@ -18,29 +18,36 @@ use crane_core::breaker::{Breaker, CallOutcome, Mode, Permit, Snapshot, State};
 use crane_core::tool::ToolSpec;
 use serde::{Deserialize, Serialize};
 
-use super::gates::EndpointView;
-use super::quota::Quota;
+use super::rate::Rate;
+use super::request::{Blocked, Cause};
 use super::throttle::{Throttle, round_up};
+use crate::caps::{CapBlocked, CapPermit};
 
-/// Why a call has to wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
-    /// All permits are taken.
-    Busy,
-    /// The rate is used up.
-    Rate,
-    /// The endpoint has asked to be left alone for a while.
-    Pause,
-    /// The breaker is open, or half-open and on trial.
-    Breaker,
+/// What a call has taken at a gate.
+#[derive(Debug)]
+pub(super) struct Passed {
+    pub(super) permit: Permit,
+    /// Its number in the quota, if the gate has one.
+    pub(super) number: Option<usize>,
+    pub(super) caps: Option<CapPermit>,
 }
 
-/// A call that has to wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Wait {
-    pub(crate) cause: Cause,
-    /// When that changes by time alone, as far as it is known.
-    pub(crate) until: Option<Timestamp>,
+/// An endpoint of a tool as operators see it.
+#[derive(Clone, Debug)]
+pub struct EndpointView {
+    /// Its breaker: state, counts, last transitions.
+    pub breaker: Snapshot,
+    /// Calls in progress.
+    pub running: usize,
+    /// Calls that wait for a permit, for the rate or for the breaker.
+    pub waiting: usize,
+    /// For how long calls have been waiting while none was let through; zero when none waits.
+    pub standstill: Duration,
+    /// Its last failure.
+    pub last_error: Option<LastError>,
+    /// The end of the pause that it has asked for, while that lasts.
+    pub paused_until: Option<Timestamp>,
+    pub(crate) throttle: Throttle,
 }
 
 /// The last failure of an endpoint.
@@ -71,13 +78,6 @@ impl From<CallOutcome> for Verdict {
     }
 }
 
-/// A token bucket that holds one second's worth of calls.
-struct Bucket {
-    per_second: f64,
-    tokens: f64,
-    filled_at: Timestamp,
-}
-
 /// The gate of one endpoint.
 pub(super) struct Gate {
     pub(super) breaker: Breaker,
@@ -91,8 +91,7 @@ pub(super) struct Gate {
     permits: usize,
     running: usize,
     pub(super) waiting: usize,
-    bucket: Option<Bucket>,
-    pub(super) quota: Option<Box<Quota>>,
+    pub(super) rate: Rate,
     paused_until: Option<Timestamp>,
     /// Calls that may run at once while the endpoint comes back.
     ramp: Option<usize>,
@@ -108,11 +107,6 @@ impl Gate {
         let seed = endpoint.bytes().fold(0, |sum: u64, byte| {
             sum.wrapping_mul(31).wrapping_add(u64::from(byte))
         });
-        let bucket = spec.rate_limit.map(|per_second| Bucket {
-            per_second: f64::from(per_second.max(1)),
-            tokens: f64::from(per_second.max(1)),
-            filled_at: Timestamp::default(),
-        });
         Self {
             breaker: Breaker::new(spec.breaker.clone(), seed),
             seed,
@@ -121,8 +115,7 @@ impl Gate {
             permits: spec.concurrency,
             running: 0,
             waiting: 0,
-            bucket,
-            quota: None,
+            rate: Rate::per_second(spec.rate_limit),
             paused_until: None,
             ramp: None,
             last_error: None,
@@ -131,8 +124,13 @@ impl Gate {
         }
     }
 
-    /// Decides about one call; one that may start has taken its permit.
-    pub(super) fn admit(&mut self, tokens: u64, now: Timestamp) -> Result<Permit, Wait> {
+    /// Decides about one call. It asks `caps` only if nothing else is in the way, and a refused call has taken nothing.
+    pub(super) fn admit(
+        &mut self,
+        tokens: u64,
+        now: Timestamp,
+        caps: impl FnOnce() -> Result<Option<CapPermit>, CapBlocked>,
+    ) -> Result<Passed, Blocked> {
         self.used_at = now;
         self.end_pause(now);
         self.breaker.advance(now);
@@ -140,24 +138,26 @@ impl Gate {
         if self.paused_until.is_some() || (!is_open && self.running >= self.places()) {
             return Err(self.obstacle(now));
         }
-        let empty = self.bucket.as_mut().and_then(|bucket| bucket.empty(now));
-        let empty = empty.or_else(|| self.quota.as_mut()?.full(tokens, now));
-        if let (Some(until), false) = (empty, is_open) {
-            return Err(Wait {
-                cause: Cause::Rate,
-                until: Some(until),
-            });
-        }
-        let permit = self.breaker.admit(now).map_err(|denied| Wait {
-            cause: Cause::Breaker,
-            until: (self.breaker.mode() == Mode::Auto).then(|| now.after(denied.retry_after)),
+        let caps = match self.rate.refuses(tokens, now) {
+            _ if is_open => None,
+            Some(until) => return Err(Blocked::at_gate(Cause::Rate, Some(until))),
+            None => caps()?,
+        };
+        let permit = self.breaker.admit(now).map_err(|denied| {
+            if let Some(caps) = &caps {
+                caps.used(None);
+            }
+            let is_timed = self.breaker.mode() == Mode::Auto;
+            let until = is_timed.then(|| now.after(denied.retry_after));
+            Blocked::at_gate(Cause::Breaker, until)
         })?;
-        if let Some(bucket) = &mut self.bucket {
-            bucket.tokens -= 1.0;
-        }
         self.running += 1;
         self.moved_at = now;
-        Ok(permit)
+        Ok(Passed {
+            permit,
+            number: self.rate.take(tokens, now),
+            caps,
+        })
     }
 
     /// Counts a call that begins to wait.
@@ -169,24 +169,19 @@ impl Gate {
     }
 
     /// Why a call that has not got a permit waits.
-    pub(super) fn obstacle(&mut self, now: Timestamp) -> Wait {
+    pub(super) fn obstacle(&mut self, now: Timestamp) -> Blocked {
         self.breaker.advance(now);
+        let is_busy = self.running >= self.places();
         let (cause, until) = if self.breaker.state() == State::Open {
             (Cause::Breaker, self.breaker.open_until())
         } else if let Some(until) = self.paused_until.filter(|until| *until > now) {
             (Cause::Pause, Some(until))
-        } else if self.running < self.places()
-            && let Some(until) = self.bucket.as_mut().and_then(|bucket| bucket.empty(now))
-        {
-            (Cause::Rate, Some(until))
-        } else if let Some(until) = self.quota.as_ref().and_then(|quota| quota.full_until)
-            && until > now
-        {
+        } else if let Some(until) = self.rate.obstacle(is_busy, now) {
             (Cause::Rate, Some(until))
         } else {
             (Cause::Busy, None)
         };
-        Wait { cause, until }
+        Blocked::at_gate(cause, until)
     }
 
     /// Calls that may run at once now.
@@ -241,7 +236,7 @@ impl Gate {
     fn throttle(&self) -> Throttle {
         Throttle {
             paused_until: self.paused_until.map(round_up),
-            quota: self.quota.as_ref().and_then(|quota| quota.used_up()),
+            quota: self.rate.quota().and_then(|quota| quota.used_up()),
         }
     }
 
@@ -289,21 +284,6 @@ impl Gate {
         }
     }
 
-    /// The tokens that are left of its rate, if it has one.
-    pub(super) fn tokens(&mut self, now: Timestamp) -> Option<f64> {
-        let bucket = self.bucket.as_mut()?;
-        bucket.empty(now);
-        Some(bucket.tokens)
-    }
-
-    /// Sets the tokens that are left of its rate, up to one second's worth.
-    pub(super) fn set_tokens(&mut self, tokens: f64, now: Timestamp) {
-        if let Some(bucket) = &mut self.bucket {
-            bucket.tokens = tokens.min(bucket.per_second);
-            bucket.filled_at = now;
-        }
-    }
-
     /// Puts back a breaker and a throttle that were stored.
     pub(super) fn restore(
         &mut self,
@@ -325,7 +305,7 @@ impl Gate {
             at: error.at.min(now),
             ..error
         });
-        if let (Some(quota), Some(used)) = (&mut self.quota, throttle.quota) {
+        if let (Some(quota), Some(used)) = (self.rate.quota_mut(), throttle.quota) {
             quota.restore(used, now);
         }
         // A time that was cut short differs from this one, so it is stored again.
@@ -334,17 +314,5 @@ impl Gate {
             ..throttle
         };
         self.used_at = now;
-    }
-}
-
-impl Bucket {
-    /// Fills up. Returns when there is a token again, if it is empty now.
-    fn empty(&mut self, now: Timestamp) -> Option<Timestamp> {
-        let passed = now.since(self.filled_at).as_secs_f64();
-        self.tokens = (self.tokens + passed * self.per_second).min(self.per_second);
-        self.filled_at = now;
-        let missing = 1.0 - self.tokens;
-        let wait = || Duration::from_secs_f64(missing.max(0.001) / self.per_second);
-        (missing > 0.0).then(|| now.after(wait()))
     }
 }

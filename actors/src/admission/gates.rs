@@ -16,13 +16,13 @@ use crane_core::tool::ToolSpec;
 use crane_core::{Timestamp, limits};
 
 use super::calls::Calls;
-use super::gate::{Cause, Gate, LastError, Verdict, Wait};
-use super::quota::Quota;
+use super::gate::{EndpointView, Gate, LastError, Verdict};
+use super::rate::Rate;
+pub(crate) use super::request::Endpoint;
+use super::request::{Blocked, Request};
 use super::throttle::Throttle;
+use crate::caps::{CapBlocked, CapPermit};
 pub(crate) use holdups::{Holdup, Holdups};
-
-/// Which endpoint a call reaches; `None` is the tool itself.
-pub(crate) type Endpoint = Option<Arc<str>>;
 
 /// The gates of one tool.
 pub(crate) struct Gates(Mutex<Inner>);
@@ -38,27 +38,9 @@ struct Inner {
     forgotten: Vec<Arc<str>>,
 }
 
-/// An endpoint of a tool as operators see it.
-#[derive(Clone, Debug)]
-pub struct EndpointView {
-    /// Its breaker: state, counts, last transitions.
-    pub breaker: Snapshot,
-    /// Calls in progress.
-    pub running: usize,
-    /// Calls that wait for a permit, for the rate or for the breaker.
-    pub waiting: usize,
-    /// For how long calls have been waiting while none was let through; zero when none waits.
-    pub standstill: Duration,
-    /// Its last failure.
-    pub last_error: Option<LastError>,
-    /// The end of the pause that it has asked for, while that lasts.
-    pub paused_until: Option<Timestamp>,
-    pub(crate) throttle: Throttle,
-}
-
 /// A call that may start.
 #[derive(Debug)]
-pub(super) struct Admitted {
+pub(crate) struct Admitted {
     permit: Permit,
     /// Its place among the calls of the tool.
     place: usize,
@@ -98,7 +80,7 @@ pub(crate) struct Freed {
 }
 
 impl Gates {
-    pub(super) fn new(spec: Arc<ToolSpec>) -> Self {
+    pub(crate) fn new(spec: Arc<ToolSpec>) -> Self {
         Self(Mutex::new(Inner {
             own: Gate::new(&spec, spec.name.as_str()),
             spec,
@@ -111,7 +93,7 @@ impl Gates {
 
     /// The gate for calls to this endpoint: its own, or that of the tool when as many as there may be
     /// are in use. Returns as well whether another was forgotten for it.
-    pub(super) fn of(&self, endpoint: Arc<str>, now: Timestamp) -> (Endpoint, bool) {
+    pub(crate) fn of(&self, endpoint: Arc<str>, now: Timestamp) -> (Endpoint, bool) {
         let mut inner = self.lock();
         if inner.endpoints.contains_key(&endpoint) || inner.endpoints.len() < limits::TOOL_ENDPOINTS
         {
@@ -123,13 +105,15 @@ impl Gates {
 
     /// Decides about one call. A `queued` one has waited for its turn; others may not overtake it.
     /// Returns as well whether the breaker has changed.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         &self,
-        endpoint: &Endpoint,
-        tokens: u64,
+        Request {
+            endpoint, tokens, ..
+        }: Request<'_>,
         queued: bool,
         now: Timestamp,
-    ) -> (Result<Admitted, Wait>, bool) {
+        caps: impl FnOnce() -> Result<Option<CapPermit>, CapBlocked>,
+    ) -> (Result<(Admitted, Option<CapPermit>), Blocked>, bool) {
         let mut inner = self.lock();
         let is_full = inner.calls.count() >= limits::TOOL_CALLS && endpoint.is_some();
         let gate = inner.gate(endpoint, now);
@@ -138,42 +122,43 @@ impl Gates {
             // A call that must not wait for the breaker has to know that it is open.
             Err(gate.obstacle(now))
         } else {
-            gate.admit(tokens, now)
+            gate.admit(tokens, now, caps)
         };
         let changed = before != gate.breaker.state();
-        let quota = gate.quota.as_mut().filter(|_| admitted.is_ok());
-        let number = quota.map(|quota| quota.take(tokens, now));
-        let admitted = admitted.map(|permit| Admitted {
-            number,
-            permit,
-            place: inner.calls.begin(now),
+        let admitted = admitted.map(|passed| {
+            let admitted = Admitted {
+                permit: passed.permit,
+                place: inner.calls.begin(now),
+                number: passed.number,
+            };
+            (admitted, passed.caps)
         });
         (admitted, changed)
     }
 
     /// Limits the requests and tokens that the tool's own gate admits in any minute.
-    pub(super) fn limit_per_minute(&self, requests: Option<u64>, tokens: Option<u64>) {
-        self.lock().own.quota = Quota::new(requests, tokens);
+    pub(crate) fn limit_per_minute(&self, requests: Option<u64>, tokens: Option<u64>) {
+        self.lock().own.rate = Rate::per_minute(requests, tokens);
     }
 
     /// Neither stores nor restores the quota from now on.
     pub(crate) fn keep_quota_in_memory(&self) {
-        if let Some(quota) = &mut self.lock().own.quota {
+        if let Some(quota) = self.lock().own.rate.quota_mut() {
             quota.is_stored = false;
         }
     }
 
     /// Counts the tokens that a call has used, in place of those that it was admitted with; `None` if it was not made.
-    pub(super) fn used(&self, admitted: &Admitted, tokens: Option<u64>) {
+    pub(crate) fn used(&self, admitted: &Admitted, tokens: Option<u64>) {
         if let Some(number) = admitted.number
-            && let Some(quota) = &mut self.lock().own.quota
+            && let Some(quota) = self.lock().own.rate.quota_mut()
         {
             quota.correct(number, tokens);
         }
     }
 
     /// Takes a permit back.
-    pub(super) fn report(
+    pub(crate) fn report(
         &self,
         endpoint: &Endpoint,
         admitted: Admitted,
@@ -194,26 +179,22 @@ impl Gates {
         }
     }
 
-    /// Counts a call that begins to wait; `false` when too many do.
-    pub(super) fn enqueue(&self, endpoint: &Endpoint, now: Timestamp) -> bool {
+    /// Counts a call that begins to wait.
+    pub(crate) fn enqueue(&self, endpoint: &Endpoint, now: Timestamp) {
         let mut inner = self.lock();
-        if inner.waiting >= limits::TOOL_QUEUE {
-            return false;
-        }
         inner.waiting += 1;
         inner.gate(endpoint, now).enqueue(now);
-        true
     }
 
     /// A call has stopped waiting.
-    pub(super) fn dequeue(&self, endpoint: &Endpoint, now: Timestamp) {
+    pub(crate) fn dequeue(&self, endpoint: &Endpoint, now: Timestamp) {
         let mut inner = self.lock();
         inner.waiting -= 1;
         inner.gate(endpoint, now).waiting -= 1;
     }
 
     /// Why a call to this endpoint would have to wait.
-    pub(super) fn obstacle(&self, endpoint: &Endpoint, now: Timestamp) -> Wait {
+    pub(crate) fn obstacle(&self, endpoint: &Endpoint, now: Timestamp) -> Blocked {
         self.lock().gate(endpoint, now).obstacle(now)
     }
 
@@ -252,12 +233,12 @@ impl Gates {
     }
 
     /// Whether the throttle of the tool's own gate has to be stored. No other gate has a quota.
-    pub(super) fn has_new_throttle(&self) -> bool {
+    pub(crate) fn has_new_throttle(&self) -> bool {
         self.lock().own.has_new_throttle()
     }
 
     /// The breakers and throttles that have changed since this was called last.
-    pub(super) fn take_changes(&self, now: Timestamp) -> Vec<Change> {
+    pub(crate) fn take_changes(&self, now: Timestamp) -> Vec<Change> {
         let mut inner = self.lock();
         let changes = inner.gates().filter_map(|(endpoint, gate)| {
             let known = gate.take_change(now)?;
@@ -274,7 +255,7 @@ impl Gates {
     }
 
     /// When time alone changes a breaker next, and the worst state that one is in.
-    pub(super) fn outlook(&self) -> (Option<Timestamp>, State) {
+    pub(crate) fn outlook(&self) -> (Option<Timestamp>, State) {
         let mut inner = self.lock();
         let mut next = None;
         let mut worst = State::Closed;
@@ -313,14 +294,14 @@ impl Gates {
 
     /// Takes over what is left of the rate of the tool that this one replaces.
     pub(crate) fn inherit_rate(&self, old: &Self, now: Timestamp) {
-        let tokens = old.lock().own.tokens(now);
+        let tokens = old.lock().own.rate.left(now);
         if let Some(tokens) = tokens {
-            self.lock().own.set_tokens(tokens, now);
+            self.lock().own.rate.set_left(tokens, now);
         }
     }
 
     /// Endpoints whose gates were forgotten since the last call.
-    pub(super) fn take_forgotten(&self) -> Vec<Arc<str>> {
+    pub(crate) fn take_forgotten(&self) -> Vec<Arc<str>> {
         std::mem::take(&mut self.lock().forgotten)
     }
 
@@ -346,14 +327,6 @@ impl Inner {
         })
     }
 
-    /// The gate of an endpoint if it has one: readers must not add any.
-    fn existing(&mut self, endpoint: &Endpoint) -> Option<&mut Gate> {
-        match endpoint {
-            Some(endpoint) => self.endpoints.get_mut(endpoint),
-            None => Some(&mut self.own),
-        }
-    }
-
     fn gates(&mut self) -> impl Iterator<Item = (Endpoint, &mut Gate)> {
         let endpoints = self.endpoints.iter_mut();
         let endpoints = endpoints.map(|(endpoint, gate)| (Some(endpoint.clone()), gate));
@@ -370,14 +343,5 @@ impl Inner {
         self.endpoints.remove(&endpoint);
         self.forgotten.push(endpoint);
         true
-    }
-}
-
-/// Whether a call that waits like this does so for the breaker, or for a pause that the endpoint asked
-/// for: these are bounded also for steps that may wait for a permit as long as they like.
-pub(super) fn is_cut_off(cause: Cause) -> bool {
-    match cause {
-        Cause::Breaker | Cause::Pause => true,
-        Cause::Busy | Cause::Rate => false,
     }
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crane_core::Timestamp;
 use crane_core::breaker::{Mode, State};
 
-use super::{Endpoint, Gates};
-use crate::tools::gate::{Cause, Gate};
+use super::Gates;
+use crate::admission::gate::Gate;
 
 /// What holds up the calls at one gate; by default nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,20 +29,15 @@ pub(crate) struct Holdups {
 
 impl Holdup {
     fn of(gate: &mut Gate, now: Timestamp) -> Self {
-        let wait = gate.obstacle(now);
+        let blocked = gate.obstacle(now);
         Self {
             is_tripped: gate.breaker.state() != State::Closed,
-            next_call_at: wait.until.filter(|_| wait.cause != Cause::Breaker),
+            next_call_at: blocked.next_call_at(),
         }
     }
 }
 
 impl Gates {
-    /// When the rate or the pause that holds up the calls to this endpoint allows the next one.
-    pub(crate) fn next_call_at(&self, endpoint: &Endpoint, now: Timestamp) -> Option<Timestamp> {
-        Holdup::of(self.lock().existing(endpoint)?, now).next_call_at
-    }
-
     /// What holds up the calls of the tool now.
     pub(crate) fn holdups(&self, now: Timestamp) -> Holdups {
         let mut inner = self.lock();

@@ -1,0 +1,113 @@
+//! Whether a run or a call may start, and if not, why. Nothing here waits or writes.
+//!
+//! ```text
+//!   a run ───> Slots ──────────────────────────────────> caps ──> RunPermit
+//!   a call ──> Gate: pause, breaker, permits, rate ────> caps ──> CallPermit
+//!                │ Blocked for everybody                   │ Blocked for one tenant, which is parked
+//!                └──────────────> FairQueue <──────────────┘
+//! ```
+//!
+//! Architecture Invariant: the caps are asked last, and only from here. So whatever waits holds no permit of any kind.
+
+mod calls;
+pub(crate) mod gate;
+pub(crate) mod gates;
+mod load;
+pub(crate) mod places;
+pub(crate) mod queue;
+mod quota;
+mod rate;
+mod request;
+pub(crate) mod slots;
+pub(crate) mod throttle;
+
+use std::sync::Arc;
+
+use crane_core::Limits;
+use crane_core::event::{Accepted, Labels};
+use crane_core::tenant::{Priority, Share, Tenant};
+
+use crate::caps::{CapBlocked, CapPermit, CapWaker, Caps};
+use crate::clock::Clock;
+use crate::tenants::Tenants;
+pub(crate) use load::Loads;
+pub use load::TenantLoad;
+use places::Places;
+pub use request::Cause;
+pub(crate) use request::{Blocked, Request};
+use slots::Slots;
+
+/// What all queues of a node decide by, and its room for runs.
+#[derive(Clone)]
+pub(crate) struct Admission {
+    /// For runs that have an actor.
+    pub(crate) slots: Arc<Slots>,
+    /// For accepted runs that wait for a slot.
+    pub(crate) places: Arc<Places>,
+    pub(crate) clock: Clock,
+    tenants: Arc<Tenants>,
+    caps: Caps,
+}
+
+impl Admission {
+    pub(crate) fn new(limits: &Limits, tenants: Arc<Tenants>, caps: Caps, clock: Clock) -> Self {
+        Self {
+            slots: Slots::new(limits.active_runs, tenants.clone(), caps.clone()),
+            places: Places::new(limits.pending_runs, tenants.label().is_some()),
+            clock,
+            tenants,
+            caps,
+        }
+    }
+
+    /// Whether runs can belong to different tenants.
+    pub(crate) fn has_tenants(&self) -> bool {
+        self.tenants.label().is_some()
+    }
+
+    pub(crate) fn has_caps(&self) -> bool {
+        !self.caps.is_empty()
+    }
+
+    pub(crate) fn weight(&self, tenant: &Tenant) -> u32 {
+        self.tenants.weight(tenant)
+    }
+
+    /// For whom the calls of a run with these labels wait.
+    pub(crate) fn share(&self, labels: &Labels, priority: Priority) -> Share {
+        let tenant = self.tenants.of(labels);
+        Share { tenant, priority }
+    }
+
+    /// The same for a run that was accepted like this.
+    pub(crate) fn share_of(&self, accepted: Option<&Accepted>) -> Share {
+        accepted.map_or_else(Share::default, |run| self.share(&run.labels, run.priority))
+    }
+
+    /// Takes the permits of all caps on a call that its gate lets through. After a refusal, `waker` will be called.
+    pub(crate) fn take_caps(
+        &self,
+        request: Request<'_>,
+        waker: &CapWaker,
+    ) -> Result<Option<CapPermit>, CapBlocked> {
+        (self.caps).take(request.resource(), request.share, request.tokens, waker)
+    }
+
+    /// Counts a call that is in progress already against its caps.
+    pub(crate) fn adopt_caps(&self, request: Request<'_>) -> Option<CapPermit> {
+        self.caps.adopt(request.resource(), &request.share.tenant)
+    }
+
+    /// The cap for which such calls wait at the moment, if any.
+    pub(crate) fn cap_in_the_way(&self, request: Request<'_>) -> Option<Blocked> {
+        let tenant = self.has_caps().then_some(&request.share.tenant)?;
+        let cap = self.caps.obstacle(request.resource(), tenant);
+        cap.map(Blocked::from)
+    }
+}
+
+impl std::fmt::Debug for Admission {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Admission").finish_non_exhaustive()
+    }
+}

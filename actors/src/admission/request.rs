@@ -1,0 +1,127 @@
+//! What a call asks for, and why it has to wait.
+
+use std::sync::Arc;
+
+use crane_core::cap::Resource;
+use crane_core::event::WaitKind;
+use crane_core::fair::Scarce;
+use crane_core::tenant::Share;
+use crane_core::{Run, StepIndex, Timestamp, ToolName};
+
+use crate::caps::CapBlocked;
+
+/// Which endpoint a call reaches; `None` is the tool itself.
+pub(crate) type Endpoint = Option<Arc<str>>;
+
+/// A call that asks for its permit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Request<'a> {
+    /// The tool, even if it passes the gates of its group; `model:NAME` for a model.
+    pub(crate) tool: &'a ToolName,
+    pub(crate) endpoint: &'a Endpoint,
+    pub(crate) share: &'a Share,
+    /// The most that a call to a model may use; otherwise 0.
+    pub(crate) tokens: u64,
+}
+
+impl<'a> Request<'a> {
+    /// A call without an endpoint or tokens, such as the task of a worker.
+    pub(crate) fn task(tool: &'a ToolName, share: &'a Share) -> Self {
+        Self {
+            tool,
+            endpoint: &None,
+            share,
+            tokens: 0,
+        }
+    }
+
+    pub(super) fn resource(self) -> Resource<'a> {
+        Resource::Call {
+            name: self.tool.as_str(),
+            endpoint: self.endpoint.as_deref(),
+        }
+    }
+}
+
+/// Why a call has to wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// All permits are taken.
+    Busy,
+    /// The rate is used up.
+    Rate,
+    /// The endpoint has asked to be left alone for a while.
+    Pause,
+    /// The breaker is open, or half-open and on trial.
+    Breaker,
+}
+
+impl Cause {
+    /// Whether the endpoint takes no calls at all. Such a wait is bounded even for steps that may wait for a permit
+    /// as long as they like.
+    pub(crate) fn is_cut_off(self) -> bool {
+        match self {
+            Self::Breaker | Self::Pause => true,
+            Self::Busy | Self::Rate => false,
+        }
+    }
+}
+
+/// The answer to a call that has to wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Blocked {
+    pub(crate) cause: Cause,
+    /// When that changes by time alone, as far as it is known.
+    pub(crate) until: Option<Timestamp>,
+    /// The cap that holds up this tenant. Without one, the gate holds up everybody.
+    pub(crate) cap: Option<CapBlocked>,
+}
+
+impl Blocked {
+    pub(crate) fn at_gate(cause: Cause, until: Option<Timestamp>) -> Self {
+        let cap = None;
+        Self { cause, until, cap }
+    }
+
+    /// The wait as readers see it.
+    pub(crate) fn kind(&self) -> WaitKind {
+        match self.cause {
+            Cause::Busy => WaitKind::AllBusy,
+            Cause::Rate | Cause::Pause => WaitKind::Rate,
+            Cause::Breaker => WaitKind::Breaker,
+        }
+    }
+
+    /// What the queue is short of.
+    pub(crate) fn scarce(&self) -> Scarce {
+        match self.cause {
+            Cause::Rate => Scarce::Rate,
+            Cause::Busy | Cause::Pause | Cause::Breaker => Scarce::Places,
+        }
+    }
+
+    /// When a rate or a pause allows the next call.
+    pub(crate) fn next_call_at(&self) -> Option<Timestamp> {
+        self.until.filter(|_| self.kind() == WaitKind::Rate)
+    }
+
+    /// Names the cap, if there is one, in a step that readers see as waiting for its tool.
+    pub(crate) fn show(&self, run: &mut Run, step: StepIndex) {
+        if let Some(cap) = &self.cap {
+            run.show_cap(step, self.kind(), &cap.to_string(), self.next_call_at());
+        }
+    }
+}
+
+impl From<CapBlocked> for Blocked {
+    fn from(cap: CapBlocked) -> Self {
+        Self {
+            cause: match cap.shortage.wait_kind() {
+                WaitKind::AllBusy => Cause::Busy,
+                _ => Cause::Rate,
+            },
+            until: cap.until,
+            cap: Some(cap),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The wait of a call for its permit: how it joins the queue, how it is answered, and when it gives up.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crane_core::limits;
+use crane_core::tool::{ErrorKind, ToolError};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::{CallPermit, Refused, ToolEntry, ToolMsg, WaitLimit};
+use crate::admission::gates::Endpoint;
+use crate::admission::queue::{Decided, Ticket};
+use crate::admission::{Admission, Blocked, Cause, Request};
+use crate::metrics::Refusal;
+
+/// A call in the queue, which it leaves when this is dropped.
+struct Waiting<'a> {
+    entry: &'a ToolEntry,
+    admission: &'a Admission,
+    endpoint: &'a Endpoint,
+    ticket: Ticket,
+    answer: oneshot::Receiver<Result<CallPermit, Blocked>>,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.entry.queue().remove(&self.ticket);
+        let now = self.admission.clock.now();
+        self.entry.gates.dequeue(self.endpoint, now);
+    }
+}
+
+impl ToolEntry {
+    /// Waits for a permit; fails when the call has waited for longer than it may.
+    pub(crate) async fn acquire(
+        self: &Arc<Self>,
+        admission: &Admission,
+        request: Request<'_>,
+        wait_limit: WaitLimit,
+    ) -> Result<CallPermit, Refused> {
+        let blocked = match self.try_admit(admission, request) {
+            Ok(permit) => return Ok(permit),
+            Err(blocked) => blocked,
+        };
+        let refuse = |why: &Blocked| self.unavailable(admission, request.endpoint, why).into();
+        let wait_limit = wait_limit.behind(&blocked);
+        if !wait_limit.waits_for(blocked.cause) {
+            return Err(refuse(&blocked));
+        }
+        let mut waiting = self.join(admission, request, wait_limit)?;
+        tokio::select! {
+            answer = &mut waiting.answer => match answer {
+                Ok(answer) => answer.map_err(|blocked| refuse(&blocked)),
+                Err(_) => Err(self.gone()),
+            },
+            refused = self.overdue(admission, request, wait_limit) => Err(refused),
+        }
+    }
+
+    fn join<'a>(
+        &'a self,
+        admission: &'a Admission,
+        request: Request<'a>,
+        wait_limit: WaitLimit,
+    ) -> Result<Waiting<'a>, Refused> {
+        let (now, mut queue) = (admission.clock.now(), self.queue());
+        // Under the lock, so that the queue is not cleared just before the call is added.
+        if self.retired.load(Ordering::Acquire) {
+            return Err(self.gone());
+        }
+        if !queue.has_room(admission, &request.share.tenant) {
+            self.metrics.refused(Refusal::QueueFull);
+            let (waiting, tool) = (self.gates.load(now).waiting, &self.spec.name);
+            let message = format!("{waiting} calls of {tool} are waiting already");
+            let error = ToolError::new(ErrorKind::Unavailable, message);
+            return Err(Refused::for_now(error, limits::REFUSED_PAUSE));
+        }
+        let (sender, answer) = oneshot::channel();
+        let since = wait_limit.since.unwrap_or(now);
+        let is_patient = wait_limit.waits_for(Cause::Breaker);
+        self.gates.enqueue(request.endpoint, now);
+        let ticket = queue.push(admission, request, (since, is_patient), sender);
+        drop(queue);
+        self.send(ToolMsg::Grant(request.endpoint.clone()));
+        Ok(Waiting {
+            entry: self,
+            admission,
+            endpoint: request.endpoint,
+            ticket,
+            answer,
+        })
+    }
+
+    /// The step comes back at once, and calls the tool that has taken the place of this one, if any.
+    fn gone(&self) -> Refused {
+        let message = format!("the tool {} was replaced or removed", self.spec.name);
+        Refused::withdrawn(ToolError::new(ErrorKind::Unavailable, message))
+    }
+
+    /// Ends when a call has waited for longer than it may, or when it is clear that the endpoint is cut
+    /// off for a while: a run that sleeps meanwhile leaves its slot to others.
+    async fn overdue(
+        &self,
+        admission: &Admission,
+        request: Request<'_>,
+        wait_limit: WaitLimit,
+    ) -> Refused {
+        if wait_limit.limit.is_zero() {
+            return std::future::pending().await;
+        }
+        let end = Instant::now() + wait_limit.limit;
+        loop {
+            let left = end.saturating_duration_since(Instant::now());
+            let look = limits::PASSIVATE_AFTER;
+            tokio::time::sleep(if left.is_zero() { look } else { look.min(left) }).await;
+            let (now, wait) = (admission.clock.now(), self.obstacle(admission, request));
+            let error = || self.unavailable(admission, request.endpoint, &wait);
+            if Instant::now() >= end && wait_limit.ends_with(wait.cause) {
+                return error().into();
+            }
+            if !wait.cause.is_cut_off() {
+                continue;
+            }
+            let left = end.saturating_duration_since(Instant::now());
+            // Nobody knows when an operator gives a breaker free.
+            let sleep = wait
+                .until
+                .map_or(limits::REFUSED_PAUSE, |until| until.since(now));
+            if sleep > limits::PASSIVATE_AFTER && sleep < left {
+                return Refused::for_now(error(), sleep);
+            }
+        }
+    }
+
+    /// Hands out what can be handed out for an endpoint.
+    pub(crate) fn grant(self: &Arc<Self>, admission: &Admission, endpoint: &Endpoint) {
+        let decided = self.queue().grant(admission, endpoint, |request| {
+            self.admit_task(admission, request, &self.waker)
+        });
+        for Decided { answer, result } in decided {
+            let result = result.map(|(mut permit, in_use)| {
+                permit.in_use = in_use;
+                permit
+            });
+            // Not under the lock: if the call has gone meanwhile, its permit comes back here.
+            if let Err(Ok(unused)) = answer.send(result) {
+                unused.used(None);
+            }
+        }
+    }
+}
