@@ -22,7 +22,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use crate::tenant::{Share, Tenant};
-use across::Across;
+use across::{Across, First};
 use lane::Lane;
 use standing::Sweep;
 
@@ -90,7 +90,8 @@ impl<L: Ord + Clone, K: Ord + Clone, V> FairQueue<L, K, V> {
     }
 
     /// The entry whose turn it is among those in `lanes` that `accepts` is true for. It changes nothing. Each entry that
-    /// is not accepted costs time, so what is refused often belongs in a lane of its own.
+    /// is not accepted costs time, so what is refused often belongs in a lane of its own. `accepts` sees all its
+    /// entries of one lane before the next is taken from `lanes`.
     pub fn next_in<'a>(
         &self,
         lanes: impl IntoIterator<Item = &'a L>,
@@ -99,17 +100,21 @@ impl<L: Ord + Clone, K: Ord + Clone, V> FairQueue<L, K, V> {
     where
         L: 'a,
     {
-        let mut firsts = lanes.into_iter().filter_map(|name| {
-            let lane = self.lanes.get(name)?;
+        let firsts = lanes.into_iter().filter_map(|name| {
+            let (name, lane) = self.lanes.get_key_value(name)?;
             let (share, key) = lane.next(&mut |key, value| accepts(name, key, value))?;
-            Some(Turn {
-                lane: name.clone(),
+            Some(First {
+                name,
+                lane,
                 share,
-                key: key.clone(),
+                key,
             })
         });
-        let first = firsts.next()?;
-        Some(self.across.choose(first, firsts))
+        self.across.choose(firsts).map(|first| Turn {
+            lane: first.name.clone(),
+            share: first.share,
+            key: first.key.clone(),
+        })
     }
 
     /// The value of an entry.
@@ -119,8 +124,8 @@ impl<L: Ord + Clone, K: Ord + Clone, V> FairQueue<L, K, V> {
 
     /// Counts a turn that was taken, after its entry was removed. `cost` is 1, or the tokens of a call to a model.
     pub fn charge(&mut self, lane: &L, share: &Share, weight: u32, cost: u64) {
-        self.in_lane(lane, |lane| lane.charge(share, weight, cost));
-        self.across.charge(share, weight, self.len == 0);
+        let mark = self.across.charge(share, weight, self.len == 0);
+        self.in_lane(lane, |lane| lane.charge(share, weight, cost, mark));
     }
 
     /// Counts a place that a tenant has in use until [`Self::release`], whether it has waited for it or not. A queue

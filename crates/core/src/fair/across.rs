@@ -1,12 +1,21 @@
-//! The choice between the first entries of several lanes, by what their tenants have in all lanes together.
+//! The choice between the first entries of several lanes, by what their tenants have in those lanes together. Other
+//! lanes do not count, or a tenant that is busy elsewhere would never get a turn here.
 
 use std::collections::BTreeMap;
 
-use super::Turn;
 use super::classes::Classes;
+use super::lane::Lane;
 use super::standing::{Clock, Standing, Sweep};
 use crate::limits;
 use crate::tenant::{Share, Tenant};
+
+/// The entry that would go next in one lane.
+pub(super) struct First<'a, L, K, V> {
+    pub(super) name: &'a L,
+    pub(super) lane: &'a Lane<K, V>,
+    pub(super) share: Share,
+    pub(super) key: &'a K,
+}
 
 /// How the tenants stand in a whole queue.
 #[derive(Debug, Default)]
@@ -45,12 +54,13 @@ impl Across {
         account.waiting[share.priority as usize] -= 1;
     }
 
-    /// Counts a turn. Costs in different lanes cannot be compared, so each is 1.
-    pub(super) fn charge(&mut self, share: &Share, weight: u32, is_last: bool) {
+    /// Counts a turn, and returns the tenant's use after it. Costs in different lanes cannot be compared, so each is 1.
+    pub(super) fn charge(&mut self, share: &Share, weight: u32, is_last: bool) -> u128 {
         let (account, clock) = self.account(&share.tenant);
         account.standing.set_weight(weight);
         clock.charge(&mut account.standing, 1, is_last);
         account.classes.charge(share.priority, account.waiting);
+        account.standing.used
     }
 
     pub(super) fn count(&mut self, tenant: &Tenant, change: isize) {
@@ -67,38 +77,52 @@ impl Across {
     }
 
     /// The one that goes first, by the rules that hold within a lane that is short of places.
-    pub(super) fn choose<L: Clone, K: Ord + Clone>(
+    pub(super) fn choose<'a, L, K: Ord + Clone, V>(
         &self,
-        first: Turn<L, K>,
-        others: impl Iterator<Item = Turn<L, K>>,
-    ) -> Turn<L, K> {
-        let mut others = others.peekable();
-        if others.peek().is_none() {
-            return first;
-        }
-        let standing = |turn: &Turn<L, K>| self.get(&turn.share.tenant).standing;
-        let is_before = |one: &Turn<L, K>, other: &Turn<L, K>| {
-            if one.share.tenant != other.share.tenant {
-                return (standing(one).used, &one.key) < (standing(other).used, &other.key);
-            }
-            let classes = self.get(&one.share.tenant).classes;
-            let rank = |turn: &Turn<L, K>| classes.rank(turn.share.priority);
-            (rank(one), &one.key) < (rank(other), &other.key)
+        firsts: impl Iterator<Item = First<'a, L, K, V>>,
+    ) -> Option<First<'a, L, K, V>> {
+        let rank = |first: &First<'a, L, K, V>| {
+            let classes = self.get(&first.share.tenant).classes;
+            (classes.rank(first.share.priority), first.key)
         };
-        let (mut fewest, mut least_used) = (first.clone(), first);
-        for turn in others {
-            let (places, least) = (standing(&turn).places(), standing(&fewest).places());
-            if places < least || (places == least && is_before(&turn, &fewest)) {
-                fewest = turn.clone();
-            }
-            if is_before(&turn, &least_used) {
-                least_used = turn;
-            }
+        let mut firsts = firsts;
+        let (first, second) = (firsts.next()?, firsts.next());
+        if second.is_none() {
+            return Some(first);
         }
-        match standing(&least_used).is_close_to(&standing(&fewest)) {
-            true => least_used,
-            false => fewest,
+        let firsts = std::iter::once(first).chain(second).chain(firsts);
+        if self.accounts.len() == 1 {
+            return firsts.min_by_key(rank);
         }
+        let firsts: Vec<_> = firsts.collect();
+        let tenant = self.next_tenant(&firsts)?.clone();
+        let own = firsts.into_iter();
+        own.filter(|first| first.share.tenant == tenant)
+            .min_by_key(rank)
+    }
+
+    fn next_tenant<'f, L, K: Ord + Clone, V>(
+        &self,
+        firsts: &'f [First<'_, L, K, V>],
+    ) -> Option<&'f Tenant> {
+        let mut tenants = BTreeMap::new();
+        for First { share, key, .. } in firsts {
+            let (_, oldest) = tenants.entry(&share.tenant).or_insert_with(|| {
+                let mut standing = self.get(&share.tenant).standing;
+                let usages = firsts.iter().map(|first| first.lane.usage(&share.tenant));
+                (standing.in_use, standing.used) =
+                    usages.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1.max(one.1)));
+                (standing, *key)
+            });
+            *oldest = (*oldest).min(*key);
+        }
+        let by_use = tenants
+            .iter()
+            .min_by_key(|(_, (own, key))| (own.used, *key))?;
+        let all = tenants.iter();
+        let by_places = all.min_by_key(|(_, (own, key))| (own.places(), own.used, *key))?;
+        let is_close = by_use.1.0.is_close_to(&by_places.1.0);
+        Some(if is_close { *by_use.0 } else { *by_places.0 })
     }
 
     fn get(&self, tenant: &Tenant) -> Account {

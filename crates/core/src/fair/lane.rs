@@ -33,6 +33,8 @@ struct Line<K, V> {
     standing: Standing,
     classes: Classes,
     is_parked: bool,
+    /// The tenant's use of the whole queue at its last turn in this lane.
+    mark: u128,
 }
 
 impl<K, V> Default for Lane<K, V> {
@@ -57,6 +59,7 @@ impl<K: Ord + Clone, V> Line<K, V> {
             standing: Standing::default(),
             classes: Classes::default(),
             is_parked: false,
+            mark: 0,
         }
     }
 
@@ -133,10 +136,11 @@ impl<K: Ord + Clone, V> Lane<K, V> {
         closest.or(Some(fewest))
     }
 
-    pub(super) fn charge(&mut self, share: &Share, weight: u32, cost: u64) {
+    pub(super) fn charge(&mut self, share: &Share, weight: u32, cost: u64, mark: u128) {
         let is_last = self.len == 0;
         self.change(&share.tenant, |line, clock| {
             line.standing.set_weight(weight);
+            line.mark = mark;
             clock.charge(&mut line.standing, cost, is_last);
             let waiting = line.entries.each_ref().map(BTreeMap::len);
             line.classes.charge(share.priority, waiting);
@@ -161,6 +165,12 @@ impl<K: Ord + Clone, V> Lane<K, V> {
 
     pub(super) fn waiting(&self, tenant: &Tenant) -> usize {
         self.lines.get(tenant).map_or(0, Line::len)
+    }
+
+    /// The places that a tenant has in use here, and the mark of its last turn.
+    pub(super) fn usage(&self, tenant: &Tenant) -> (usize, u128) {
+        let line = self.lines.get(tenant);
+        line.map_or((0, 0), |line| (line.standing.in_use, line.mark))
     }
 
     pub(super) fn is_unused(&self) -> bool {

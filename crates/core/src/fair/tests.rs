@@ -198,6 +198,21 @@ fn gives_priorities_their_turns_within_a_tenant_only() {
 }
 
 #[test]
+fn gives_turns_to_a_tenant_that_is_busy_in_other_lanes() {
+    let (flood, busy) = (normal("flood"), normal("busy"));
+    let mut rig = Rig::default();
+    rig.add(0, &flood, 1_000, 1);
+    rig.add(1, &busy, 1_000, 1);
+    let mut served = Vec::new();
+    for _ in 0..200 {
+        rig.queue.hold(&2, &busy.tenant);
+        (0..3).for_each(|_| rig.queue.charge(&2, &busy, 1, 1));
+        served.extend(rig.serve(4, 1));
+    }
+    assert_ratio(&served, (&busy, &flood), 1.0);
+}
+
+#[test]
 fn skips_parked_tenants_other_lanes_and_refused_entries() {
     let (first, second) = (normal("first"), normal("second"));
     let mut rig = Rig::default();
