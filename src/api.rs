@@ -17,6 +17,7 @@ mod audit;
 mod auth;
 mod backups;
 mod body;
+mod caps;
 mod cluster;
 mod compression;
 mod console;
@@ -92,6 +93,7 @@ pub fn router(api: Api) -> Router {
         .merge(plans::routes())
         .merge(schedules::routes())
         .merge(language_models::routes())
+        .merge(caps::routes())
         .merge(tools::routes())
         .merge(work::routes())
         .merge(proxy::routes())

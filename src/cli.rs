@@ -16,6 +16,7 @@
 
 mod attach;
 mod bench;
+mod caps;
 mod check;
 mod cluster;
 mod completions;
@@ -106,6 +107,8 @@ enum Command {
     /// List, show and try tools, and force their circuit breakers
     #[command(subcommand)]
     Tools(tools::Command),
+    /// Limit the rate, the tokens and the parallel calls of the cluster or of each tenant
+    Caps(caps::Arguments),
     /// Serve a tool of your own: start a command for each of its tasks
     Work(work::Arguments),
     /// List the workers that are connected
@@ -208,6 +211,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Waits(arguments) => block_on(waits::run(arguments)),
         Command::Models(arguments) => block_on(models::run(arguments)),
         Command::Tools(command) => block_on(tools::run(command)),
+        Command::Caps(arguments) => block_on(caps::run(arguments)),
         Command::Work(arguments) => block_on(work::run(arguments)),
         Command::Workers(arguments) => block_on(workers::run(arguments)),
         Command::Guard => block_on_one_thread(async { Ok(process::guard().await.map(|()| 0)?) }),

@@ -111,6 +111,11 @@ impl Cluster {
         &self.0.me
     }
 
+    /// How long the lease of a node lives.
+    pub fn lease(&self) -> Duration {
+        self.0.options.lease
+    }
+
     /// Where others reach this node.
     pub fn address(&self) -> &str {
         &self.0.address

@@ -204,6 +204,11 @@ impl Node {
             let frontend = frontend.clone();
             async move { frontend.keep_declarations().await }
         });
+        let (link, lease) = (self.router.caps(), cluster.lease());
+        cluster.keep("exchanging grants of caps", move || {
+            let link = link.clone();
+            async move { link.keep(lease).await }
+        });
         let runtime = self.runtime.clone();
         cluster.keep("reading shared rows", move || {
             let runtime = runtime.clone();

@@ -146,7 +146,7 @@ impl Caps {
     }
 
     /// Whether there are no caps. It takes no lock.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.rows.is_empty()
     }
 

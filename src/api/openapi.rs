@@ -73,6 +73,7 @@ pub(super) fn under_base<S>(
         (name = "plans", description = "Plans that are stored under a name, to start runs with them"),
         (name = "models", description = "The language models that steps can use"),
         (name = "tools", description = "The tools that steps can call, and their circuit breakers"),
+        (name = "caps", description = "Limits on rate, tokens and parallel calls, for the cluster or for each tenant"),
         (name = "workers", description = "Declare your own tools, and carry out their tasks"),
         (name = "health", description = "Health checks"),
         (name = "operating", description = "Metrics, the supervision tree, and commands for operators"),

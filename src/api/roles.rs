@@ -83,6 +83,8 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("PUT", "/work/{task}/output", WORK),
     ("PUT", "/tools/{name}", WORK),
     ("DELETE", "/tools/{name}", ADMIN),
+    ("PUT", "/caps/{name}", ADMIN),
+    ("DELETE", "/caps/{name}", ADMIN),
     ("PUT", "/plans/{name}", ADMIN),
     ("DELETE", "/plans/{name}", ADMIN),
     ("PUT", "/admin/log-level", ADMIN),

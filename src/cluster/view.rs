@@ -5,7 +5,7 @@ use crane_cluster::gateway::CallError;
 use crane_cluster::gateway::envelope::{self, Reply};
 use crane_cluster::ownership::protocol::{Liveness, Phase};
 use crane_core::{Epoch, NodeName, ShardId};
-use crane_router::{ClusterView, Peer, Place};
+use crane_router::{ClusterView, NodeLife, Peer, Place};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
@@ -54,6 +54,20 @@ impl ClusterView for Cluster {
                 node: member.node.clone(),
                 accepts: member.liveness == Liveness::Alive && member.info.phase == Phase::Up,
                 has_store: member.info.store_ok,
+            })
+            .collect()
+    }
+
+    fn lives(&self) -> Vec<NodeLife> {
+        let members = self.members();
+        let members = members.borrow();
+        let listed = members.members.iter();
+        listed
+            .filter(|member| member.liveness != Liveness::Down || member.has_left())
+            .map(|member| NodeLife {
+                node: member.node.clone(),
+                generation: member.generation,
+                has_left: member.has_left(),
             })
             .collect()
     }

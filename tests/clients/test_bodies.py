@@ -67,6 +67,7 @@ def fill(client, count, size):
     for n in range(count):
         question = {"id": "q", "wait": {"approval": text[:2000]}}
         send("PUT", f"/tools/t{n}", {"description": text[:200], "input_schema": {"type": "object"}})
+        send("PUT", f"/caps/t{n}", {"on": ["model:unused"], "rate": "500/1m"})
         send("PUT", f"/plans/t{n}", {"final_goal": text[:200], "schedule": {"every": "999h"}, "steps": [question]})
         send("POST", "/runs", {"plan": {"steps": [question]}})
     steps = [

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::cap::{Reply, Report, Surroundings, Usage};
-use crane_core::{NodeName, Timestamp, limits};
+use crane_core::{Epoch, NodeName, Timestamp, limits};
 
 use super::Caps;
 
@@ -98,10 +98,12 @@ impl Caps {
         self.0.has_report.notify_one();
     }
 
-    /// Responds to the report of another node; `None` unless this one owns the caps.
-    pub fn exchange(&self, report: Report) -> Option<Reply> {
+    /// Responds to the report of another node; `None` unless this one owns the caps in `epoch`. A report for an earlier
+    /// owner may be older than that owner's last grants.
+    pub fn exchange(&self, report: Report, epoch: Epoch) -> Option<Reply> {
         let (mut state, now) = self.lock();
-        let reply = state.owner()?.exchange(report, now);
+        let owner = state.owner().filter(|owner| owner.epoch() == epoch)?;
+        let reply = owner.exchange(report, now);
         self.0.has_work.notify_one();
         Some(reply)
     }

@@ -34,6 +34,7 @@
 
 mod addresses;
 mod bench;
+mod caps;
 mod commands;
 mod error;
 mod events;
@@ -69,6 +70,7 @@ use reqwest::Url;
 use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
+pub use crane_api_types::{Cap, CapSettings};
 pub use crane_api_types::{
     Divergence, DivergentCall, Event, FollowLink, HookResponse, HookSample, Message, NewFollowLink,
     NewRun, OpenWait, PlanRun, RefusedHook, Run, RunPlan, RunSummary, Schedule, StoredPlan,

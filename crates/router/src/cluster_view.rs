@@ -6,7 +6,7 @@ use std::fmt;
 use crane_cluster::Owner;
 use crane_cluster::gateway::CallError;
 use crane_cluster::gateway::envelope::{self, Reply};
-use crane_core::{Epoch, NodeName, ShardId};
+use crane_core::{Epoch, Generation, NodeName, ShardId};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
@@ -37,6 +37,17 @@ pub struct Peer {
     pub has_store: bool,
 }
 
+/// One life of another node, which has not failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeLife {
+    /// Its name.
+    pub node: NodeName,
+    /// Higher at each start.
+    pub generation: Generation,
+    /// Whether it has left the cluster in order.
+    pub has_left: bool,
+}
+
 /// The cluster as the router sees it.
 pub trait ClusterView: fmt::Debug + Send + Sync + 'static {
     /// This node.
@@ -62,6 +73,16 @@ pub trait ClusterView: fmt::Debug + Send + Sync + 'static {
 
     /// The others that are not down.
     fn peers(&self) -> Vec<Peer>;
+
+    /// The others that are alive or have left in order. One that has failed is missing.
+    fn lives(&self) -> Vec<NodeLife> {
+        let life = |peer: Peer| NodeLife {
+            node: peer.node,
+            generation: Generation(0),
+            has_left: false,
+        };
+        self.peers().into_iter().map(life).collect()
+    }
 
     /// Sends a request to another node.
     fn call<'a>(

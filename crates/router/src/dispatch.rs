@@ -38,6 +38,10 @@ impl Dispatch for Dispatcher {
                 let frontend = frontend.clone();
                 return Box::pin(async move { frontend.respond_to_proxy(message.body).await });
             }
+            Some((_, reports)) if message.kind == wire::CAPS => {
+                let link = reports.caps();
+                return Box::pin(async move { link.respond(&message).await });
+            }
             Some((_, reports)) if message.kind == wire::REPORT => {
                 let reports = reports.clone();
                 return Box::pin(async move { reports.respond(&message.body).await });

@@ -18,6 +18,7 @@
 
 mod alone;
 mod attempts;
+mod caps;
 mod cluster_view;
 pub mod condition;
 mod dispatch;
@@ -42,7 +43,8 @@ pub mod testing;
 mod tests;
 mod wire;
 
-pub use cluster_view::{ClusterView, Peer, Place};
+pub use caps::{CapLink, CapUsage};
+pub use cluster_view::{ClusterView, NodeLife, Peer, Place};
 pub use dispatch::Dispatcher;
 pub use error::{ErrorKind, RouteError};
 pub use frontend::{ProxyReader, Worked, WorkerFrontend, WorkerFrontend as Door};

@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::to_vec;
 
+use crate::caps::CapLink;
 use crate::cluster_view::{ClusterView, Place};
 use crate::condition::NodeCondition;
 use crate::routing::Routing;
@@ -84,6 +85,10 @@ pub struct Reports {
 impl Reports {
     pub(crate) fn new(runtime: Runtime, routing: Routing) -> Self {
         Self { runtime, routing }
+    }
+
+    pub(crate) fn caps(&self) -> CapLink {
+        CapLink::new(self.runtime.clone(), self.routing.cluster().clone())
     }
 
     /// This node, and the others that are not down.

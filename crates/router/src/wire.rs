@@ -23,6 +23,8 @@ pub(crate) use response::{decode_response, encode_response};
 pub(crate) const WORK: u16 = 48;
 /// The kind of the requests for what a node knows of itself; they are plain JSON.
 pub(crate) const REPORT: u16 = 49;
+/// The kind of the messages about caps; they are plain JSON.
+pub(crate) const CAPS: u16 = 57;
 /// The kind of the requests that a node is to send to another one.
 const RELAY: u16 = 50;
 /// The kind of the calls that a frontend makes for the model proxy; they have a form of their own.

@@ -32,6 +32,8 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("delete", "/plans/{name}", Role::Admin),
     ("post", "/tools/{name}/test", Role::Submit),
     ("post", "/tools/{name}/breaker", Role::Operate),
+    ("put", "/caps/{name}", Role::Admin),
+    ("delete", "/caps/{name}", Role::Admin),
     ("post", "/models/{name}/try", Role::Operate),
     ("post", "/models/{name}/reset", Role::Operate),
     ("put", "/tools/{name}", Role::Work),

@@ -147,6 +147,16 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         404,
     ),
     ("DELETE", "/plans/{name}", "/plans/one", "", 200),
+    (
+        "PUT",
+        "/caps/{name}",
+        "/caps/one",
+        r#"{"on":["model:m"],"rate":"5/1s"}"#,
+        201,
+    ),
+    ("GET", "/caps", "/caps", "", 200),
+    ("GET", "/caps/{name}", "/caps/one", "", 200),
+    ("DELETE", "/caps/{name}", "/caps/one", "", 204),
     ("GET", "/models", "/models", "", 200),
     // models.rs has a node with models.
     ("POST", "/models/{name}/try", "/models/m/try", "", 404),

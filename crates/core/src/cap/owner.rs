@@ -128,6 +128,11 @@ impl Owner {
         }
     }
 
+    /// Its epoch. Give it only reports that were sent to the owner of this one.
+    pub fn epoch(&self) -> Epoch {
+        Epoch(self.epoch)
+    }
+
     /// Replaces the caps. One that has only changed its limits keeps what is in its buckets.
     pub fn define(&mut self, rules: BTreeMap<Arc<str>, Rule>, now: Timestamp) {
         let keys: Vec<ClaimKey> = self.claims.keys().copied().collect();

@@ -29,6 +29,11 @@ impl Router {
         Reports::new(self.runtime.clone(), self.routing.clone())
     }
 
+    /// The way to the node that owns the caps.
+    pub fn caps(&self) -> crate::caps::CapLink {
+        self.reports().caps()
+    }
+
     /// A view of a run, as JSON text.
     ///
     /// # Errors

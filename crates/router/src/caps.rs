@@ -1,0 +1,207 @@
+//! Carries the messages of the caps between nodes. What they mean is decided in [`crane_core::cap`].
+//!
+//! ```text
+//!   any node ── Report ──> the owner of the caps' shard     the reply has the grants
+//!            <── Nudge ──                                   "report now": grants wait, or the owner is new
+//! ```
+//!
+//! Without caps, nothing is sent.
+
+mod losses;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_actors::Runtime;
+use crane_cluster::gateway::CallError;
+use crane_cluster::gateway::envelope::{self, Reply};
+use crane_core::cap::{self, Report, Usage};
+use crane_core::{Epoch, NodeName, limits};
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster_view::{ClusterView, Place};
+use crate::wire::CAPS;
+use losses::Losses;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Message {
+    /// With the revision of the sender's caps.
+    Report(u64, Report),
+    Nudge,
+    Usage,
+    /// The caps have changed. It also shows whether a node knows of caps at all.
+    Refresh,
+}
+
+/// The use of each cap that is in use, and the node that owns the caps.
+pub type CapUsage = (NodeName, BTreeMap<Arc<str>, Usage>);
+
+/// This node's way to the owner of the caps, and the owner's way to the others. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct CapLink {
+    runtime: Runtime,
+    cluster: Arc<dyn ClusterView>,
+}
+
+impl CapLink {
+    pub(crate) fn new(runtime: Runtime, cluster: Arc<dyn ClusterView>) -> Self {
+        Self { runtime, cluster }
+    }
+
+    /// Does the work of a node of a cluster whose leases last for `lease`. Runs until it is dropped.
+    pub async fn keep(&self, lease: Duration) {
+        // An earlier call may have been dropped with a report under way.
+        self.runtime.caps().disconnect();
+        tokio::join!(
+            self.keep_reporting(),
+            self.keep_nudging(),
+            self.keep_observing(lease)
+        );
+    }
+
+    async fn keep_reporting(&self) {
+        let caps = self.runtime.caps();
+        loop {
+            let report = caps.next_report(self.cluster.me()).await;
+            let message = Message::Report(caps.revision(), report);
+            match self.ask_owner(&message).await {
+                Some((_, reply)) => caps.accept(reply),
+                None => {
+                    caps.disconnect();
+                    tokio::time::sleep(limits::CAP_RETRY).await;
+                }
+            }
+        }
+    }
+
+    /// A node that does not respond delays no other.
+    async fn keep_nudging(&self) {
+        let caps = self.runtime.caps();
+        let mut calls = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                nodes = caps.next_nudges() => {
+                    calls.extend(nodes.into_iter().map(|node| self.nudge(node)));
+                }
+                Some(()) = calls.next() => {}
+            }
+        }
+    }
+
+    async fn nudge(&self, node: NodeName) {
+        if let Some(Reply::NotUnderstood(_)) =
+            self.call(&node, Epoch::default(), &Message::Nudge).await
+        {
+            self.runtime.caps().exempt(node);
+        }
+    }
+
+    async fn keep_observing(&self, lease: Duration) {
+        let (caps, mut changes) = (self.runtime.caps(), self.cluster.changed());
+        let (mut losses, mut place) = (Losses::default(), Place::Unowned);
+        loop {
+            if losses.observe(self.cluster.lives()) {
+                let longer = self.runtime.longer_leases_of_caps(lease);
+                caps.observe(losses.living(), losses.lost_ago(), (lease, longer));
+            }
+            let before = std::mem::replace(&mut place, self.cluster.place(cap::SHARD));
+            if before != place && !caps.is_empty() {
+                caps.nudge();
+            }
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// How the caps are used in the whole cluster; `None` if their owner does not respond.
+    pub async fn usage(&self) -> Option<CapUsage> {
+        match self.runtime.caps().usage() {
+            Some(usage) => Some((self.cluster.me().clone(), usage)),
+            None => self.ask_owner(&Message::Usage).await,
+        }
+    }
+
+    /// Lets all other nodes read the caps anew. Returns those of a version without caps, which would ignore them.
+    pub async fn announce(&self) -> BTreeSet<NodeName> {
+        let calls = self.cluster.peers().into_iter().map(|peer| async move {
+            let reply = self
+                .call(&peer.node, Epoch::default(), &Message::Refresh)
+                .await;
+            matches!(reply, Some(Reply::NotUnderstood(_))).then_some(peer.node)
+        });
+        join_all(calls).await.into_iter().flatten().collect()
+    }
+
+    /// The response of the owner, if that is another node and responds.
+    async fn ask_owner<T: DeserializeOwned>(&self, message: &Message) -> Option<(NodeName, T)> {
+        let Place::Remote { node, epoch } = self.cluster.place(cap::SHARD) else {
+            self.cluster.refresh();
+            return None;
+        };
+        match self.call(&node, epoch, message).await? {
+            Reply::Done(bytes) => return Some((node, serde_json::from_slice(&bytes).ok()?)),
+            Reply::NotOwner { owner, epoch } => self.cluster.learn(cap::SHARD, owner, epoch),
+            reply => tracing::debug!(%node, ?reply, "the owner of the caps has not replied"),
+        }
+        None
+    }
+
+    async fn call(&self, node: &NodeName, epoch: Epoch, message: &Message) -> Option<Reply> {
+        let request = envelope::Request {
+            kind: CAPS,
+            run: None,
+            epoch,
+            trace: None,
+            deadline: limits::CAP_HEARTBEAT,
+            hops: 0,
+            body: serde_json::to_vec(message).ok()?,
+        };
+        let reply = self.cluster.call(node, &request).await;
+        let note =
+            |error: &CallError| tracing::debug!(%node, %error, "a message about caps was lost");
+        reply.inspect_err(note).ok()
+    }
+
+    /// Responds to the message of another node.
+    pub(crate) async fn respond(&self, request: &envelope::Request) -> Reply {
+        let caps = self.runtime.caps();
+        let message = match serde_json::from_slice(&request.body) {
+            Ok(message) => message,
+            Err(error) => return Reply::NotUnderstood(error.to_string()),
+        };
+        // The owner would take a cap that it has not heard of for a deleted one.
+        let is_behind = match &message {
+            Message::Report(revision, _) => *revision != caps.revision(),
+            Message::Refresh => true,
+            Message::Nudge | Message::Usage => false,
+        };
+        if is_behind && let Err(error) = caps.refresh().await {
+            return Reply::Failed(error.to_string());
+        }
+        match message {
+            Message::Report(_, report) => self.as_owner(caps.exchange(report, request.epoch)),
+            Message::Usage => self.as_owner(caps.usage()),
+            Message::Nudge => {
+                caps.nudge();
+                Reply::Done(Vec::new())
+            }
+            Message::Refresh => Reply::Done(Vec::new()),
+        }
+    }
+
+    fn as_owner(&self, response: Option<impl Serialize>) -> Reply {
+        let Some(response) = response else {
+            let (owner, epoch) = self.cluster.owner(cap::SHARD);
+            return Reply::NotOwner { owner, epoch };
+        };
+        let bytes = serde_json::to_vec(&response);
+        bytes.map_or_else(|error| Reply::Failed(error.to_string()), Reply::Done)
+    }
+}
