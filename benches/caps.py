@@ -1,0 +1,243 @@
+#!/usr/bin/env python3
+"""What a provider counts of three nodes under a cap: in steady state, and while nodes are killed and paused.
+
+    python3 benches/caps.py target/dist/crane [--without-caps]
+
+It also measures the time that a cap adds to a call on a node that does not own the caps. It fails if the provider sees
+more than a cap allows; `--without-caps` shows that it would. It needs PostgreSQL's programs, pydantic and Linux. One
+line of JSON a figure.
+"""
+
+import argparse
+import json
+import os
+import signal
+import socket
+import statistics
+import sys
+import threading
+import time
+from collections.abc import Callable, Generator, Iterable
+from contextlib import ExitStack, closing, contextmanager
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import accumulate, pairwise
+from pathlib import Path
+from typing import Any
+
+from compare.postgres import database  # pyright: ignore[reportUnknownVariableType]
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
+import crane.testing
+
+IS_QUICK = os.environ.get("CRANE_BENCH_QUICK") == "1"
+STEADY_SECONDS = 1 if IS_QUICK else 15
+LEASE_SECONDS = 3
+RATE, BURST, PARALLEL = 30, 10, 6
+CALL_SECONDS = 0.3
+Node = crane.testing.Server
+
+
+class Provider(ThreadingHTTPServer):
+    """Notes when each request begins and ends."""
+
+    request_queue_size = 256
+
+    def __init__(self, seconds: float) -> None:
+        self.calls: list[tuple[float, float]] = []
+        calls = self.calls
+
+        class Handler(BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+
+            def do_GET(self) -> None:
+                began = time.monotonic()
+                time.sleep(seconds)
+                calls.append((began, time.monotonic()))
+                self.wfile.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.host = f"127.0.0.1:{self.server_port}"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, request: object, client_address: object) -> None:
+        """Nodes are killed in the middle of their requests."""
+
+    def starts(self) -> list[float]:
+        return sorted(began for began, _ in self.calls)
+
+    def most_at_once(self) -> int:
+        changes = sorted([(began, 1) for began, _ in self.calls] + [(ended, -1) for _, ended in self.calls])
+        return max(accumulate(change for _, change in changes))
+
+    def largest_burst(self) -> float:
+        """The most calls in any time T, less RATE x T."""
+        ahead = [number - RATE * began for number, began in enumerate(self.starts())]
+        return max(now - least + 1 for now, least in zip(ahead, accumulate(ahead, min), strict=True))
+
+
+def call(node: Node, method: str, path: str, body: object = None) -> Any:
+    with closing(HTTPConnection(node.url.removeprefix("http://"), timeout=90)) as connection:
+        content = None if body is None else json.dumps(body).encode()
+        connection.request(method, f"/api/v1{path}", content, {"content-type": "application/json"})
+        response = connection.getresponse()
+        text = response.read()
+    if response.status >= 300:
+        raise RuntimeError(f"{method} {path}: {response.status} {text!r}")
+    return json.loads(text or "null")
+
+
+def wait_until(what: str, holds: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 120
+    while not holds():
+        if time.monotonic() > deadline:
+            raise TimeoutError(what)
+        time.sleep(0.1)
+
+
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def owners(node: Node) -> list[str | None]:
+    """The owner of each shard. That of the first owns the caps."""
+    return [shard.get("owner") for shard in call(node, "GET", "/cluster")["shards"]]
+
+
+def is_balanced(node: Node) -> bool:
+    shards = owners(node)
+    return all(shards.count(f"n{number}") >= len(shards) // 3 - 1 for number in range(3))
+
+
+@contextmanager
+def cluster(url: str) -> Generator[dict[str, Node]]:
+    addresses = [free_address() for _ in range(3)]
+    with ExitStack() as stack:
+        nodes: dict[str, Node] = {}
+        for number, address in enumerate(addresses):
+            config = f"""
+                node = {{ name = "n{number}" }}
+                store = {{ url = "{url}" }}
+                cluster = {{ listen = "{address}", seeds = {json.dumps(addresses)}, lease = "{LEASE_SECONDS}s" }}
+                tools.http = {{ allow = ["127.0.0.1/32"] }}
+            """
+            nodes[f"n{number}"] = stack.enter_context(crane.testing.server(config=config))
+        wait_until("the shards are not balanced", lambda: all(map(is_balanced, nodes.values())))
+        yield nodes
+
+
+def by_role(nodes: dict[str, Node], asked: Node) -> list[Node]:
+    """The owner of the caps, and then the others."""
+    owner = owners(asked)[0]
+    return [nodes[name] for name in sorted(nodes, key=lambda name: name != owner)]
+
+
+def loop(provider: Provider, calls: int, at_once: int) -> dict[str, object]:
+    step = {"id": "call", "tool": "http", "input": {"url": f"http://{provider.host}/"}}
+    return {"plan": {"steps": [step | {"for_each": list(range(calls)), "max_parallel": at_once}]}}
+
+
+@contextmanager
+def load(nodes: list[Node], provider: Provider, limits: dict[str, object] | None) -> Generator[None]:
+    """Puts a cap on the provider, and keeps calls to it waiting on each of the nodes."""
+    path = f"/caps/p{provider.server_port}"
+    if limits:
+        call(nodes[0], "PUT", path, {"on": [f"http:{provider.host}"]} | limits)
+    runs = [call(node, "POST", "/runs", loop(provider, 3000, 16))["run_id"] for node in nodes]
+    wait_until("no call has arrived", lambda: len(provider.calls) > BURST)
+    yield
+    for run in runs:
+        if call(nodes[0], "GET", f"/runs/{run}")["completed_at"] is None:
+            call(nodes[0], "DELETE", f"/runs/{run}")
+
+
+def steady(nodes: list[Node], limits: dict[str, object]) -> float:
+    """The share of the cap that is used."""
+    provider = Provider(CALL_SECONDS if "parallel" in limits else 0)
+    with load(nodes, provider, limits):
+        since = time.monotonic()
+        time.sleep(STEADY_SECONDS + CALL_SECONDS)
+    until = since + STEADY_SECONDS
+    if "parallel" in limits:
+        busy = sum(max(0, min(ended, until) - max(began, since)) for began, ended in provider.calls)
+        return busy / (PARALLEL * STEADY_SECONDS)
+    return sum(since <= began < until for began in provider.starts()) / (RATE * STEADY_SECONDS)
+
+
+def added_milliseconds(node: Node) -> float:
+    """The difference between the median times of a call in a chain with a cap that is never reached, and without."""
+    free, capped = Provider(0), Provider(0)
+    call(node, "PUT", "/caps/wide", {"on": [f"http:{capped.host}"], "rate": "100000/1s", "parallel": 1000})
+    for provider in [free, capped] * (1 if IS_QUICK else 5):
+        call(node, "POST", "/runs?wait=60s", loop(provider, 20 if IS_QUICK else 200, 1))
+    without, under = (statistics.median(b - a for a, b in pairwise(one.starts())) for one in (free, capped))
+    return 1000 * (under - without)
+
+
+def resumed(providers: Iterable[Provider]) -> None:
+    since = time.monotonic()
+    for provider in providers:
+        wait_until("calls have not resumed", lambda one=provider: sum(at > since for at in one.starts()) > 2 * BURST)
+
+
+def pause(node: Node, seconds: float) -> None:
+    process = node._process  # pyright: ignore[reportPrivateUsage]
+    assert process
+    process.send_signal(signal.SIGSTOP)
+    time.sleep(seconds)
+    process.send_signal(signal.SIGCONT)
+
+
+def disturbed(nodes: dict[str, Node], has_caps: bool) -> dict[str, float]:
+    quick, slow, everywhere = Provider(0), Provider(CALL_SECONDS), list(nodes.values())
+    began = time.monotonic()
+    with (
+        load(everywhere, quick, {"rate": f"{RATE}/1s", "burst": BURST} if has_caps else None),
+        load(everywhere, slow, {"parallel": PARALLEL} if has_caps else None),
+    ):
+        for role, fault in [(0, "kill"), (1, "pause"), (0, "pause"), (1, "kill")][: (1 if IS_QUICK else 4) * has_caps]:
+            node = by_role(nodes, everywhere[0])[role]
+            if fault == "kill":
+                node.kill()
+                resumed([quick, slow])
+                node.start()
+            else:
+                pause(node, 2 * LEASE_SECONDS)
+            resumed([quick, slow])
+    longest = [max(b - a for a, b in pairwise(provider.starts())) for provider in (quick, slow)]
+    return {
+        "above_the_rate": max(number + 1 - BURST - RATE * (at - began) for number, at in enumerate(quick.starts())),
+        # The time between a permit and its request varies, which can add a little to this.
+        "largest_burst": quick.largest_burst(),
+        "most_at_once": slow.most_at_once(),
+        "longest_stop_under_rate": longest[0],
+        "longest_stop_under_parallel": longest[1],
+    }
+
+
+def show(figure: str, **values: float) -> None:
+    print(json.dumps({"figure": figure} | {name: round(value, 3) for name, value in values.items()}), flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program")
+    parser.add_argument("--without-caps", action="store_true", help="the control, which has to fail")
+    arguments = parser.parse_args()
+    os.environ["CRANE_BIN"] = os.path.abspath(arguments.program)
+    with database() as url, cluster(url) as nodes:
+        if not arguments.without_caps:
+            owner, other, third = by_role(nodes, nodes["n0"])
+            show("added to a call", milliseconds=added_milliseconds(other))
+            for where, some in (("one node", [other]), ("three nodes", [owner, other, third])):
+                rate = steady(some, {"rate": f"{RATE}/1s", "burst": BURST})
+                show(f"share of the cap, with calls on {where}", rate=rate, parallel=steady(some, {"parallel": PARALLEL}))
+        figures = disturbed(nodes, not arguments.without_caps)
+    show(f"under faults, with burst {BURST} and parallel {PARALLEL}", **figures)
+    if figures["above_the_rate"] > 0 or figures["most_at_once"] > PARALLEL:
+        sys.exit("the provider has seen more than the cap")
+
+
+if __name__ == "__main__":
+    main()
