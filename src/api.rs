@@ -56,6 +56,7 @@ mod runs;
 mod schedules;
 mod state;
 mod stats;
+mod subscriptions;
 mod supervision;
 #[cfg(test)]
 mod tests;
@@ -92,6 +93,7 @@ pub fn router(api: Api) -> Router {
         .merge(files::routes())
         .merge(plans::routes())
         .merge(schedules::routes())
+        .merge(subscriptions::routes())
         .merge(language_models::routes())
         .merge(caps::routes())
         .merge(tools::routes())

@@ -44,6 +44,7 @@ mod screen;
 mod serve;
 mod session;
 mod store;
+mod subscriptions;
 mod supervised;
 mod target;
 mod threads;
@@ -141,6 +142,8 @@ enum Command {
     /// Try the hook of a stored plan or a workflow, and list refused webhooks
     #[command(subcommand)]
     Hooks(hooks::Command),
+    /// Be notified when runs end or ask a person
+    Subscriptions(subscriptions::Arguments),
     /// Upload and download files
     #[command(subcommand)]
     Files(files::Command),
@@ -223,6 +226,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Plan(command) => plan::run(&command),
         Command::Schedules(arguments) => block_on(schedules::run(arguments)),
         Command::Hooks(command) => block_on(hooks::run(command)),
+        Command::Subscriptions(arguments) => block_on(subscriptions::run(arguments)),
         Command::Plans(command) => block_on(plans::run(command)),
         Command::Files(command) => block_on(files::run(command)),
         Command::Config(command) => config::run(&command, cli.log.as_deref()),

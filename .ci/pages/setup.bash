@@ -181,6 +181,10 @@ case $1 in
         LINK=$(<./link)
         export LINK
         ;;
+    docs/notification-recipes.md)
+        sed -n '/^```toml/,/^```$/{/```/!p}' "$root/$1" >crane.toml
+        export SLACK_WEBHOOK_URL=https://hooks.slack.com/services/example RESEND_API_KEY=example
+        ;;
     docs/workers.md)
         save resize.json '{"type": "object"}'
         save resize.sh $'#!/bin/sh\ncat'

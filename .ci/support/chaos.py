@@ -26,7 +26,7 @@ import crane
 import postgres
 from fakes import web
 from fakes.company import Company
-from start import HERE, Node, start
+from start import HERE, Node, start, subscribe
 
 BEGAN = time.monotonic()
 # At least this many tickets are accepted and have not ended at every crash.
@@ -235,6 +235,7 @@ def finish_greedy(desk, tickets):
 def survives(desk):
     desk.start(checks.USD_PER_DAY)
     desk.nodes[0].store(HERE / "ticket.yaml")
+    subscribe(desk.nodes)
     desk.nodes[0].store(desk.variant("report.yaml", r'cron: "[^"]*", timezone: \S+', "every: 2s"))
     tickets, world = [new_ticket(number) for number in range(25 * len(KILLS) + BACKLOG)], desk.world
     backlog, last_wave = tickets[-BACKLOG:], threading.Event()
@@ -286,6 +287,7 @@ def control(desk):
     desk.start(usd_per_day=100)
     plan = desk.variant("ticket.yaml", r"budget: .*", "")
     desk.nodes[0].store(plan)
+    subscribe(desk.nodes)
     _, repeated, endless = tickets = [new_ticket(number) for number in (1, 2, 10)]
     for ticket in tickets[:2]:
         desk.deliver(ticket)
@@ -294,6 +296,7 @@ def control(desk):
     shutil.rmtree(desk.folder / desk.nodes[0].name)
     start_again()
     desk.nodes[0].store(plan)
+    subscribe(desk.nodes)
     desk.world.chat.clear()
     del desk.runs[repeated["id"]]
     with desk.world.holding("/mail") as caught:

@@ -57,5 +57,7 @@ def check(world, tickets, histories):
         found = [*check_answer(ticket, run, mails), *(check_bills(run, events, bills) if run else ())]
         if any(mail["at"] < world.approved.get(ticket["id"], float("inf")) for mail in mails):
             found.append(("not approved", mails))
+        if sum(post["ticket"] == ticket["id"] for post in world.chat) > 1:
+            found.append(("posted twice", None))
         yield from ((kind, ticket["id"], details) for kind, details in found)
     yield from (("reported twice", subject, n) for subject, n in Counter(world.reports()).items() if n > 1)

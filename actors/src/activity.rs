@@ -47,7 +47,9 @@ impl Activity {
             return;
         };
         self.changes.note(run.id, last.at);
-        self.stats.note(run, records, last.at);
+        if !run.id.is_delivery() {
+            self.stats.note(run, records, last.at);
+        }
         // The order to a parent is in the log already, and may have reached thousands of children.
         let is_passed_on = records
             .iter()

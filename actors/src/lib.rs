@@ -35,6 +35,7 @@ pub mod links;
 pub mod memory;
 pub mod metrics;
 pub mod models;
+pub mod notify;
 pub mod planner;
 pub mod probe;
 pub mod proxy;

@@ -143,7 +143,8 @@ impl Links {
             ToolError::transient(format!("the key for links cannot be stored: {error}"))
         })?;
         let links = placeholders.iter().filter_map(|placeholder| {
-            let token = token(key, run, &placeholder.place(input)?);
+            let (run, place) = placeholder.place(input)?.locate(run);
+            let token = token(key, run, &place);
             Some(GivenLink {
                 at: placeholder.0.clone(),
                 url: format!("{address}/{PATH}/{token}"),

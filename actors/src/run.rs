@@ -48,6 +48,7 @@ use crate::alarms::Alarm;
 use crate::background::background;
 use crate::mailbox::{Mail, Mailbox};
 use crate::metrics::ActorKind;
+use crate::notify::Outbox;
 use crate::proxy::calls::ProxyCalls;
 use crate::queued::{Queued, Reply};
 use crate::services::{ActorGuard, Services};
@@ -157,6 +158,8 @@ pub(crate) struct RunState {
     held: Vec<Record>,
     /// The spans that they end.
     spans: Vec<Span>,
+    /// The notifications of their last turn.
+    outbox: Option<Box<Outbox>>,
     /// Set while [`RunMsg::Save`] will come.
     alarm: Option<Alarm>,
     /// Responses to callers that wait for the end of the run anyway, and so for the next batch.
@@ -285,6 +288,7 @@ impl Actor for RunActor {
             queue: args.inputs,
             held: Vec::new(),
             spans: Vec::new(),
+            outbox: None,
             alarm: None,
             planning: None,
             patient: Vec::new(),

@@ -18,6 +18,7 @@ mod resetting;
 mod schedules;
 mod signal;
 mod submitting;
+mod subscriptions;
 mod tools;
 mod waits;
 
@@ -35,6 +36,7 @@ use tokio::sync::{oneshot, watch};
 use crate::follow::{Follower, ProgressReader, Tail};
 use crate::mailbox::Mailbox;
 use crate::metrics::ActorKind;
+use crate::notify::listing;
 use crate::payloads::PayloadReader;
 use crate::probe::Prober;
 use crate::runs::Runs;
@@ -48,6 +50,7 @@ pub use crate::metrics::planner::PlannerFigures;
 pub use crate::options::{Leased, Options, Owning, Restore};
 pub use models::{ModelTried, ModelView};
 pub use observing::Figures;
+pub use subscriptions::SavedSubscription;
 pub use tools::{ToolView, Tried};
 
 /// A running node. Cheap to clone.
@@ -87,6 +90,9 @@ impl Runtime {
         catalog::restore(&services, None).await?;
         Sweeper::new(&services, &shards).start();
         crate::files::start_sweeping(&services);
+        if restore == Restore::All {
+            crate::notify::start_sweeping(&services);
+        }
         tools::restore_breakers(&services).await?;
         let mut unfinished = unfinished_by_shard(&services, shards.count()).await?;
         let count = unfinished.iter().map(Vec::len).sum();
@@ -215,10 +221,10 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn list(&self, filter: Filter, page: Page) -> Result<Listing, ReadError> {
-        Ok(self.services.store.list(filter, page).await?)
+        Ok(listing::list(self.services.store.as_ref(), filter, page).await?)
     }
 
-    /// Number of runs by status.
+    /// Number of runs by status, without deliveries.
     ///
     /// # Errors
     /// When the store fails.

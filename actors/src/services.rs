@@ -26,6 +26,7 @@ use crate::links::Links;
 use crate::memory::Memory;
 use crate::metrics::{ActorKind, Failure, RuntimeMetrics};
 use crate::models::ledger::Ledger;
+use crate::notify::state::Notifier;
 use crate::options::{Options, Owning};
 use crate::payloads::PayloadReader;
 use crate::planner::cache::PromptCache;
@@ -59,6 +60,7 @@ pub(crate) struct Services {
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
     pub(crate) hooks: Hooks,
+    pub(crate) notifier: Notifier,
     pub(crate) spans: Option<Arc<dyn SpanSink>>,
     pub(crate) planner: Arc<dyn Planner>,
     pub(crate) model_planner: Option<ModelPlanner>,
@@ -128,6 +130,7 @@ impl Services {
                 options.clock.clone(),
             ),
             activity: Activity::new(options.store.clone(), options.clock.clone()),
+            notifier: Notifier::new(options.store.clone(), &options.limits),
             quarantine: Quarantine::new(options.store.clone()),
             tenants,
             store: options.store,
@@ -165,6 +168,7 @@ impl Services {
     pub(crate) async fn refresh_shared_rows(&self) -> Result<(), Error> {
         self.tenants.settings.refresh().await?;
         self.caps.refresh().await?;
+        self.notifier.subscriptions.refresh().await?;
         Ok(())
     }
 
@@ -177,6 +181,7 @@ impl Services {
             self.caps.own(term);
         }
         self.schedules_changed.notify_one();
+        self.notifier.leftovers.notify_one();
         is_new
     }
 
@@ -217,6 +222,7 @@ impl Services {
     pub(crate) fn connect(&self, runs: Weak<dyn Runs>) {
         let mut connected = self.runs.write().unwrap_or_else(PoisonError::into_inner);
         *connected = Some(runs);
+        self.notifier.leftovers.notify_one();
     }
 
     /// Queues events of a run under the epoch of its term; `then` is called with the outcome, on
@@ -237,6 +243,14 @@ impl Services {
         };
         crane_store::files::name_files(self.store.as_ref(), &append);
         self.store.submit(Write::Append(append), ack);
+    }
+
+    /// Counts durable events of a run in the metrics. Deliveries have their own.
+    pub(crate) fn count(&self, run: &Run, records: &[Record]) {
+        match run.id.is_delivery() {
+            true => self.notifier.count(run, records),
+            false => self.metrics.count(records, run.created_at),
+        }
     }
 
     /// Counts the failure of an actor, and records it in the audit log.

@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::hub::{Hub, StepProgress};
 use crate::links;
 use crate::memory::Hold;
+use crate::notify::courier::Courier;
 use crate::secrets::GivenSecret;
 pub use crate::texts::TextWriter;
 use crate::texts::Texts;
@@ -42,6 +43,11 @@ pub trait Tool: Send + Sync + 'static {
 
     /// A tool whose outputs may be large returns itself here, and a node then calls that in place of [`Tool::call`].
     fn downloader(&self) -> Option<&dyn Downloader> {
+        None
+    }
+
+    /// The tool named `http` returns itself here, to post the messages of subscriptions.
+    fn courier(&self) -> Option<&dyn Courier> {
         None
     }
 }

@@ -19,6 +19,7 @@ except ImportError as error:
     sys.exit(f"{error}; install Crane's SDK first: pip install ./sdks/python")
 
 HERE = Path(__file__).resolve().parent
+HELPDESK_SECRET = "only-for-this-example"
 
 
 class Node:
@@ -30,6 +31,7 @@ class Node:
             # The worker needs the Python that has the SDK.
             "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
             "CRANE__API__LISTEN": self.url.removeprefix("http://"),
+            "HELPDESK_SECRET": HELPDESK_SECRET,
         }
         if postgres or replicated:
             self.environment |= {
@@ -61,13 +63,24 @@ class Node:
 
     def store(self, plan):
         """Stores a plan under the name of its file."""
-        command = [crane.testing.binary(), "plans", "put", plan.stem, plan, "--server", self.url]
+        self.crane("plans", "put", plan.stem, plan)
+
+    def crane(self, *arguments):
+        """Runs a command against this node."""
+        command = [crane.testing.binary(), *arguments, "--server", self.url]
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
     def send(self, ticket):
-        """Does what the webhook of a help desk does. With the key, a repeated delivery finds the same run."""
-        body = {"plan_name": "ticket", "input": ticket, "labels": {"customer": ticket["email"]}}
-        return web.post(f"{self.url}/api/v1/runs", body, key=ticket["id"])["run_id"]
+        """Does what a help desk does: it posts a signed webhook."""
+        return web.post(f"{self.url}/hooks/ticket", ticket, secret=HELPDESK_SECRET)["run_id"]
+
+
+def subscribe(nodes):
+    """Has each question posted to the team's chat."""
+    nodes[0].store(HERE / "chat.yaml")
+    # One node would do, but the others take a few seconds to learn of it, and the first ticket is faster.
+    for node in nodes:
+        node.crane("subscriptions", "put", "team", "--plan", "chat", "--event", "wait.opened", "--links")
 
 
 def start(nodes, log=None):
@@ -110,6 +123,7 @@ def main(stack):
         print(f"{node.name}: console at {node.url}; to crash it: kill -9 {node.process.pid}")
     for plan in ("ticket.yaml", "report.yaml"):
         nodes[0].store(HERE / plan)
+    subscribe(nodes)
     nodes[0].send({"id": f"T-{int(time.time())}", "email": "ada@example.com", "text": "Where is my teapot?"})
 
     while True:

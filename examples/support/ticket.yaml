@@ -1,6 +1,12 @@
 name: ticket
 final_goal: Answers the ticket of a customer, after a person has approved the answer.
 input: { id: T-1, email: ada@example.com, text: "Where is my teapot?" }
+# The help desk posts each ticket to /hooks/ticket. A ticket that it sends twice has one key, and so one run.
+hook:
+  verify: { hmac: X-Signature }
+  secrets: [HELPDESK]
+  key: "${body.id}"
+  labels: { customer: "${body.email}", ticket: "${body.id}" }
 steps:
   # These four do not refer to each other, so they run at once.
   - { id: customer, tool: find_customer, input: { email: "${input.email}" } }
@@ -28,11 +34,8 @@ steps:
     tool: echo
     input: { text: "${steps.draft.output.text | default('Thank you. A colleague will write to you soon.')}" }
 
-  - id: notify
-    tool: ask_team
-    input: { ticket: "${input.id}", draft: "${steps.answer.output.text}", link: "${signals.approval.url}" }
+  # A subscription tells the team of this question, with chat.yaml.
   - id: approval
-    depends_on: [notify]
     wait: { approval: "Send this to ${input.email}? ${steps.answer.output.text}" }
     timeout: 3d
 

@@ -41,12 +41,6 @@ def track_parcel(number: str) -> str:
 
 
 @tool
-def ask_team(ticket: str, draft: str, link: str, ctx: crane.Context) -> None:
-    """Posts a draft to the team's chat, with the link that approves it."""
-    post(f"{COMPANY}/chat", {"ticket": ticket, "draft": draft, "link": link}, key=ctx.key)
-
-
-@tool
 def send_mail(to: str, subject: str, text: str, ctx: crane.Context) -> None:
     """Sends a mail."""
     # After a crash this call may be repeated. Its key stays the same, so the mail service sends one mail.

@@ -71,6 +71,7 @@ pub(super) fn under_base<S>(
         (name = "runs", description = "Submit, read and change runs"),
         (name = "files", description = "Files that inputs and outputs name"),
         (name = "plans", description = "Plans that are stored under a name, to start runs with them"),
+        (name = "subscriptions", description = "Be notified when runs end or ask a person"),
         (name = "models", description = "The language models that steps can use"),
         (name = "tools", description = "The tools that steps can call, and their circuit breakers"),
         (name = "caps", description = "Limits on rate, tokens and parallel calls, for the cluster or for each tenant"),

@@ -87,6 +87,13 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("DELETE", "/caps/{name}", ADMIN),
     ("PUT", "/plans/{name}", ADMIN),
     ("DELETE", "/plans/{name}", ADMIN),
+    // The URL of a receiver may be a secret.
+    ("GET", "/subscriptions", ADMIN),
+    ("GET", "/subscriptions/{name}", ADMIN),
+    ("PUT", "/subscriptions/{name}", ADMIN),
+    ("DELETE", "/subscriptions/{name}", ADMIN),
+    ("POST", "/subscriptions/{name}/rotate", ADMIN),
+    ("POST", "/subscriptions/{name}/test", ADMIN),
     ("PUT", "/admin/log-level", ADMIN),
     ("POST", "/admin/drain", ADMIN),
     ("POST", "/admin/backups", ADMIN),

@@ -69,6 +69,7 @@ def fill(client, count, size):
         send("PUT", f"/tools/t{n}", {"description": text[:200], "input_schema": {"type": "object"}})
         send("PUT", f"/caps/t{n}", {"on": ["model:unused"], "rate": "500/1m"})
         send("PUT", f"/plans/t{n}", {"final_goal": text[:200], "schedule": {"every": "999h"}, "steps": [question]})
+        send("PUT", f"/subscriptions/t{n}", {"plan": f"t{n}", "events": ["run.outcome_unknown"]})
         send("POST", "/runs", {"plan": {"steps": [question]}})
     steps = [
         {"id": "a", "tool": "agent", "input": {"prompt": text[:30_000], "tools": ["echo"]}},

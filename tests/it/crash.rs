@@ -19,6 +19,7 @@ mod child;
 mod client;
 mod disk;
 mod failing;
+mod notifications;
 mod plans;
 mod power;
 mod signals;

@@ -36,6 +36,18 @@ const COUNTERS: &[(&str, &str)] = &[
         "crane_hooks_refused_total",
         "Webhooks that were refused, by reason.",
     ),
+    (
+        "crane_deliveries_total",
+        "Deliveries of subscriptions that ended, by outcome.",
+    ),
+    (
+        "crane_delivery_attempts_total",
+        "Attempts to deliver a message, by outcome.",
+    ),
+    (
+        "crane_deliveries_overdue_total",
+        "Failed attempts of deliveries, from the third of each on.",
+    ),
     ("crane_runs_submitted_total", "Runs accepted."),
     (
         "crane_runs_reopened_total",
@@ -119,6 +131,7 @@ const COUNTERS: &[(&str, &str)] = &[
 
 /// Gauges with their help.
 const GAUGES: &[(&str, &str)] = &[
+    ("crane_subscriptions", "Subscriptions, by state."),
     (
         "crane_caps_waiting",
         "Pairs of a resource and a tenant whose calls wait for a cap.",

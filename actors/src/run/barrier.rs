@@ -10,6 +10,7 @@ use ractor::ActorProcessingErr;
 use super::pending_ack::PendingAck;
 use super::{Batch, Replies, RunMsg, RunState, Waiting};
 use crate::mailbox::Mail;
+use crate::notify;
 
 impl RunState {
     /// Keeps events for the next batch, for [`crane_core::limits::UNSEEN_DELAY`] at most.
@@ -62,7 +63,8 @@ impl RunState {
         // The actor may have been killed meanwhile; the events count all the same.
         let pending = PendingAck::new(&self.services, &self.shards, self.run.id);
         let (sink, spans) = (self.services.spans.clone(), std::mem::take(&mut self.spans));
-        self.services.append(&self.term, append, move |result| {
+        let batch = (append, self.outbox.take());
+        notify::append(&self.services, &self.term, batch, move |result| {
             if let (Some(sink), Ok(())) = (sink, &result) {
                 sink.export(spans);
             }

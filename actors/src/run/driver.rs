@@ -15,6 +15,7 @@ use crate::concurrency::keeper;
 use crate::error::ChangeError;
 use crate::lease::is_loss;
 use crate::memory::is_large;
+use crate::notify::Outbox;
 use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
 use crate::submit::SubmitError;
@@ -95,6 +96,7 @@ impl RunState {
             .queue
             .drain(..count)
             .map(|queued| (queued.by, queued.input));
+        let before = self.services.notifier.watch(&self.run);
         let (mut turn, verdicts) = self.run.turn_by(inputs, now, limits);
         if turn.is_full() {
             // Brings the next turn, together with all that arrives until this one is on disk.
@@ -102,6 +104,12 @@ impl RunState {
         }
         let mut replies = self.sort_out(tracked, verdicts, std::mem::take(&mut turn.answers));
         turn.eager |= self.follow_requests(&mut turn, &mut replies);
+        if let Some(before) = before {
+            let decided = (&self.run, &turn.records[..]);
+            self.outbox = Outbox::of(&self.services, before, decided, self.term.epoch());
+            // Its append waits for its mark, and no later one may overtake it.
+            turn.eager |= self.outbox.is_some();
+        }
         self.hold(turn.records);
         self.spans.extend(turn.spans);
         let needs_disk = turn.effects.iter().any(|effect| {
@@ -335,6 +343,8 @@ impl RunState {
             _ if self.run.is_full_elsewhere(&self.services.limits) => true,
             _ if !self.has_slot && self.could_continue() => true,
             Rest::Busy => false,
+            // A receiver that is down must not fill the slots with pauses.
+            Rest::Until(at) if self.run.id.is_delivery() && at > now => true,
             // Its children may need the slot.
             Rest::Until(_)
                 if self.run.has_open_children() && self.services.admission.slots.is_short() =>

@@ -6,7 +6,7 @@ use crane_core::event::Event;
 use crane_core::plan::Step;
 use crane_core::run::{Effect, Input, Outcome, PlannerCall, Rejected, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
-use crane_core::{Address, Record, StepIndex};
+use crane_core::{Address, Record, StepIndex, notify};
 use futures_util::future::BoxFuture;
 use ractor::ActorProcessingErr;
 use tokio::sync::oneshot;
@@ -69,7 +69,9 @@ impl RunState {
         self.refresh_tools();
         let tool = self.tools.set.entry(start.tool.as_str()).cloned();
         let declared = match self.services.tasks.tool(&start.tool) {
-            None if tool.is_none() => Box::pin(self.stored_tool(&start.tool)).await,
+            None if tool.is_none() && start.tool.as_str() != notify::TOOL => {
+                Box::pin(self.stored_tool(&start.tool)).await
+            }
             declared => declared,
         };
         if let Some(declared) = declared {
@@ -140,7 +142,7 @@ impl RunState {
     pub(super) fn publish(&self, records: Vec<Record>) {
         self.services.activity.note(&self.run, &records);
         self.services.sleeping.note(self.run.id, &records);
-        self.services.metrics.count(&records, self.run.created_at);
+        self.services.count(&self.run, &records);
         for record in &records {
             self.count(record);
         }
@@ -214,6 +216,7 @@ impl RunState {
         };
         let counts = match self.tools.set.entry(tool.as_str()) {
             Some(tool) => &tool.metrics.steps,
+            None if tool.as_str() == notify::TOOL => return,
             None => &self.services.metrics.unknown_tool,
         };
         end(counts).one();

@@ -37,6 +37,14 @@ impl Runtime {
                 submission.inheritance = self.inherit(sources, &submission).await?.map(Box::new);
                 Ok(submission)
             }
+            Some(Derived::Delivery { subscription, plan }) => {
+                self.derive_delivery(request, subscription, plan.as_deref())
+                    .await
+            }
+            Some(Derived::Fork { source, .. }) if source.is_delivery() => {
+                let message = "a delivery cannot be forked; to send it again, retry it";
+                Err(SubmitError::Invalid(vec![finding("source", message)]))
+            }
             Some(Derived::Fork { source, plan, from }) => {
                 let permit = self.forks.acquire().await;
                 let mut source = Source::read(&self.services, *source).await?;

@@ -174,6 +174,7 @@ impl Runtime {
         let waits = self.services.store.waits().await?;
         let now = self.services.clock.now();
         self.services.metrics.show_waits(&waits, now);
+        self.services.notifier.show_metrics();
         self.services.tasks.lock().show_metrics(now);
         self.services.caps.show_metrics();
         self.show_tenant_load();

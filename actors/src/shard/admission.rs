@@ -14,6 +14,7 @@ use crate::admission::places::Place;
 use crate::admission::slots::{Need, Rank, RunPermit, Wish};
 use crate::background::background;
 use crate::lease::is_loss;
+use crate::notify::{self, Outbox};
 use crate::queued::{Queued, Reply};
 use crate::shards::{LoadedRun, ShardMsg};
 use crate::submit::{Submit, SubmitError};
@@ -85,11 +86,14 @@ impl ShardState {
         let (services, shards) = (Arc::clone(&self.services), self.shards.clone());
         let reply = submit.reply;
         let leased = term.is_leased();
-        self.services.append(term, append, move |result| {
+        let before = services.notifier.watch(&Run::empty(run.id));
+        let outbox =
+            before.and_then(|before| Outbox::of(&services, before, (&run, &turn.records), epoch));
+        notify::append(&self.services, term, (append, outbox), move |result| {
             let id = run.id;
             if result.is_ok() {
                 services.activity.note(&run, &turn.records);
-                services.metrics.count(&turn.records, run.created_at);
+                services.count(&run, &turn.records);
                 services.export(turn.spans);
             }
             let answer = match result {

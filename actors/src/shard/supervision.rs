@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crane_core::restart::{RestartIntensity, RestartPolicy, Verdict};
 use crane_core::run::Input;
 use crane_core::{Epoch, RunId, limits};
-use crane_store::{Append, Error, Write, commit};
+use crane_store::{Append, Error};
 use ractor::actor::messages::BoxedState;
 use ractor::{ActorId, ActorProcessingErr};
 
@@ -15,6 +15,7 @@ use crate::background::background;
 use crate::error::LoadError;
 use crate::mailbox::Mail;
 use crate::metrics::{ActorKind, Failure, FailureKind};
+use crate::notify::{self, Outbox};
 use crate::run::{self, Ending, Refused};
 use crate::services::Services;
 use crate::shards::ShardMsg;
@@ -200,8 +201,8 @@ fn may_pass(error: &LoadError) -> bool {
 }
 
 async fn fail(
-    services: &Services,
-    term: &ShardTerm,
+    services: &Arc<Services>,
+    term: &Arc<ShardTerm>,
     id: RunId,
     message: &str,
 ) -> Result<(), LoadError> {
@@ -214,16 +215,17 @@ async fn fail(
         parallel_steps: 0,
         ..services.limits.clone()
     };
+    let before = services.notifier.watch(&run);
     let (turn, _) = run.turn(inputs, services.clock.now(), &nothing_starts);
     if turn.records.is_empty() || term.is_over() {
         return Ok(());
     }
     let append = Append::new(term.epoch(), &run, &turn.records);
-    let written = commit(services.store.as_ref(), Write::Append(append)).await;
-    term.note(&written);
-    written?;
+    let decided = (&run, &turn.records[..]);
+    let outbox = before.and_then(|before| Outbox::of(services, before, decided, term.epoch()));
+    notify::commit(services, term, (append, outbox)).await?;
     services.activity.note(&run, &turn.records);
-    services.metrics.count(&turn.records, run.created_at);
+    services.count(&run, &turn.records);
     services.export(turn.spans);
     for record in &turn.records {
         if let Some((step, attempt)) = record.step {

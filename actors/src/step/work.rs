@@ -198,6 +198,13 @@ impl Work {
             return Box::pin(self.ask_model(services, call, recorder)).await;
         }
         let Some(tool) = &self.tool else {
+            if self.start.tool.as_str() == crane_core::notify::TOOL {
+                let outcome = Box::pin(crate::notify::attempt(services, self.run, &self.start));
+                let mut report = Report::not_called(outcome.await);
+                let took = self.scheduled.elapsed().as_micros();
+                report.duration_us = u64::try_from(took).unwrap_or(u64::MAX);
+                return report;
+            }
             if self.start.tool.as_str() == crate::bulk::TOOL {
                 let output = Box::pin(crate::bulk::call(services.runs(), &self.start)).await;
                 return Report::not_called(output.map_or_else(Outcome::Failed, Outcome::Completed));

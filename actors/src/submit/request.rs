@@ -82,6 +82,13 @@ pub enum Derived {
         /// The child runs whose steps it may keep.
         sources: Arc<[ChildSource]>,
     },
+    /// A delivery; the input of the request is its message.
+    Delivery {
+        /// The name of its subscription.
+        subscription: String,
+        /// The stored plan or the workflow that it runs, in place of the internal plan.
+        plan: Option<String>,
+    },
 }
 
 /// Which calls with an unknown outcome a fork may make again. Sent to other nodes as it stands here.

@@ -40,6 +40,7 @@ mod replication;
 mod run;
 mod schedule;
 mod steps;
+mod subscription;
 mod supervision;
 #[cfg(test)]
 mod tests;
@@ -86,6 +87,7 @@ pub use schedule::{PlanRun, Schedule, SkippedTick};
 pub use steps::{
     PlanOutline, PlannedStepOutline, RunSteps, StepAttempt, StepDetail, StepHistory, StepOutline,
 };
+pub use subscription::{NewSubscription, Subscription};
 pub use supervision::{ActorKind, LastFailure, RestartBudget, ShardActor, Supervision};
 pub use tool::{
     Breaker, BreakerOrder, LastError, OrderedState, Origin, Tool, ToolTrial, Transition,

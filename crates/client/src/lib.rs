@@ -53,6 +53,7 @@ mod server;
 mod signals;
 mod steps;
 mod store;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod text;

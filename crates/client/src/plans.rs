@@ -53,7 +53,7 @@ impl Client {
         self.read(&self.once(self.0.http.post(url).json(run)).await?.body)
     }
 
-    async fn all_pages<T: DeserializeOwned>(&self, list: &str) -> Result<Vec<T>, Error> {
+    pub(crate) async fn all_pages<T: DeserializeOwned>(&self, list: &str) -> Result<Vec<T>, Error> {
         let mut items = Vec::new();
         let mut next: Option<String> = None;
         loop {

@@ -33,6 +33,7 @@ pub mod limits;
 pub mod model;
 pub mod money;
 mod names;
+pub mod notify;
 pub mod number;
 pub mod payload;
 pub mod placement;

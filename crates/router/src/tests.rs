@@ -4,6 +4,7 @@
 mod asking;
 mod following;
 mod node;
+mod notifications;
 mod relaying;
 mod submitting;
 pub(crate) mod world;

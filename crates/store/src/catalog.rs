@@ -184,11 +184,17 @@ impl Catalog {
         true
     }
 
-    /// Number of runs by status; every status is present.
+    /// Number of runs by status, without deliveries; every status is present.
     pub fn counts(&self) -> BTreeMap<RunStatus, usize> {
+        let label = (crane_core::notify::STORED_LABEL.to_owned(), String::new());
+        let hidden = self.labels.ids(&[label]).unwrap_or_default();
+        let count = |mask| {
+            let hidden = hidden.iter().map(|id| self.labels.order(*id).count(mask));
+            self.all.count(mask) - hidden.sum::<usize>()
+        };
         RunStatus::ALL
             .into_iter()
-            .map(|status| (status, self.all.count(Mask::of(&[status]))))
+            .map(|status| (status, count(Mask::of(&[status]))))
             .collect()
     }
 

@@ -356,7 +356,7 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(())))
     }
 
-    /// Number of runs by status.
+    /// Number of runs by status, without deliveries.
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>>;
 
     /// The open waits of all runs that somebody can end, by kind.

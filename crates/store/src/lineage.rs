@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crane_core::event::Labels;
+use crane_core::notify;
 use crane_core::run::view::Lineage;
 use crane_core::tenant::Priority;
 use crane_core::{Run, RunId};
@@ -13,6 +14,8 @@ use crate::{Filter, Unfinished};
 pub(crate) const CHILD: &str = "=child";
 const PARENT: &str = "=parent";
 const SOURCE: &str = "=source";
+/// A delivery has the run that it reports under this label.
+pub(crate) const REPORTED: &str = "=reported";
 /// Only of runs whose priority is not the normal one.
 const PRIORITY: &str = "=priority";
 
@@ -38,6 +41,12 @@ pub(crate) fn labels_of(run: &Run) -> Option<Arc<Labels>> {
             .flat_map(|order| child_labels(order.parent)),
     );
     labels.extend(run.forked_from().map(fork_label));
+    if run.id.is_delivery() && run.parent().is_none() {
+        let reported = labels.get(notify::RUN_LABEL).cloned();
+        labels.extend(reported.map(|id| (REPORTED.to_owned(), id)));
+        // Lists leave it out as they do a child.
+        labels.extend([CHILD, notify::STORED_LABEL].map(|key| (key.to_owned(), String::new())));
+    }
     if !run.priority().is_normal() {
         labels.insert(PRIORITY.to_owned(), run.priority().to_string());
     }

@@ -17,6 +17,7 @@
 mod address;
 mod body;
 mod content;
+mod deliver;
 mod guard;
 mod proxy;
 mod redirect;
@@ -30,6 +31,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crane_actors::memory::{Hold, Memory};
+use crane_actors::notify::courier::Courier;
 use crane_actors::tool::{CallContext, Downloaded, Downloader, Outcome, Tool};
 use crane_core::Limits;
 use crane_core::breaker::BreakerPolicy;
@@ -173,6 +175,10 @@ impl Tool for HttpTool {
     }
 
     fn downloader(&self) -> Option<&dyn Downloader> {
+        Some(self)
+    }
+
+    fn courier(&self) -> Option<&dyn Courier> {
         Some(self)
     }
 }

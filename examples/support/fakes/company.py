@@ -30,7 +30,7 @@ class Company:
                     return {"name": body["email"].split("@")[0].title()}
                 case "/chat":
                     self.chat.append(body)
-                    self._show("\nchat: draft for {ticket}: {draft}\n      approve it at {link}".format(**body))
+                    self._show("\nchat: {ticket}: {text}\n      approve it at {link}".format(**body))
                 case "/mail":
                     self.mails.append(body | {"at": time.time()})
                     self._show("\nmail to {to}: {subject}\n      {text}".format(**body))

@@ -1,5 +1,6 @@
 """JSON over HTTP on this machine, with the standard library alone."""
 
+import hmac
 import json
 import threading
 import urllib.request
@@ -11,10 +12,13 @@ COMPANY = f"http://127.0.0.1:{COMPANY_PORT}"
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def post(url, body, key=None):
-    """Sends a value, with an idempotency key if there is one, and returns the response."""
+def post(url, body, key=None, secret=None):
+    """Sends a value, with an idempotency key and a signature if these are wanted, and returns the response."""
+    data = json.dumps(body).encode()
     headers = {"Content-Type": "application/json"} | ({"Idempotency-Key": key} if key else {})
-    with HTTP.open(urllib.request.Request(url, json.dumps(body).encode(), headers), timeout=30) as response:
+    if secret:
+        headers["X-Signature"] = hmac.new(secret.encode(), data, "sha256").hexdigest()
+    with HTTP.open(urllib.request.Request(url, data, headers), timeout=30) as response:
         return json.load(response)
 
 

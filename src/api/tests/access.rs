@@ -71,6 +71,9 @@ fn needed(method: &str, path: &str) -> Option<Role> {
     if path == "/admin/backups" {
         return Some(Role::Admin);
     }
+    if path.starts_with("/subscriptions") {
+        return Some(Role::Admin);
+    }
     if path == "/work/{task}/input" {
         return Some(Role::Work);
     }

@@ -151,7 +151,7 @@ pub(crate) const NO_BARRIER: &str = "barrier=skip";
 pub(crate) const NO_KEYS: &str = "keys=skip";
 
 /// `POINT=skip`, or `POINT=error` for an error at the twentieth time.
-fn sabotaged(sabotage: &str) -> Faults {
+pub(crate) fn sabotaged(sabotage: &str) -> Faults {
     let (point, order) = sabotage.split_once('=').expect("POINT=ORDER");
     let (point, skip) = (point.to_owned(), order == "skip");
     let hits = AtomicU32::new(0);

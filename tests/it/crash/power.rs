@@ -16,16 +16,20 @@ const ROUNDS: u32 = 8;
 const IMAGE_MIB: u64 = 64;
 
 /// A mounted file system in an image file.
-struct Disk {
+pub(super) struct Disk {
     image: PathBuf,
     mount: PathBuf,
 }
 
 impl Disk {
     fn format(notes: &Notes) -> Self {
+        Self::sized(notes, IMAGE_MIB)
+    }
+
+    pub(super) fn sized(notes: &Notes, mib: u64) -> Self {
         let image = notes.path("disk.img");
         let file = std::fs::File::create(&image).expect("an image file");
-        file.set_len(IMAGE_MIB << 20).expect("room for the image");
+        file.set_len(mib << 20).expect("room for the image");
         system("mkfs.ext4", &["-q", "-F", text(&image)]);
         Self::mount(image, notes.path("disk"))
     }
@@ -41,6 +45,20 @@ impl Disk {
         let image = notes.path("cut.img");
         std::fs::copy(&self.image, &image).expect("a copy of the device");
         Self::mount(image, notes.path("cut"))
+    }
+
+    /// Cuts the power while the writer is stopped, ends it with `kill`, and continues with what is left on the device.
+    pub(super) fn lose_power(self, notes: &Notes, kill: impl FnOnce()) -> Self {
+        let (image, mount, left) = (
+            self.image.clone(),
+            self.mount.clone(),
+            notes.path("left.img"),
+        );
+        std::fs::copy(&image, &left).expect("a copy of the device");
+        kill();
+        drop(self);
+        std::fs::rename(&left, &image).expect("the copy takes the place of the device");
+        Self::mount(image, mount)
     }
 }
 

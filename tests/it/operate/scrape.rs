@@ -128,6 +128,9 @@ const OUTCOMES: &[&str] = &[
     "duplicate",
     "ignored",
     "challenge",
+    // attempts of deliveries
+    "delivered",
+    "put_off",
 ];
 
 fn is_known(label: &str, value: &str) -> bool {
@@ -169,7 +172,7 @@ fn is_known(label: &str, value: &str) -> bool {
         "outcome" => among(OUTCOMES),
         "status" => among(&["ok", "diverges", "replay", "later", "over"]),
         "state" => among(&[
-            "pending", "running", "waiting", "idle", "busy", "closing", "free",
+            "pending", "running", "waiting", "idle", "busy", "closing", "free", "active", "paused",
         ]),
         "source" => among(&["rules", "model", "cache"]),
         "unit" => among(&["request_bytes", "response_bytes"]),

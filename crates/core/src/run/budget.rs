@@ -193,7 +193,9 @@ impl Run {
         let budget = self.starting_budget(Some(plan), limits);
         let is_new = self.started_at.is_none()
             && !budget.is_unlimited()
-            && (Some(budget) != plan.budget || !limits.max_budget.is_unlimited());
+            && (Some(budget) != plan.budget || !limits.max_budget.is_unlimited())
+            // A limit on time would cut the three days of a delivery short.
+            && (self.tool(StepIndex(0))).is_none_or(|tool| tool.as_str() != crate::notify::TOOL);
         is_new.then(|| self.budget_set(None, budget, limits))
     }
 

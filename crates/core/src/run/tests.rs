@@ -15,6 +15,7 @@ mod interruption;
 mod large_values;
 mod links;
 mod loops;
+mod notices;
 mod outdated;
 mod parts;
 mod pauses;

@@ -4,5 +4,6 @@ mod evaluate;
 pub(super) mod hide;
 pub(super) mod link;
 pub(super) mod payloads;
+mod question_link;
 pub(super) mod requests;
 pub(super) mod scope;

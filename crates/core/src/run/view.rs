@@ -6,6 +6,7 @@
 mod detail;
 mod drawing;
 mod link;
+mod notices;
 mod origin;
 mod outline;
 pub mod read;
@@ -36,6 +37,7 @@ use crate::time::{Timestamp, as_milliseconds};
 pub use detail::{EventWindow, step_detail_view};
 pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
 pub use link::{LinkView, OpenWait, PastWait, link_view};
+pub use notices::{Notice, OpenQuestions, notices};
 pub use origin::{http_origin, input_for_logs};
 pub use outline::outline_view;
 pub use search::{Lineage, Search};

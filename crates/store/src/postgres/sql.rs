@@ -159,12 +159,15 @@ pub(crate) const WAITS: &str = "SELECT w.kind, sum(w.count)::bigint, min(w.since
      FROM runs r, jsonb_to_recordset(r.waits) AS w (kind text, count bigint, since timestamptz) \
      WHERE r.wait_kinds IS NOT NULL GROUP BY w.kind";
 
-/// Number of runs by status.
-pub(crate) const COUNTS: &str = "SELECT status, count(*) FROM runs GROUP BY status";
+/// Number of runs by status. Deliveries are subtracted, so that both counts can use an index.
+pub(crate) const COUNTS: &str = r#"SELECT status, sum(runs)::bigint FROM (
+        SELECT status, count(*) AS runs FROM runs GROUP BY status
+        UNION ALL SELECT status, -count(*) FROM runs WHERE labels @> '{"=delivery": ""}' GROUP BY status
+    ) parts GROUP BY status"#;
 
 /// The same for unfinished runs.
-pub(crate) const UNFINISHED_COUNTS: &str =
-    "SELECT status, count(*) FROM runs WHERE status < 10 GROUP BY status";
+pub(crate) const UNFINISHED_COUNTS: &str = r#"SELECT status, count(*) FROM runs
+    WHERE status < 10 AND NOT labels @> '{"=delivery": ""}' GROUP BY status"#;
 
 /// Raises all epochs and ends all leases when the server's timeline is another than it was.
 pub(crate) const FOLLOW_TIMELINE: &str = "WITH now AS (

@@ -156,7 +156,7 @@ fn may_pass(status: StatusCode) -> bool {
 
 /// How long the server asks to wait (RFC 9110 section 10.2.3): seconds, or a date, which is
 /// compared with the server's own clock if there is a Date header.
-fn retry_after(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
+pub(super) fn retry_after(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
     let given = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     if !given.is_empty() && given.bytes().all(|b| b.is_ascii_digit()) {
         // A number too large for 64 bits means "very long".

@@ -70,7 +70,11 @@ impl Run {
             1 => self.name_of(step),
             round => format!("{}/{round}", self.name_of(step)),
         };
-        RunId::from_key(&self.id.to_string(), &key)
+        let id = RunId::from_key(&self.id.to_string(), &key);
+        match self.id.is_delivery() {
+            true => id.as_delivery(),
+            false => id,
+        }
     }
 
     /// The response to an order has come. One for an earlier attempt, or a repeated one, changes nothing.

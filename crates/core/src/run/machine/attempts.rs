@@ -130,7 +130,8 @@ impl Run {
             return None;
         }
         let seed = self.seed(step, definition, state.attempt);
-        let delay = retry.delay(failed, seed);
+        let fixed = (self.tool(step)).and_then(|tool| crate::notify::pause(tool, failed));
+        let delay = fixed.unwrap_or_else(|| retry.delay(failed, seed));
         let asked = error.retry_after.unwrap_or_default().min(LONGEST_DURATION);
         Some(delay.max(asked))
     }

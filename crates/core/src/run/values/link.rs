@@ -210,7 +210,8 @@ impl Run {
     pub(in crate::run) fn links(&self, step: StepIndex, input: &Json) -> Vec<LinkRef> {
         // Few inputs have any, and a search is much faster than an evaluation.
         // A planner's plan gets none: it could approve its own steps with them.
-        let may_have = self.plan.as_ref().is_some_and(|plan| plan.uses().links);
+        let may_have =
+            self.plan.as_ref().is_some_and(|plan| plan.uses().links) || self.id.is_delivery();
         if !may_have || !input.as_str().contains(LINK) || !self.is_written() {
             return Vec::new();
         }
@@ -222,7 +223,9 @@ impl Run {
             return Vec::new();
         }
         let marked = self.marked(step, &definition.input);
-        marked.map_or_else(Vec::new, |marked| placeholders(input, &marked))
+        let mut links = marked.map_or_else(Vec::new, |marked| placeholders(input, &marked));
+        links.retain(|link| self.may_give(link, input));
+        links
     }
 
     /// What a template of the step gives with marks in place of links.
@@ -236,11 +239,13 @@ impl Run {
     }
 
     /// The input of the plan that is carried out around this part, with marks in place of links; `None` when
-    /// it has none, and for the run's own.
+    /// it has none. The run's own input has one only if it is the message of a subscription.
     fn marked_input(&self, mut part: PartIndex) -> Option<Json> {
         let plan = self.plan.as_deref()?;
         loop {
-            let parent = self.facts.graph.part(part)?.parent?;
+            let Some(parent) = self.facts.graph.part(part)?.parent else {
+                return self.marked_message(MARK);
+            };
             let (_, body) = self.facts.graph.steps_of(plan, part)?;
             if let BodyKind::Plan(called) = &body.kind {
                 let input = self.payload(self.step(parent)?.input.as_ref()?)?;

@@ -11,6 +11,7 @@ use crate::ids::{Address, Attempt, StepIndex};
 use crate::plan::{Action, Wait};
 use crate::run::{LinkPlace, Run, RunStatus, StepStatus};
 use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
 
 /// What a link leads to at the moment.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -47,7 +48,7 @@ pub struct OpenWait {
 }
 
 /// A wait that has ended.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PastWait {
     /// The question, or the name of the signal.
     pub text: Option<Arc<str>>,
@@ -61,6 +62,9 @@ pub struct PastWait {
 
 /// What a link to this place leads to; `None` when the plan asks nothing there.
 pub fn link_view(run: &Run, place: &LinkPlace) -> Option<LinkView> {
+    if let Some((step, since)) = place.question() {
+        return question_view(run, step, since);
+    }
     let asks = *run.planned_at(place).first()?;
     let Action::Wait(wait) = &asks.action else {
         return None;
@@ -80,15 +84,23 @@ pub fn link_view(run: &Run, place: &LinkPlace) -> Option<LinkView> {
     })
 }
 
-fn wait_of(run: &Run, step: StepIndex) -> Option<&Wait> {
-    match &run.definition(step)?.action {
-        Action::Wait(wait) => Some(wait),
-        Action::Call(_) | Action::Child(..) | Action::Steps(_) | Action::Dynamic(_) => None,
-    }
+/// What the link to one question leads to. It shows nothing of a later question of the same step.
+fn question_view(run: &Run, step: StepIndex, since: Timestamp) -> Option<LinkView> {
+    let is_own = run.asker((step, since)).is_ok() || run.is_asked_at(step, since);
+    let is_open = is_own && run.wait(step).is_some() && run.is_open(step);
+    let last = past_wait(run, step).filter(|_| is_own);
+    Some(LinkView {
+        status: run.status(),
+        name: run.address(step)?.as_str().into(),
+        kind: run.wait(step).map_or(WaitKind::Approval, Wait::kind),
+        schema: None,
+        open: Vec::from_iter(open_wait(run, step).filter(|_| is_open)),
+        last: (!is_open).then(|| last.unwrap_or_default()),
+    })
 }
 
 fn open_wait(run: &Run, step: StepIndex) -> Option<OpenWait> {
-    let (wait, state) = (wait_of(run, step)?, run.step(step)?);
+    let (wait, state) = (run.wait(step)?, run.step(step)?);
     Some(OpenWait {
         step: run.address(step)?,
         attempt: state.attempt,
@@ -100,9 +112,16 @@ fn open_wait(run: &Run, step: StepIndex) -> Option<OpenWait> {
 }
 
 fn past_wait(run: &Run, step: StepIndex) -> Option<PastWait> {
-    let (wait, state) = (wait_of(run, step)?, run.step(step)?);
+    let (wait, state) = (run.wait(step)?, run.step(step)?);
     let answer = run.facts.signals.answer(step);
+    let is_refusal =
+        |error: &ToolError| matches!(error.kind, ErrorKind::Rejected | ErrorKind::Budget);
+    let is_call = run.definition(step)?.answers_to().is_none();
     let approved = match state.status {
+        // A call that was approved may still run, or fail by itself.
+        _ if is_call && run.hold(step).is_none() => {
+            Some(!state.error.as_ref().is_some_and(is_refusal))
+        }
         StepStatus::Completed => Some(true),
         StepStatus::Failed => Some(false),
         // What follows of the answer is yet to come.

@@ -76,6 +76,7 @@ impl Search {
             .map_or(&NO_LABELS, |accepted| &accepted.labels);
         self.admits(run.status())
             && self.lineage.admits(run.parent().map(|order| order.parent))
+            && !(run.id.is_delivery() && self.hides_deliveries())
             && self
                 .labels
                 .iter()
@@ -89,6 +90,11 @@ impl Search {
                 .text
                 .as_ref()
                 .is_none_or(|text| has_text(run, &fold_case(text)))
+    }
+
+    fn hides_deliveries(&self) -> bool {
+        let is_named = |(key, _): &(String, String)| key == crate::notify::SUBSCRIPTION_LABEL;
+        self.lineage == Lineage::TopLevel && !self.labels.iter().any(is_named)
     }
 
     fn admits(&self, status: RunStatus) -> bool {

@@ -79,7 +79,10 @@ impl Run {
                     .and_then(Step::answers_to);
                 LinkPlace::anywhere(name.unwrap_or(address.as_str()))
             }
-            SignalTo::Link(link) => link.place.clone(),
+            SignalTo::Link(link) => match link.place.question() {
+                Some((step, _)) => LinkPlace::anywhere(self.name_of(step)),
+                None => link.place.clone(),
+            },
         }
     }
 
@@ -119,6 +122,9 @@ impl Run {
 
     /// The step that is answered through a link; `None` when the answer comes before the question.
     pub(super) fn linked(&self, link: &LinkTarget) -> Result<Option<StepIndex>, Rejected> {
+        if let Some(question) = link.place.question() {
+            return self.asker(question).map(Some);
+        }
         let Some(address) = &link.step else {
             return self.open_at(&link.place);
         };

@@ -78,6 +78,11 @@ impl Run {
     /// The waits that may take what is sent: that of this step, the one that is open under the name, or else those
     /// that are yet to come.
     pub fn asked(&self, to: &SignalTo) -> Vec<&Wait> {
+        if let SignalTo::Link(link) = to
+            && let Some((step, _)) = link.place.question()
+        {
+            return Vec::from_iter(self.wait(step));
+        }
         let address = match to {
             SignalTo::Step(address) | SignalTo::Question(address, _) => Some(address),
             SignalTo::Link(link) => link.step.as_ref(),

@@ -142,6 +142,20 @@ fn warns_when_an_earlier_call_may_have_had_its_effect() {
 }
 
 #[test]
+fn the_link_of_a_notification_approves_a_call() {
+    use crate::run::tests::notices::{click, outline, told};
+    use crate::run::view::{OpenQuestions, notices};
+    let mut bench = Bench::started(&agent(json!({"tools": ["orders.*"]})));
+    let turn = bench.reply("a.1", "", &[REFUND]);
+    let opened = notices(OpenQuestions::default(), &bench.run, &turn.records)[0].message(true);
+    let yes = || click(&opened, json!({"approved": true}));
+    let closed = told(&mut bench, [yes()]);
+    assert_eq!(outline(&closed), ["wait.closed a.1.1 approved"]);
+    bench.assert_steps(&[("a.1.1", StepStatus::Running)]);
+    assert_eq!(bench.turn([yes()]).records, []);
+}
+
+#[test]
 fn warns_when_an_earlier_call_had_the_same_arguments() {
     let tools = json!([{"name": "mail.send", "approve": "always"}]);
     let mut bench = Bench::started(&agent(json!({ "tools": tools })));

@@ -1,0 +1,163 @@
+//! Notifications: what can be subscribed to, the message that a receiver gets, and the run that delivers it.
+//!
+//! A delivery is recognized by its id. That needs no field in any event, users cannot forge it, and code that has
+//! nothing but the id can tell.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::event::{Labels, WaitKind};
+use crate::ids::{Address, Round, RunId, Seq, ToolName};
+use crate::limits;
+use crate::names::named;
+use crate::time::Timestamp;
+
+/// The tool that delivers a message. It is in no catalog, so plans of users cannot call it.
+pub const TOOL: &str = "crane:deliver";
+/// The label of a delivery with the name of its subscription.
+pub const SUBSCRIPTION_LABEL: &str = "subscription";
+/// The label with the type of its message.
+pub const EVENT_LABEL: &str = "subscription_event";
+/// The label with the id of the run that it reports.
+pub const RUN_LABEL: &str = "subscription_run";
+/// Stores keep deliveries under this label, with an empty value.
+pub const STORED_LABEL: &str = "=delivery";
+
+/// Bytes 6 and 7 of the id of a delivery: the UUID version for custom formats (RFC 9562), and twelve fixed bits.
+const ID_MARK: [u8; 2] = [0x8d, 0xe1];
+
+impl RunId {
+    /// This derived id, marked as that of a delivery.
+    #[must_use]
+    pub fn as_delivery(self) -> Self {
+        let mut bytes = self.to_bytes();
+        [bytes[6], bytes[7]] = ID_MARK;
+        Self::from_bytes(bytes)
+    }
+
+    /// Whether the run is a delivery, or was started by one. Such runs notify nobody.
+    pub fn is_delivery(self) -> bool {
+        let bytes = self.to_bytes();
+        [bytes[6], bytes[7]] == ID_MARK
+    }
+}
+
+/// The type of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    /// A run without a parent has completed.
+    RunCompleted,
+    /// It has failed.
+    RunFailed,
+    /// It was cancelled.
+    RunCancelled,
+    /// A call has ended with an unknown outcome.
+    OutcomeUnknown,
+    /// A step asks a person.
+    WaitOpened,
+    /// It does not any more.
+    WaitClosed,
+    /// Somebody tries a subscription out.
+    Test,
+}
+
+impl Topic {
+    /// All types.
+    pub const ALL: [Self; 7] = [
+        Self::RunCompleted,
+        Self::RunFailed,
+        Self::RunCancelled,
+        Self::OutcomeUnknown,
+        Self::WaitOpened,
+        Self::WaitClosed,
+        Self::Test,
+    ];
+
+    /// Those that a subscription may name.
+    pub fn subscribable() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|topic| *topic != Self::Test)
+    }
+
+    /// The type as users read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::RunCompleted => "run.completed",
+            Self::RunFailed => "run.failed",
+            Self::RunCancelled => "run.cancelled",
+            Self::OutcomeUnknown => "run.outcome_unknown",
+            Self::WaitOpened => "wait.opened",
+            Self::WaitClosed => "wait.closed",
+            Self::Test => "subscription.test",
+        }
+    }
+}
+
+named!(Topic);
+
+/// What a receiver gets. It is stored as the input of its delivery, so new fields are optional.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Message {
+    /// What has happened.
+    #[serde(rename = "type")]
+    pub topic: Topic,
+    /// When.
+    pub timestamp: Timestamp,
+    /// The details.
+    pub data: MessageData,
+}
+
+/// The details of a message. Those that do not apply are written as `null`, so that a plan can read all of them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MessageData {
+    /// The run; only a test has none.
+    pub run_id: Option<RunId>,
+    /// Its parent.
+    pub parent_id: Option<RunId>,
+    /// The name of its plan or workflow.
+    pub plan: Option<String>,
+    /// The round of the event.
+    pub round: Option<Round>,
+    /// The number of the event in its run.
+    pub seq: Option<Seq>,
+    /// The status of the run after the event.
+    pub status: Option<String>,
+    /// The labels of the run.
+    pub labels: Labels,
+    /// The kind of a failure, or how a wait has ended.
+    pub reason: Option<String>,
+    /// The step that asks, has failed or has an unknown outcome.
+    pub step: Option<Address>,
+    /// The question, or the error.
+    pub text: Option<String>,
+    /// What a wait asks for.
+    pub kind: Option<WaitKind>,
+    /// Who has answered or cancelled, if they have a name.
+    pub by: Option<Arc<str>>,
+    /// When an open wait ends without an answer.
+    pub expires_at: Option<Timestamp>,
+    /// The link that answers it. Until the call of a tool this is a placeholder.
+    pub link: Option<String>,
+}
+
+/// The pause after so many failed attempts, if `tool` is the one that delivers.
+pub(crate) fn pause(tool: &ToolName, failed: u32) -> Option<Duration> {
+    let place = (failed as usize).checked_sub(1)?;
+    let seconds = limits::DELIVERY_PAUSES.get(place)?;
+    (tool.as_str() == TOOL).then(|| Duration::from_secs(*seconds))
+}
+
+/// The plan of a delivery that calls [`TOOL`], whose input has `subscription` and `message`.
+pub fn plan() -> serde_json::Value {
+    serde_json::json!({
+        "name": "delivery",
+        "steps": [{
+            "id": "deliver",
+            "tool": TOOL,
+            "retry": { "max_attempts": limits::DELIVERY_PAUSES.len() + 1 },
+            "input": { "subscription": "${input.subscription}", "message": "${input.message}" },
+        }],
+    })
+}

@@ -1,0 +1,97 @@
+//! The links of notifications. Each answers one question: that which a step has asked at a certain time.
+//!
+//! ```text
+//!   answer://17@1750000000000000.0199aaaa-...      the step's index, the time, and the run that asks
+//! ```
+//!
+//! No id of a step and no name of a signal begins with a digit, so these differ from the links of plans. They also
+//! lead to questions that no plan names: those of workflows, and the approvals of an agent's calls.
+
+use super::link::{LINK, LinkPlace, LinkRef};
+use crate::ids::{RunId, StepIndex};
+use crate::json::Json;
+use crate::run::{Rejected, Run};
+use crate::time::Timestamp;
+
+impl LinkPlace {
+    /// The question that a step of `run` has asked at this time.
+    pub fn of_question(run: RunId, step: StepIndex, since: Timestamp) -> Self {
+        Self {
+            name: step.to_string().into(),
+            item: Some(format!("{}.{run}", since.0).into()),
+        }
+    }
+
+    /// The step and the time of the question, if the place is one.
+    pub fn question(&self) -> Option<(StepIndex, Timestamp)> {
+        let step = self.name.parse().ok()?;
+        let since = self.item.as_deref()?.split('.').next()?.parse().ok()?;
+        Some((StepIndex(step), Timestamp(since)))
+    }
+
+    /// The run that a placeholder in a call of `caller` leads to, and the place in that run.
+    pub fn locate(self, caller: RunId) -> (RunId, Self) {
+        let named = self.question().and_then(|(_, since)| {
+            let (_, run) = self.item.as_deref()?.split_once('.')?;
+            Some((run.parse().ok()?, since))
+        });
+        match named {
+            Some((run, since)) => {
+                let item = Some(since.0.to_string().into());
+                (run, Self { item, ..self })
+            }
+            None => (caller, self),
+        }
+    }
+}
+
+impl Run {
+    /// The step that the link to a question answers.
+    pub(in crate::run) fn asker(
+        &self,
+        (step, since): (StepIndex, Timestamp),
+    ) -> Result<StepIndex, Rejected> {
+        let is_asking = self.facts.agenda.asking.contains_key(&step);
+        let is_known = match is_asking {
+            true => self.is_asked_at(step, since),
+            false => self.facts.signals.answer(step).is_some(),
+        };
+        match is_known {
+            true => Ok(step),
+            false => Err(Rejected::WaitIsOver(self.name_of(step))),
+        }
+    }
+
+    /// Whether the step's last wait or attempt began at this time.
+    pub(in crate::run) fn is_asked_at(&self, step: StepIndex, since: Timestamp) -> bool {
+        self.step(step)
+            .is_some_and(|state| state.attempted_at == since)
+    }
+
+    /// The placeholder in the message that this run delivers, with that message.
+    fn delivered_link(&self) -> Option<(String, serde_json::Value)> {
+        if !self.id.is_delivery() || self.parent().is_some() {
+            return None;
+        }
+        let message = self.whole_input()?.to_value();
+        let link = message.pointer("/data/link")?.as_str()?.to_owned();
+        link.starts_with(LINK).then_some((link, message))
+    }
+
+    /// That message with `mark` for each character of its placeholder.
+    pub(super) fn marked_message(&self, mark: &str) -> Option<Json> {
+        let (link, mut message) = self.delivered_link()?;
+        *message.pointer_mut("/data/link")? = mark.repeat(link.len()).into();
+        Some(Json::from_value(&message))
+    }
+
+    /// Whether a call may get this link. An expression can rewrite a placeholder, and one for a question names its run,
+    /// so only that of the run's own message counts.
+    pub(super) fn may_give(&self, link: &LinkRef, input: &Json) -> bool {
+        let is_question = link.place(input).and_then(|place| place.question());
+        is_question.is_none()
+            || self
+                .delivered_link()
+                .is_some_and(|(own, _)| input.as_str().get(link.0.clone()) == Some(own.as_str()))
+    }
+}

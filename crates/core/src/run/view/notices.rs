@@ -1,0 +1,245 @@
+//! What subscribers can be told of one turn of a run.
+//!
+//! It follows from the questions that were open before the turn, the turn's records and the run after it. So the next
+//! owner of a run finds the same notices, with the same ids, in the journal.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::event::{Event, Labels, Record, WaitKind};
+use crate::ids::{Round, RunId, StepIndex};
+use crate::limits;
+use crate::notify::{Message, MessageData, Topic};
+use crate::run::{LINK, LinkPlace, Run, RunStatus};
+use crate::time::Timestamp;
+
+/// The questions that a run has open at one time.
+#[derive(Clone, Debug, Default)]
+pub struct OpenQuestions(Vec<(StepIndex, Question)>);
+
+#[derive(Clone, Debug)]
+struct Question {
+    kind: WaitKind,
+    since: Timestamp,
+    text: Option<Arc<str>>,
+}
+
+impl OpenQuestions {
+    /// Those of this run.
+    pub fn of(run: &Run) -> Self {
+        let steps = run.facts.agenda.asking.keys();
+        let open = steps.filter_map(|step| Some((*step, question(run, *step)?)));
+        Self(open.collect())
+    }
+}
+
+/// What a step asks a person at the moment.
+fn question(run: &Run, step: StepIndex) -> Option<Question> {
+    let kind = *run.facts.agenda.asking.get(&step)?;
+    let state = run.step(step)?;
+    (kind != WaitKind::Signal && !run.status().is_ended()).then(|| Question {
+        kind,
+        since: state.attempted_at,
+        text: state.question.clone(),
+    })
+}
+
+/// Something that has happened in a run.
+#[derive(Clone, Debug)]
+pub struct Notice<'a> {
+    /// What it is.
+    pub topic: Topic,
+    run: &'a Run,
+    record: &'a Record,
+    round: Round,
+    step: Option<StepIndex>,
+    question: Option<Question>,
+}
+
+/// The notices of the turn that has taken `run` to where it is by `records`.
+pub fn notices<'a>(before: OpenQuestions, run: &'a Run, records: &'a [Record]) -> Vec<Notice<'a>> {
+    let mut found = Vec::new();
+    let Some(last) = records.last() else {
+        return found;
+    };
+    let is_over = |(step, asked): &(StepIndex, Question)| {
+        question(run, *step).is_none_or(|now| now.since != asked.since)
+    };
+    let mut closed: BTreeMap<_, _> = before.0.into_iter().filter(is_over).collect();
+    let mut round = first_round(run, records);
+    for record in records {
+        let step = record.step.map(|(step, _)| step);
+        let mut note = |topic, question| {
+            found.push(Notice {
+                topic,
+                run,
+                record,
+                round,
+                step,
+                question,
+            });
+        };
+        if let Some(step) = step.filter(|_| ends_wait(&record.event))
+            && let Some(asked) = closed.remove(&step)
+        {
+            note(Topic::WaitClosed, Some(asked));
+        }
+        if let Some(topic) = topic(run, record) {
+            let asked = step.and_then(|step| question(run, step));
+            note(topic, asked.filter(|_| topic == Topic::WaitOpened));
+        }
+        if let Event::RunReopened { round: next, .. } = &record.event {
+            round = *next;
+        }
+    }
+    found.extend(closed.into_iter().map(|(step, asked)| Notice {
+        topic: Topic::WaitClosed,
+        run,
+        record: last,
+        round,
+        step: Some(step),
+        question: Some(asked),
+    }));
+    found
+}
+
+/// The round in which a turn began; a retry in the same turn may have opened the next.
+fn first_round(run: &Run, records: &[Record]) -> Round {
+    let next = records.iter().find_map(|record| match &record.event {
+        Event::RunReopened { round, .. } => Some(*round),
+        _ => None,
+    });
+    next.map_or(run.round, |next| Round(next.0.saturating_sub(1)))
+}
+
+fn ends_wait(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::StepCompleted { .. }
+            | Event::StepFailed { .. }
+            | Event::StepCancelled { .. }
+            | Event::StepReleased { .. }
+            | Event::DivergenceResolved { .. }
+    )
+}
+
+/// What a record reports, apart from the end of a wait. A question that its own turn has answered concerns nobody.
+fn topic(run: &Run, record: &Record) -> Option<Topic> {
+    let step = record.step.map(|(step, _)| step);
+    let (topic, counts) = match &record.event {
+        Event::RunCompleted { .. } => (Topic::RunCompleted, run.parent().is_none()),
+        Event::RunFailed { .. } => (Topic::RunFailed, run.parent().is_none()),
+        Event::RunCancelled => (Topic::RunCancelled, run.parent().is_none()),
+        Event::StepFailed { .. } | Event::StepCancelled { .. } => {
+            (Topic::OutcomeUnknown, run.is_outcome_unknown(step?))
+        }
+        Event::StepWaiting { kind, text, .. } if kind.is_answerable() || text.is_some() => {
+            (Topic::WaitOpened, question(run, step?).is_some())
+        }
+        Event::CodeDiverged(_) => (Topic::WaitOpened, question(run, step?).is_some()),
+        _ => return None,
+    };
+    counts.then_some(topic)
+}
+
+impl Notice<'_> {
+    /// The id of the run that delivers it to this subscription.
+    pub fn delivery_id(&self, subscription: &str) -> RunId {
+        let step = self.step.unwrap_or_default();
+        let (run, topic, seq) = (self.run.id, self.topic.as_str(), self.record.seq);
+        let key = format!("{subscription}/{run}/{topic}/{seq}/{step}");
+        RunId::from_key("crane.delivery", &key).as_delivery()
+    }
+
+    /// Its message, with the placeholder of a link if that is wanted and a link can answer it.
+    pub fn message(&self, wants_link: bool) -> Message {
+        let Self { run, record, .. } = *self;
+        let labels = run.accepted.as_ref().map(|accepted| &accepted.labels);
+        let name = run.plan.as_ref().and_then(|plan| plan.name.as_deref());
+        let mut data = MessageData {
+            run_id: Some(run.id),
+            parent_id: run.parent().map(|order| order.parent),
+            plan: name.map(str::to_owned),
+            round: Some(self.round),
+            seq: Some(record.seq),
+            status: Some(self.status().as_str().to_owned()),
+            labels: labels.map_or_else(Labels::new, Labels::clone),
+            step: self.step.and_then(|step| run.address(step)),
+            by: record.by.clone(),
+            ..MessageData::default()
+        };
+        match (&self.question, self.step, &record.event) {
+            (Some(asked), Some(step), _) => {
+                data.kind = Some(asked.kind);
+                data.text = asked.text.as_deref().map(shortened);
+                if self.topic == Topic::WaitOpened {
+                    data.expires_at = run.step(step).and_then(|state| state.until);
+                    data.link = self.link(step, asked).filter(|_| wants_link);
+                } else {
+                    data.reason = Some(self.ending(step, asked.kind).to_owned());
+                }
+            }
+            (_, _, Event::RunFailed { reason, error, .. }) => {
+                data.reason = Some(reason.as_str().to_owned());
+                data.step = run.failed_step().and_then(|step| run.address(step));
+                data.text = Some(shortened(error));
+            }
+            (_, _, Event::StepFailed { error, .. }) => {
+                data.reason = Some(error.kind.as_str().to_owned());
+                data.text = Some(shortened(&error.message));
+            }
+            (_, _, Event::StepCancelled { .. }) => data.reason = Some("cancelled".to_owned()),
+            _ => {}
+        }
+        Message {
+            topic: self.topic,
+            timestamp: record.at,
+            data,
+        }
+    }
+
+    fn status(&self) -> RunStatus {
+        match self.topic {
+            Topic::RunCompleted => RunStatus::Completed,
+            Topic::RunFailed => RunStatus::Failed,
+            Topic::RunCancelled => RunStatus::Cancelled,
+            Topic::OutcomeUnknown | Topic::WaitOpened | Topic::WaitClosed | Topic::Test => {
+                self.run.status()
+            }
+        }
+    }
+
+    /// Some decisions need a person with a token: those of approvers, and that about a function which has diverged.
+    fn link(&self, step: StepIndex, asked: &Question) -> Option<String> {
+        let needs_token = asked.kind == WaitKind::Diverged;
+        let place = LinkPlace::of_question(self.run.id, step, asked.since);
+        (!needs_token).then(|| format!("{LINK}{place}"))
+    }
+
+    /// How a wait has ended.
+    fn ending(&self, step: StepIndex, kind: WaitKind) -> &'static str {
+        let is_own = self.record.step.is_some_and(|(own, _)| own == step);
+        let is_answered = self.run.facts.signals.answer(step).is_some();
+        match &self.record.event {
+            event if !is_own || !ends_wait(event) => "cancelled",
+            Event::StepCancelled { .. } => "cancelled",
+            Event::StepReleased { .. } => "approved",
+            Event::DivergenceResolved { .. } => "answered",
+            _ if !is_answered => "expired",
+            _ if kind != WaitKind::Approval => "answered",
+            Event::StepCompleted { .. } => "approved",
+            _ => "rejected",
+        }
+    }
+}
+
+fn shortened(text: &str) -> String {
+    let mut end = limits::MESSAGE_TEXT_BYTES;
+    if text.len() <= end {
+        return text.to_owned();
+    }
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    format!("{}…", &text[..end])
+}
