@@ -58,6 +58,7 @@ mod state;
 mod stats;
 mod subscriptions;
 mod supervision;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod time_limit;
@@ -94,6 +95,7 @@ pub fn router(api: Api) -> Router {
         .merge(plans::routes())
         .merge(schedules::routes())
         .merge(subscriptions::routes())
+        .merge(tenants::routes())
         .merge(language_models::routes())
         .merge(caps::routes())
         .merge(tools::routes())

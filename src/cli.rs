@@ -47,6 +47,7 @@ mod store;
 mod subscriptions;
 mod supervised;
 mod target;
+mod tenants;
 mod threads;
 mod tools;
 mod top;
@@ -144,6 +145,8 @@ enum Command {
     Hooks(hooks::Command),
     /// Be notified when runs end or ask a person
     Subscriptions(subscriptions::Arguments),
+    /// List tenants with their load and costs, and set their weights
+    Tenants(tenants::Arguments),
     /// Upload and download files
     #[command(subcommand)]
     Files(files::Command),
@@ -228,6 +231,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Hooks(command) => block_on(hooks::run(command)),
         Command::Subscriptions(arguments) => block_on(subscriptions::run(arguments)),
         Command::Plans(command) => block_on(plans::run(command)),
+        Command::Tenants(arguments) => block_on(tenants::run(arguments)),
         Command::Files(command) => block_on(files::run(command)),
         Command::Config(command) => config::run(&command, cli.log.as_deref()),
         Command::Health(arguments) => block_on_one_thread(health::run(arguments)),

@@ -35,6 +35,7 @@ mod secrets;
 mod sections;
 mod show;
 mod telemetry;
+mod tenants;
 mod tokens;
 mod value;
 mod workers;
@@ -94,6 +95,8 @@ pub struct Config {
     pub secret_variables: Vec<String>,
     /// `[planner]`
     pub planner: PlannerConfig,
+    /// `[tenants] label`
+    pub tenant_label: Option<std::sync::Arc<str>>,
     /// `[mcp]`
     pub mcp: Vec<crane_mcp::client::McpConfig>,
     /// `[workers]`

@@ -258,7 +258,7 @@ impl Node {
             },
             planner: Arc::new(RulesPlanner),
             spans: exporter.clone().map(|exporter| exporter as _),
-            tenant_label: None,
+            tenant_label: config.tenant_label.clone(),
             limits: config.limits.clone(),
             clock: clock.clone(),
             owning,

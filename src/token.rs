@@ -99,6 +99,8 @@ pub struct Caller {
     pub tools: Option<Arc<[ToolName]>>,
     /// What the workflows of a caller with `tools` may call besides these: tools, workflows and stored plans.
     pub calls: Option<Arc<[ToolName]>>,
+    /// The groups for which the caller may decide approvals.
+    pub groups: Option<Arc<[Arc<str>]>>,
 }
 
 impl Caller {
@@ -109,6 +111,7 @@ impl Caller {
             role: Role::Admin,
             tools: None,
             calls: None,
+            groups: None,
         }
     }
 
@@ -215,6 +218,7 @@ mod tests {
             role: Role::Read,
             tools: None,
             calls: None,
+            groups: None,
         };
         let names = ["first", "second", "third"];
         let tokens = names.map(|name| (TokenHash::of(name.as_bytes()), caller(name)));

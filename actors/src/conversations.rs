@@ -1,6 +1,8 @@
 //! Conversations over several runs: each names the one that it continues, and none is stored twice.
 //!
 //! Architecture Invariant: a conversation that does not reach back to its first message has `history_lost`.
+//!
+//! Architecture Invariant: all messages of a conversation come from runs of one tenant.
 
 pub(crate) mod files;
 
@@ -9,6 +11,7 @@ use std::sync::Arc;
 
 use crane_core::limits;
 use crane_core::model::{Conversation, EarlierStep, History};
+use crane_core::tenant::Tenant;
 use crane_core::tool::ToolError;
 
 use crate::runs::{Runs, Unreached};
@@ -35,9 +38,10 @@ pub async fn with_earlier(
             break;
         }
         let mut earlier = match runs.conversation(&step, is_whole).await {
-            Ok(earlier) => earlier,
+            // A step that was refused for that still passes on what it was to continue.
+            Ok(earlier) if earlier.tenant == conversation.tenant => earlier,
             Err(error) if error.is_retryable => return Err(error),
-            Err(_) => {
+            Ok(_) | Err(_) => {
                 conversation.history_lost = true;
                 break;
             }
@@ -61,13 +65,23 @@ pub async fn with_earlier(
     Ok(conversation)
 }
 
-/// The messages that an agent continues.
-pub(crate) async fn recall(runs: &dyn Runs, step: &EarlierStep) -> Result<Arc<History>, ToolError> {
+/// The messages that an agent of this tenant continues.
+pub(crate) async fn recall(
+    runs: &dyn Runs,
+    step: &EarlierStep,
+    tenant: &Tenant,
+) -> Result<Arc<History>, ToolError> {
     let failure = |error: Unreached| match error.is_retryable {
         true => ToolError::transient(format!("continue: {error}")),
         false => ToolError::invalid_input(format!("continue: {error}")),
     };
     let last = match runs.conversation(step, false).await {
+        Ok(last) if last.tenant != *tenant => {
+            return Err(ToolError::invalid_input(format!(
+                "continue: run {} belongs to another tenant; give all runs of a chat the same tenant label",
+                step.run
+            )));
+        }
         Ok(last) if last.has_ended => last,
         Ok(_) => return Err(failure(not_ended(step))),
         Err(error) if error.is_gone => Conversation {

@@ -20,6 +20,17 @@ pub enum StartError {
     /// An actor did not start.
     #[error("the supervision tree did not start: {0}")]
     Actors(String),
+    /// The store has another tenant label than the node.
+    #[error(
+        "the store separates its tenants by the label {stored:?}, and this node has {}; set [tenants] label = {stored:?}, which cannot be changed for a store",
+        .configured.as_ref().map_or_else(|| "none".to_owned(), |label| format!("{label:?}"))
+    )]
+    TenantLabel {
+        /// The label of the store.
+        stored: String,
+        /// That of the node.
+        configured: Option<String>,
+    },
 }
 
 /// Why a stored run could not be loaded.
@@ -79,6 +90,8 @@ pub struct Occupied {
     pub claim: Claim,
     /// The oldest run that has the key.
     pub holder: RunId,
+    /// Whether that is a run of another tenant, which the refusal must not name.
+    pub is_foreign: bool,
 }
 
 impl std::fmt::Display for Occupied {
@@ -92,6 +105,10 @@ impl std::fmt::Display for Occupied {
             },
             holder,
         ) = (&self.claim, self.holder);
+        let holder = match self.is_foreign {
+            true => "of another tenant".to_owned(),
+            false => holder.to_string(),
+        };
         match self.claim.of_schedule {
             true => write!(f, "{OVERLAP} {key:?} is still active (run {holder})")?,
             false => write!(
@@ -102,7 +119,10 @@ impl std::fmt::Display for Occupied {
         if *max_queued > 0 {
             write!(f, ", and its queue of {max_queued} is full")?;
         }
-        f.write_str("; wait for that run or cancel it")
+        f.write_str(match self.is_foreign {
+            true => "; wait for that run",
+            false => "; wait for that run or cancel it",
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use crane_core::RunId;
 use crane_core::file::{FileId, FileRef};
+use crane_core::tenant::Tenant;
 use crane_store::files::{self, CHUNK_BYTES};
 use crane_store::{Error, RunStore};
 use futures_util::{Stream, StreamExt as _, stream};
@@ -87,6 +88,18 @@ impl Files {
     pub async fn record(&self, file: FileId) -> Result<FileRecord, FileError> {
         let record = files::record(self.store.as_ref(), file).await?;
         record.ok_or(FileError::Unknown(file))
+    }
+
+    /// The same for a run of this tenant, to which the files of others are unknown.
+    ///
+    /// # Errors
+    /// As [`Files::record`].
+    pub async fn record_for(&self, file: FileId, tenant: &Tenant) -> Result<FileRecord, FileError> {
+        let record = self.record(file).await?;
+        match record.tenant.as_deref() == tenant.name() {
+            true => Ok(record),
+            false => Err(FileError::Unknown(file)),
+        }
     }
 
     /// These bytes of a file, and fewer where it ends before. A part is read when it is asked for.

@@ -78,7 +78,7 @@ mod shared_rows;
 mod sleeping;
 mod step;
 mod supervisor;
-mod tenants;
+pub mod tenants;
 mod term;
 mod waiting;
 

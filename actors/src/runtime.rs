@@ -19,6 +19,7 @@ mod schedules;
 mod signal;
 mod submitting;
 mod subscriptions;
+mod tenants;
 mod tools;
 mod waits;
 
@@ -51,6 +52,7 @@ pub use crate::options::{Leased, Options, Owning, Restore};
 pub use models::{ModelTried, ModelView};
 pub use observing::Figures;
 pub use subscriptions::SavedSubscription;
+pub use tenants::TenantFigures;
 pub use tools::{ToolView, Tried};
 
 /// A running node. Cheap to clone.
@@ -77,6 +79,7 @@ impl Runtime {
         let restore = options.restore.clone();
         let shards = Arc::new(Shards::new(options.shards));
         let services = Arc::new(Services::new(options)?);
+        services.tenants.agree_on_label().await?;
         if services.lease.is_none() {
             let all = (0..SHARD_COUNT).map(ShardId).collect();
             for fence in services.store.acquire(all).await? {
@@ -307,6 +310,8 @@ impl Runtime {
         let _ = stopped.await;
         // The audit log is not worth a failed or slow stop.
         let _ = tokio::time::timeout(limits::AUDIT_FLUSH, self.activity().audit.write_all()).await;
+        let costs = self.services.tenants.costs.write_all();
+        let _ = tokio::time::timeout(limits::AUDIT_FLUSH, Box::pin(costs)).await;
         self.keep_breakers().await?;
         self.services.store.close().await
     }

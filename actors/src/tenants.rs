@@ -1,14 +1,22 @@
-//! Which tenant a run belongs to, and the tenants' weights.
+//! Which tenant a run belongs to, and the tenants' weights and costs.
+//!
+//! Architecture Invariant: a run's tenant follows from its labels alone, and a store has one tenant label for good.
+
+mod costs;
+mod stored;
 
 use std::sync::Arc;
 
-use crane_core::Run;
 use crane_core::event::Labels;
 use crane_core::tenant::{Share, Tenant};
+use crane_core::{Record, Run};
 use crane_store::{RunStore, Unfinished};
 use serde::{Deserialize, Serialize};
 
 use crate::shared_rows::SharedRows;
+pub(crate) use costs::Costs;
+pub use costs::DailyCost;
+use stored::KnownRuns;
 
 /// The shared table, with the version of its rows.
 const TABLE: &str = "crane.tenants.1";
@@ -24,13 +32,19 @@ pub(crate) struct TenantSettings {
 pub(crate) struct Tenants {
     label: Option<Arc<str>>,
     pub(crate) settings: SharedRows<TenantSettings>,
+    pub(crate) costs: Arc<Costs>,
+    known: KnownRuns,
+    store: Arc<dyn RunStore>,
 }
 
 impl Tenants {
     pub(crate) fn new(label: Option<Arc<str>>, store: Arc<dyn RunStore>) -> Self {
         Self {
             label,
-            settings: SharedRows::new(TABLE, store),
+            settings: SharedRows::new(TABLE, store.clone()),
+            costs: Costs::new(store.clone()),
+            known: KnownRuns::default(),
+            store,
         }
     }
 
@@ -60,6 +74,13 @@ impl Tenants {
         Share {
             tenant: labels.map(|labels| self.of(labels)).unwrap_or_default(),
             priority: run.priority(),
+        }
+    }
+
+    /// Counts what these durable events of a run have cost.
+    pub(crate) fn note(&self, run: &Run, records: &[Record]) {
+        if self.label.is_some() {
+            self.costs.note(records, || self.share(run).tenant);
         }
     }
 

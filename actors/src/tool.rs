@@ -126,6 +126,8 @@ impl From<Value> for Outcome {
 pub struct CallContext {
     /// The run, step, round and attempt; `None` for a dry run of the tool.
     pub origin: Option<Origin>,
+    /// The tenant of the run. A tool that keeps data keeps that of each tenant apart.
+    pub tenant: crane_core::tenant::Tenant,
     /// The node's store, for tools whose data must be as durable as a run.
     pub store: Arc<dyn RunStore>,
     /// The right to write on behalf of the run, where its shard may get another owner.

@@ -97,6 +97,7 @@ async fn send(runtime: &Runtime, run: RunId) -> anyhow::Result<()> {
         by: None,
         key: None,
         kind: SignalKind::Any,
+        sender: Default::default(),
     };
     runtime.signal(run, signal).await?;
     Ok(())

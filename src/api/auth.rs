@@ -55,6 +55,8 @@ impl Access {
         match need {
             Need::RoleOrWork(_) if caller.role == Role::Work => {}
             Need::Role(role) | Need::RoleOrWork(role) => roles::permit(caller, role)?,
+            Need::Approver if caller.groups.is_some() => roles::permit(caller, Role::Submit)?,
+            Need::Approver => roles::permit(caller, Role::Operate)?,
             Need::Nothing | Need::Token => {}
         }
         Ok(Some(caller.clone()))

@@ -12,6 +12,7 @@ use crane_actors::files::{FileError, NewFile};
 use crane_actors::workers::messages::parts_of;
 use crane_api_types::{BASE, ErrorType, FileValue, Role};
 use crane_core::file::{FileId, files_in};
+use crane_core::tenant::Tenant;
 use crane_core::{RunId, ToolName, limits};
 use crane_router::RouteError;
 use http_body_util::BodyExt as _;
@@ -46,6 +47,7 @@ pub(super) fn is_upload(request: &Request) -> bool {
     params(
         ("name" = Option<String>, Query, description = "Its name for people, such as `scan.pdf`. Without a `Content-Type`, the type follows from it"),
         ("task" = Option<String>, Query, description = "The task for which a worker stores it"),
+        ("tenant" = Option<String>, Query, description = "The tenant whose runs may read it, on a node with `[tenants]`. With a task it is the tenant of the task's run"),
     ),
     request_body(content = String, content_type = "application/octet-stream", description = "The content, of any media type"),
     responses(
@@ -60,20 +62,22 @@ async fn post_file(
     request: Request,
 ) -> Result<Response, ApiError> {
     let (parts, mut body) = request.into_parts();
-    let [name, task] = query::values(parts.uri.query(), ["name", "task"])?;
+    let [name, task, tenant] = query::values(parts.uri.query(), ["name", "task", "tenant"])?;
     let name = valid_name(name)?;
     let files = api.node.runtime().files();
     if announced(&parts.headers).is_some_and(|bytes| bytes > files.limit() as u64) {
         return Err(FileError::TooLarge(files.limit()).into());
     }
+    let media_type = media::type_of(&parts.headers, &name)?;
+    let run = match task {
+        Some(task) => Some(run_of(&api, &caller, &task).await?),
+        None => None,
+    };
     let new = NewFile {
-        media_type: media::type_of(&parts.headers, &name)?,
+        media_type,
         name,
-        tenant: None,
-        run: match task {
-            Some(task) => Some(run_of(&api, &caller, &task).await?),
-            None => None,
-        },
+        tenant: owner(&api, tenant, run).await?.name().map(str::to_owned),
+        run,
     };
     let mut upload = files.begin(new).await?;
     while let Some(frame) = body.frame().await {
@@ -119,8 +123,8 @@ async fn get_file(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let [task] = query::values(uri.query(), ["task"])?;
-    let task = task.filter(|_| caller.role == Role::Work);
-    if task.is_none() {
+    let is_worker = task.is_some() && caller.role == Role::Work;
+    if !is_worker {
         roles::permit(&caller, Role::Read)?;
     }
     let id = id.map_or_else(|_| "(not UTF-8)".to_owned(), |Path(id)| id);
@@ -129,20 +133,59 @@ async fn get_file(
         let detail = format!("file not found: {id}; the id of a file has 32 hexadecimal digits");
         ApiError::new(ErrorType::NotFound, detail).with(json!({ "file": id }))
     })?;
+    let mut reader = None;
     if let Some(task) = task {
-        permit_task(&api, &caller, &task, file).await?;
+        if is_worker {
+            permit_task(&api, &caller, &task, file).await?;
+        }
+        // A worker acts for the run, whatever else its token may read.
+        if api.node.runtime().tenant_label().is_some() {
+            let run = run_of(&api, &caller, &task).await?;
+            reader = Some(owner(&api, None, Some(run)).await?);
+        }
     }
-    respond(&api, file, &headers).await
+    respond(&api, file, reader.as_ref(), &headers).await
 }
 
-/// The response with a file, for a caller that may read it. `request` are the headers of the request.
+/// The response with a file, for a caller that may read it and may act for the tenant `reader`. `request` are the headers
+/// of the request.
 pub(super) async fn respond(
     api: &Api,
     file: FileId,
+    reader: Option<&Tenant>,
     request: &HeaderMap,
 ) -> Result<Response, ApiError> {
     let files = api.node.runtime().files();
-    response::of(&files, files.record(file).await?, request).await
+    let record = match reader {
+        Some(tenant) => files.record_for(file, tenant).await?,
+        None => files.record(file).await?,
+    };
+    response::of(&files, record, request).await
+}
+
+/// The tenant of a file that is for this run, or for the tenant that the request names.
+async fn owner(api: &Api, named: Option<String>, run: Option<RunId>) -> Result<Tenant, ApiError> {
+    let runtime = api.node.runtime();
+    let refuse = |detail: &str| Err(ApiError::parameter("tenant", detail));
+    let named = named.as_deref().map(Tenant::new);
+    let name = named.as_ref().and_then(Tenant::name);
+    if name.is_some_and(|name| name.len() > limits::LABEL_BYTES) {
+        return refuse("is longer than the value of a label can be");
+    }
+    match (runtime.tenant_label(), run) {
+        (None, _) if name.is_some() => {
+            refuse("has no effect on a node without [tenants] label; leave it out")
+        }
+        (None, _) | (_, None) => Ok(named.unwrap_or_default()),
+        (Some(_), Some(run)) => {
+            let tenant = runtime.tenant_of_task(run).await;
+            let tenant = tenant.map_err(RouteError::from)?;
+            match named.is_none_or(|named| named == tenant) {
+                true => Ok(tenant),
+                false => refuse("is not the tenant of the task's run; leave it out"),
+            }
+        }
+    }
 }
 
 /// The run of a task for whose tool the caller's token is valid.

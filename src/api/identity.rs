@@ -23,11 +23,14 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn get_me(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Json<Identity> {
     let tools = caller.tools.as_deref();
     let names = |tools: &[ToolName]| tools.iter().map(ToolName::to_string).collect::<Vec<_>>();
+    let groups = caller.groups.iter().flat_map(|groups| groups.iter());
     Json(Identity {
         name: caller.name.as_deref().map(str::to_owned),
         role: caller.role,
         tools: tools.map(names),
         calls: caller.calls.as_deref().map(names),
+        groups: groups.map(ToString::to_string).collect(),
+        tenant_label: api.node.runtime().tenant_label().map(str::to_owned),
         token_required: !api.config.tokens.is_empty(),
     })
 }

@@ -116,7 +116,10 @@ async fn file(api: &Api, token: &str, id: &str, headers: &HeaderMap) -> Result<R
         .find(|file| id.parse() == Ok(file.id));
     let detail = "no open question at this link has this file";
     let file = named.ok_or_else(|| ApiError::new(ErrorType::NotFound, detail))?;
-    files::respond(api, file.id, headers).await
+    let tenant = api.node.runtime().tenant_of_link(token).await;
+    let tenant = tenant.map_err(crane_router::RouteError::from)?;
+    let tenant = tenant.ok_or_else(unknown)?;
+    files::respond(api, file.id, Some(&tenant), headers).await
 }
 
 /// Answers a question, or sends a signal, through a link.

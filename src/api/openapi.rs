@@ -76,6 +76,7 @@ pub(super) fn under_base<S>(
         (name = "tools", description = "The tools that steps can call, and their circuit breakers"),
         (name = "caps", description = "Limits on rate, tokens and parallel calls, for the cluster or for each tenant"),
         (name = "workers", description = "Declare your own tools, and carry out their tasks"),
+        (name = "tenants", description = "The customers that share the nodes, with their load, costs and weights"),
         (name = "health", description = "Health checks"),
         (name = "operating", description = "Metrics, the supervision tree, and commands for operators"),
         (name = "documents", description = "Descriptions of the API and of plans"),
@@ -161,6 +162,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         "/files",
         "/plans",
         "/schedules",
+        "/tenants",
         "/tools",
         "/models",
         "/work",
@@ -201,6 +203,7 @@ fn roles_of(need: Need) -> Option<Vec<&'static str>> {
     match need {
         Need::Nothing => None,
         Need::Token => Some(Vec::new()),
+        Need::Approver => Some(vec![crane_api_types::Role::Operate.as_str()]),
         Need::Role(role) | Need::RoleOrWork(role) => Some(vec![role.as_str()]),
     }
 }

@@ -27,6 +27,8 @@ pub(super) enum Need {
     Role(Role),
     /// The same, or a token with the role `work`, which the handler may limit.
     RoleOrWork(Role),
+    /// The role `operate`, or `submit` with a group. The run decides whether that group counts.
+    Approver,
 }
 
 const READ: Need = Need::Role(Role::Read);
@@ -60,8 +62,8 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/tools/{name}/test", SUBMIT),
     ("POST", "/mcp", SUBMIT),
     ("POST", "/runs/{id}/mark-checked", OPERATE),
-    ("POST", "/runs/{id}/steps/{address}/approve", OPERATE),
-    ("POST", "/runs/{id}/steps/{address}/reject", OPERATE),
+    ("POST", "/runs/{id}/steps/{address}/approve", Need::Approver),
+    ("POST", "/runs/{id}/steps/{address}/reject", Need::Approver),
     ("POST", "/runs/bulk", OPERATE),
     ("POST", "/plans/{name}/pause", OPERATE),
     ("POST", "/plans/{name}/resume", OPERATE),
@@ -94,6 +96,7 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("DELETE", "/subscriptions/{name}", ADMIN),
     ("POST", "/subscriptions/{name}/rotate", ADMIN),
     ("POST", "/subscriptions/{name}/test", ADMIN),
+    ("PUT", "/tenants/{name}", ADMIN),
     ("PUT", "/admin/log-level", ADMIN),
     ("POST", "/admin/drain", ADMIN),
     ("POST", "/admin/backups", ADMIN),

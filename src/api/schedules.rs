@@ -90,7 +90,11 @@ async fn post_plan_run(
     let wait = wait(request.uri().query())?;
     let key = key::read(request.headers(), key::IDEMPOTENCY)?;
     let trace = trace::caller_span(request.headers());
-    let PlanRun { input, labels } = body::read_options(request, api.limits.request_bytes).await?;
+    let PlanRun {
+        input,
+        labels,
+        priority,
+    } = body::read_options(request, api.limits.request_bytes).await?;
     let runtime = api.node.runtime();
     let named = runtime.named_plan(&name).await.map_err(failed)?;
     if named.plan.is_err() {
@@ -100,6 +104,7 @@ async fn post_plan_run(
         stored_plan: Some(named),
         input,
         labels: labels.unwrap_or_default(),
+        priority,
         key,
         trace,
         by: caller.name,

@@ -53,7 +53,7 @@ fn options(store: Arc<dyn RunStore>, config: &Config, owning: Owning) -> Options
         secrets: Default::default(),
         models: config.models.options(),
         spans: None,
-        tenant_label: None,
+        tenant_label: config.tenant_label.clone(),
         planner: Arc::new(RulesPlanner),
         limits: config.limits.clone(),
         clock: Clock::system(),

@@ -46,6 +46,10 @@ pub(super) struct Put {
     #[arg(long = "type", value_name = "TYPE", value_parser = media_type)]
     media_type: Option<String>,
 
+    /// The tenant whose runs may read it, on a node with `[tenants]` [default: the runs without the tenant label]
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
+
     #[command(flatten)]
     place: Place,
 }
@@ -97,7 +101,9 @@ async fn put(arguments: Put) -> Result<(), Failure> {
     let source = Source::open(&arguments.path, arguments.name, arguments.media_type)?;
     let target = arguments.place.find()?;
     let uploaded = target.open(Access::Create, async |connection| {
-        source.upload(&connection.client).await
+        source
+            .upload(&connection.client, arguments.tenant.clone())
+            .await
     });
     Ok(output::print_data(&uploaded.await?.to_value().to_string())?)
 }

@@ -67,7 +67,7 @@ pub(super) struct Arguments {
     /// Resume the unfinished runs of the data directory, or only this one (an id, its first
     /// characters, or `last`). With `-o json` it prints an array of runs
     #[arg(long, value_name = "ID", num_args = 0..=1,
-        conflicts_with_all = ["plan", "inputs", "input_file", "files", "labels", "key"])]
+        conflicts_with_all = ["plan", "inputs", "input_file", "files", "labels", "key", "priority"])]
     resume: Option<Option<Reference>>,
 
     #[command(flatten)]
@@ -104,6 +104,10 @@ struct StartOptions {
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
     labels: Vec<(String, String)>,
 
+    /// `high`, `normal` or `low`: the turns of the run while others wait too [default: that of the plan, or normal]
+    #[arg(long, value_name = "PRIORITY")]
+    priority: Option<crane_core::tenant::Priority>,
+
     /// An idempotency key of your choice. The same command with the same key follows the run that
     /// exists, and starts no second one; with another plan, input or label it fails. A stored plan counts
     /// by its name, so you get the old run even if the plan was replaced
@@ -136,6 +140,7 @@ impl StartOptions {
         let request = NewRun {
             input: request::input(self.input_file.as_deref(), &self.inputs, &target.limits()?)?,
             labels: request::labels(&self.labels)?,
+            priority: self.priority,
             ..NewRun::default()
         };
         Ok((target, request))

@@ -63,6 +63,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
         ..http
     };
     let planner = super::planner::read(reader);
+    let tenant_label = super::tenants::read(reader);
     let mcp = super::mcp::read(reader, &secrets);
     let workers = super::workers::read(reader);
     let telemetry = super::telemetry::read(reader);
@@ -82,6 +83,7 @@ pub(super) fn read(reader: &mut Reader, variables: &Variables) -> (Config, Vec<S
         secret_hooks,
         secrets,
         planner,
+        tenant_label,
         mcp,
         workers,
         telemetry,

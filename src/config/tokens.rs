@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crane_api_types::Role;
 use crane_core::ToolName;
+use crane_core::approvers::check_group;
 
 use super::origin::Origin;
 use super::reader::{Reader, Section};
@@ -47,6 +48,7 @@ fn table(reader: &mut Reader) -> Tokens {
             );
         }
         let (hash, role, [tools, calls]) = token(reader.section(&place));
+        let groups = groups(reader, &place, role);
         for (key, advice) in [
             ("hash", "`crane config token` prints one".to_owned()),
             ("role", format!("use one of {}", roles())),
@@ -76,10 +78,21 @@ fn table(reader: &mut Reader) -> Tokens {
             role,
             tools: tools.map(Arc::from),
             calls: calls.map(Arc::from),
+            groups,
         };
         tokens.push((hash, caller));
     }
     tokens.into_iter().collect()
+}
+
+fn groups(reader: &mut Reader, place: &str, role: Option<Role>) -> Option<Arc<[Arc<str>]>> {
+    let mut section = reader.section(place);
+    let groups = section.list("groups", check_group, ToString::to_string);
+    if !groups.is_empty() && matches!(role, Some(Role::Read | Role::Work)) {
+        let problem = "has no effect, requires the role submit, operate or admin";
+        reader.complain(&format!("{place}.groups"), problem);
+    }
+    (!groups.is_empty()).then(|| groups.into())
 }
 
 /// The lists `tools` and `calls`.

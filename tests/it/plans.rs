@@ -96,6 +96,7 @@ async fn run(name: &str, input: Value, answer: Value) -> (Value, Vec<String>) {
                 by: None,
                 key: None,
                 kind: SignalKind::Any,
+                sender: Default::default(),
             };
             runtime.signal(id, signal).await.unwrap();
         }

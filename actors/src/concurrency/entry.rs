@@ -1,6 +1,7 @@
 //! A run joins its lines before it is created or opened again. That fixes its order, and a refusal leaves no run.
 
 use crane_core::concurrency::Claim;
+use crane_core::tenant::Tenant;
 use crane_store::Error;
 
 use super::line::{Line, RoundState, state_of};
@@ -8,10 +9,11 @@ use super::local::RunRound;
 use crate::error::Occupied;
 use crate::services::Services;
 
-/// Puts a run into its lines, unless one of them refuses it.
+/// Puts a run of this tenant into its lines, unless one of them refuses it.
 pub(crate) async fn enter(
     services: &Services,
     run: RunRound,
+    tenant: &Tenant,
     claims: &[Claim],
 ) -> Result<Result<(), Box<Occupied>>, Error> {
     for (position, claim) in claims.iter().enumerate() {
@@ -26,8 +28,12 @@ pub(crate) async fn enter(
             Ok(true) => {}
             // It joins the next line when it has this place. Otherwise two runs could wait for each other.
             Ok(false) => break,
-            Err(occupied) => {
+            Err(mut occupied) => {
                 withdraw(services, run, &claims[..position]).await;
+                if services.tenants.label().is_some() {
+                    let holder = services.tenants.of_stored(occupied.holder).await?;
+                    occupied.is_foreign = holder.as_ref() != Some(tenant);
+                }
                 return Ok(Err(occupied));
             }
         }
@@ -57,6 +63,7 @@ async fn join(
             return Ok(Err(Box::new(Occupied {
                 claim: claim.clone(),
                 holder,
+                is_foreign: false,
             })));
         }
     }

@@ -1,10 +1,11 @@
 //! The task that gets places for this node's runs of one line, and gives them back. It ends when no run waits.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crane_core::concurrency::Claim;
 use crane_core::run::Input;
+use crane_core::tenant::Tenant;
 use crane_core::{Run, RunId, limits};
 use crane_store::Error;
 use tokio::sync::oneshot;
@@ -208,7 +209,40 @@ impl LineKeeper {
         is_admitted
     }
 
-    /// Cancels the oldest runs until the newest one here that asks for it would have a place.
+    /// Those of the line's runs that must go so that the newest one here that asks for it has a place, oldest first. A
+    /// run replaces only runs of its own tenant, and waits for the others.
+    async fn replaced(&self, runs: Vec<RunRound>) -> Result<Vec<RunRound>, Error> {
+        let tenants = &self.services.tenants;
+        let mut owners = Vec::with_capacity(runs.len());
+        for (run, _) in &runs {
+            owners.push(match tenants.label() {
+                Some(_) => tenants.of_stored(*run).await?,
+                None => Some(Tenant::default()),
+            });
+        }
+        // For each tenant: the place of its newest run that asks, and how many runs before that are too many.
+        let mut excess = BTreeMap::new();
+        for (position, (run, owner)) in runs.iter().zip(&owners).enumerate() {
+            if let Some(claim) = self.claim(*run).filter(|claim| claim.cancels) {
+                let count = (position + 1).saturating_sub(claim.limit);
+                excess.insert(owner, (position, count));
+            }
+        }
+        let mut replaced = Vec::new();
+        for (position, (run, owner)) in runs.into_iter().zip(&owners).enumerate() {
+            if let Some((newest, count)) = excess.get_mut(owner)
+                && owner.is_some()
+                && position < *newest
+                && *count > 0
+            {
+                *count -= 1;
+                replaced.push(run);
+            }
+        }
+        Ok(replaced)
+    }
+
+    /// Cancels the runs that newer ones replace.
     async fn cancel_older(&mut self, line: Line<'_>) -> Result<(), Error> {
         let is_asked = self.local(|queue| queue.queued.values().any(|claim| claim.cancels));
         let Some(port) = self.services.runs().filter(|_| is_asked) else {
@@ -222,11 +256,7 @@ impl LineKeeper {
                 .map(|entry| entry.run),
         );
         drop(line);
-        let excess = runs.iter().enumerate().rev().find_map(|(position, run)| {
-            let claim = self.claim(*run).filter(|claim| claim.cancels)?;
-            Some((position + 1).saturating_sub(claim.limit))
-        });
-        runs.truncate(excess.unwrap_or(0));
+        let runs = self.replaced(runs).await?;
         self.cancelled.retain(|run| runs.contains(run));
         // Holders last, so that no run starts only to be cancelled.
         for run in runs.into_iter().rev() {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use crane_core::event::Labels;
 use crane_core::file::{FileId, essence};
 use crane_core::model::{Attachment, FileContent, Message, ModelCall};
 use crane_core::tool::ToolError;
@@ -38,15 +39,16 @@ fn stored(file: &Attachment) -> Option<FileId> {
 pub(crate) async fn load(
     services: &Services,
     call: &ModelCall,
+    labels: &Labels,
 ) -> Result<Option<Loaded>, ToolError> {
     let ids: Vec<FileId> = call.request.files().filter_map(stored).collect();
     if ids.is_empty() {
         return Ok(None);
     }
     let (store, mut call) = (services.files(), call.clone());
-    let mut records = HashMap::new();
+    let (tenant, mut records) = (services.tenants.of(labels), HashMap::new());
     for id in ids {
-        match store.record(id).await {
+        match store.record_for(id, &tenant).await {
             Ok(record) => _ = records.insert(id, record),
             Err(FileError::Unknown(_)) => {}
             Err(error) => return Err(failure(&error)),
@@ -57,7 +59,13 @@ pub(crate) async fn load(
             message.retain_files(|file| check(file, &records).is_ok());
         }
         for file in message.files() {
-            check(file, &records).map_err(ToolError::invalid_input)?;
+            check(file, &records).map_err(|mut problem| {
+                let is_unknown = stored(file).is_some_and(|id| !records.contains_key(&id));
+                if is_unknown && services.tenants.label().is_some() {
+                    problem.push_str(", for the tenant of this run");
+                }
+                ToolError::invalid_input(problem)
+            })?;
         }
     }
     // The run has limited these sizes, and they are the true ones.

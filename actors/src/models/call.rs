@@ -90,7 +90,7 @@ async fn admit_and_send(
         let (permit, mut reservation) =
             admit_and_reserve(services, term, &entry, call, &how).await?;
         // Not before the permit, or every call in the queue would have its files in memory.
-        let loaded = match files::load(services, call).await {
+        let loaded = match files::load(services, call, how.labels).await {
             Ok(loaded) if loaded.is_none() || term.is_none_or(ShardTerm::may_call) => loaded,
             unused => {
                 permit.used(None);

@@ -48,7 +48,8 @@ impl Dialog<'_> {
             question::instructions(&services.tools.current()),
             question::goal(self.run),
         );
-        let key = Json::from_value(&json!([instructions, goal])).fingerprint();
+        let tenant = services.tenants.of(&self.run.labels);
+        let key = Json::from_value(&json!([instructions, goal, tenant])).fingerprint();
         if let Some(source) = services.prompts.get(key)
             && let Ok(plan) = services.check_plan(&source.to_value())
         {

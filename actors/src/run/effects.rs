@@ -141,6 +141,7 @@ impl RunState {
     /// Counts durable events and hands them to followers.
     pub(super) fn publish(&self, records: Vec<Record>) {
         self.services.activity.note(&self.run, &records);
+        self.services.tenants.note(&self.run, &records);
         self.services.sleeping.note(self.run.id, &records);
         self.services.count(&self.run, &records);
         for record in &records {

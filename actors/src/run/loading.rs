@@ -68,8 +68,9 @@ impl RunState {
                 }
             }
         };
+        let tenant = self.services.tenants.share(&self.run).tenant;
         let recalled = match tokio::time::timeout(limits::STEP_TIMEOUT, connected).await {
-            Ok(Some(runs)) => conversations::recall(&*runs, earlier).await,
+            Ok(Some(runs)) => conversations::recall(&*runs, earlier, &tenant).await,
             Ok(None) | Err(_) => Err(ToolError::transient(
                 "continue: this node cannot read other runs",
             )),

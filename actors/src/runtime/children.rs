@@ -58,6 +58,7 @@ fn request(order: &ChildOrder, new: &NewChild) -> Request {
         input: Some(new.input.to_value()),
         labels: new.labels.clone(),
         worker_group: new.worker_group.clone(),
+        priority: Some(new.priority),
         trace: new.trace,
         derived: (!sources.is_empty()).then(|| Box::new(Derived::Child { sources })),
         order: Some(Box::new(order.order.clone())),

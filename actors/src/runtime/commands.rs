@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crane_core::model::FixedArguments;
 use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal};
-use crane_core::{Address, Json, Run, RunCommand, RunId, limits};
+use crane_core::{Address, Event, Json, Run, RunCommand, RunId, limits};
 use tokio::sync::oneshot;
 
 use super::signal::{asking_call, check_signal};
@@ -116,12 +116,34 @@ impl Runtime {
         if !findings.is_empty() {
             return Err(ChangeError::Invalid(findings));
         }
+        signal.sender.is_submitter = match known.excludes_submitter() {
+            true => Some(Box::pin(self.submitter(id)).await? == signal.by),
+            false => None,
+        };
         // Webhooks often contain the URL that they are sent to.
         if let Some(hidden) = crate::links::hidden(signal.data.as_str()) {
             signal.data = Json::from_trusted(hidden);
         }
         // It has the name of its sender in it.
         self.change(id, Input::Signal(Box::new(signal)), None).await
+    }
+
+    /// The name of who has submitted a run, or the topmost run above it.
+    async fn submitter(&self, mut id: RunId) -> Result<Option<Arc<str>>, ChangeError> {
+        loop {
+            let image = self.services.store.load(id).await;
+            let image = image.map_err(ReadError::from)?;
+            let image = image.ok_or(ChangeError::NotFound(id))?;
+            let records = crane_store::codec::decode(&image.events).map_err(ReadError::from)?;
+            let parent = records.iter().find_map(|record| match &record.event {
+                Event::ParentOrdered(order) => Some(order.parent),
+                _ => None,
+            });
+            match parent {
+                Some(parent) => id = parent,
+                None => return Ok(records.first().and_then(|first| first.by.clone())),
+            }
+        }
     }
 
     pub(super) async fn change(

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crane_core::concurrency::Claim;
+use crane_core::event::Labels;
 use crane_core::run::{Input, Run};
 use crane_core::{Round, RunId};
 
@@ -25,6 +26,7 @@ impl Runtime {
         &self,
         id: RunId,
         request: &Request,
+        labels: &Labels,
         claims: &[Claim],
     ) -> Result<(), SubmitError> {
         if let (Some(order), [claim]) = (&request.order, claims)
@@ -39,7 +41,8 @@ impl Runtime {
                 problem,
             )]));
         }
-        Ok(entry::enter(&self.services, (id, Round(1)), claims).await??)
+        let tenant = self.services.tenants.of(labels);
+        Ok(entry::enter(&self.services, (id, Round(1)), &tenant, claims).await??)
     }
 
     /// Makes a change that begins another round of an ended run, for which it needs its places again.
@@ -59,8 +62,9 @@ impl Runtime {
         };
         let round = run.round.next();
         let claims = Vec::from_iter(run.claims(round).cloned());
+        let tenant = self.services.tenants.share(&run).tenant;
         drop(run);
-        entry::enter(&self.services, (id, round), &claims)
+        entry::enter(&self.services, (id, round), &tenant, &claims)
             .await
             .map_err(ReadError::from)??;
         let changed = self.change(id, input, by).await;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crane_core::event::Labels;
 use crane_core::payload::Payload;
 use crane_core::run::{ChildSource, Forgotten, Inheritance, Preview, Submission};
 use crane_core::tool::ToolCatalog;
@@ -242,8 +243,12 @@ impl<'a> Source<'a> {
                 is_known && !(was_default && plan.input.get(name).is_some())
             });
         }
+        self.check_tenant(&fork.labels)?;
         let mut request = fork.clone();
         request.worker_group.clone_from(&accepted.worker_group);
+        if plan.is_none_or(|plan| plan["priority"].is_null()) {
+            request.priority = request.priority.or(Some(accepted.priority));
+        }
         if let Value::Object(edits) = request.input.get_or_insert_with(|| Map::new().into()) {
             input.append(edits);
             *edits = input;
@@ -263,6 +268,19 @@ impl<'a> Source<'a> {
             .chain(request.labels)
             .collect();
         Ok(request)
+    }
+
+    /// Refuses labels that would give the source's data to another tenant.
+    fn check_tenant(&self, labels: &Labels) -> Result<(), SubmitError> {
+        let tenants = &self.services.tenants;
+        match tenants.label().filter(|label| labels.contains_key(*label)) {
+            Some(label) if tenants.of(labels) != tenants.share(&self.run).tenant => {
+                let message = "a fork cannot have another tenant than its source; leave this label out, or start a new run";
+                let path = format!("labels.{label}");
+                Err(SubmitError::Invalid(vec![finding(&path, message)]))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// The plan of a fork, with the name of the source's plan unless it has its own. The text of a stored plan need not

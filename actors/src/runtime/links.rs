@@ -67,6 +67,7 @@ impl Runtime {
             by: Some(BY.into()),
             key,
             kind: SignalKind::Any,
+            sender: Default::default(),
         };
         match self.signal(id, signal).await {
             Ok(run) => Ok(link_view(&run, &place)),

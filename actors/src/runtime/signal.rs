@@ -20,7 +20,11 @@ pub(super) fn check_signal(
     tools: &ToolSet,
 ) -> Vec<Finding> {
     // The run itself refuses what nothing waits for, what may not end the wait, and what comes too late.
-    let is_checked = |wait: &&Wait| !run.status().is_ended() && signal.kind.may_end(wait);
+    let is_checked = |wait: &&Wait| {
+        let may_be_approver =
+            matches!(wait.on, WaitFor::Approval(_)) && !signal.sender.has_no_groups();
+        !run.status().is_ended() && (signal.kind.may_end(wait) || may_be_approver)
+    };
     let waits = run.asked(&signal.to).into_iter().filter(is_checked);
     waits
         .map(|wait| {

@@ -55,7 +55,7 @@ impl Runtime {
         self.services.metrics.rejected(Rejection::Unplaced);
     }
 
-    /// The id of the run of a request; a new one unless it has an id or a key.
+    /// The id of the run of a request; a new one unless it has an id or a key. It does not know of tenants.
     pub(super) fn id_of(&self, request: &Request) -> RunId {
         match (request.id, &request.key) {
             (Some(id), _) => id,
@@ -65,7 +65,10 @@ impl Runtime {
     }
 
     async fn take_in(&self, request: &Request, watch: bool) -> Result<Submitted, SubmitError> {
-        let id = self.id_of(request);
+        let id = match self.has_key_of_tenant(request) {
+            true => Box::pin(self.keyed_id(request)).await?,
+            false => self.id_of(request),
+        };
         let keyed = request.key.is_some();
         let repeatable = keyed || request.id.is_some();
         if self.services.is_elsewhere(id.shard()) {
@@ -95,7 +98,7 @@ impl Runtime {
         let term = self.services.watched(id.shard()).map_err(read_to_submit)?;
         let claims = submission.accepted.claims.clone();
         if !claims.is_empty() {
-            Box::pin(self.enter(id, request, &claims)).await?;
+            Box::pin(self.enter(id, request, &submission.accepted.labels, &claims)).await?;
         }
         let (reply, answer) = oneshot::channel();
         let (watcher, end) = watch.then(oneshot::channel).unzip();

@@ -34,8 +34,18 @@ pub(crate) fn check(
         .stored_plan
         .as_ref()
         .map(|stored| stored.name.as_str());
-    let claims = claims::of(plan.as_deref(), &input, name.zip(request.trigger))
-        .map_err(|problem| SubmitError::Invalid(vec![finding("plan.concurrency.key", problem)]))?;
+    let tenant = services.tenants.label().map(|label| {
+        let name = request.labels.get(label);
+        Arc::<str>::from(name.map_or("", String::as_str))
+    });
+    let priority = request.priority.or_else(|| plan.as_ref()?.priority);
+    let claims = claims::of(
+        plan.as_deref(),
+        &input,
+        tenant.as_deref(),
+        name.zip(request.trigger),
+    )
+    .map_err(|problem| SubmitError::Invalid(vec![finding("plan.concurrency.key", problem)]))?;
     let accepted = Accepted {
         claims,
         scheduled_at: request.trigger.and_then(|trigger| trigger.tick),
@@ -47,8 +57,8 @@ pub(crate) fn check(
         trace_id: request.trace.map(|caller| trace_id(caller.trace).into()),
         parent_span: request.trace.map(|caller| caller.span),
         worker_group: request.worker_group.clone(),
-        tenant: None,
-        priority: crane_core::tenant::Priority::Normal,
+        tenant,
+        priority: priority.unwrap_or_default(),
     };
     Ok(Submission {
         inheritance: None,

@@ -17,12 +17,13 @@ pub struct Trigger {
 pub(super) fn of(
     plan: Option<&Plan>,
     input: &Json,
+    tenant: Option<&str>,
     trigger: Option<(&str, Trigger)>,
 ) -> Result<Vec<Claim>, String> {
     let overlap = trigger
         .and_then(|(name, trigger)| plan?.schedule.as_ref()?.claim(name, trigger.is_backlog));
     let key = plan
         .and_then(|plan| plan.concurrency.as_ref())
-        .map(|concurrency| concurrency.claim(input));
+        .map(|concurrency| concurrency.claim_of(input, tenant));
     Ok(overlap.into_iter().chain(key.transpose()?).collect())
 }

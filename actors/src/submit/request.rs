@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crane_core::event::{Labels, ParentOrder};
 use crane_core::run::ChildSource;
+use crane_core::tenant::Priority;
 use crane_core::trace::TraceContext;
 use crane_core::{Json, RunId};
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,8 @@ pub struct Request {
     pub workflow: Option<Box<WorkflowRun>>,
     /// Only workers of this group get the tasks of the run.
     pub worker_group: Option<Arc<str>>,
+    /// The priority of the run, in place of that of its plan.
+    pub priority: Option<Priority>,
     /// Set if the schedule of that plan starts the run.
     pub trigger: Option<Trigger>,
     /// Values that overlay the plan's `input`, a JSON object.
@@ -40,9 +43,9 @@ pub struct Request {
     pub fork_guard: Option<Box<ForkGuard>>,
     /// Labels to find the run by.
     pub labels: Labels,
-    /// Idempotency key: the same tenant and key never create a second run.
+    /// Idempotency key: it never creates a second run in one namespace and [tenant](crane_core::tenant).
     pub key: Option<String>,
-    /// On whose behalf.
+    /// The namespace of the key. It is unrelated to the tenant of the run, which is one of its labels.
     pub tenant: String,
     /// The person or client that asks, if it has a name.
     pub by: Option<Arc<str>>,
@@ -149,6 +152,9 @@ impl Request {
         }
         if let Some(group) = &self.worker_group {
             canonical["worker_group"] = json!(group);
+        }
+        if let Some(priority) = self.priority {
+            canonical["priority"] = json!(priority);
         }
         if let Some(fork @ Derived::Fork { .. }) = self.derived.as_deref() {
             canonical["derived"] = json!(fork);

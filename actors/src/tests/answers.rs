@@ -28,6 +28,7 @@ fn go(number: usize) -> Signal {
         by: None,
         key: None,
         kind: SignalKind::Any,
+        sender: Default::default(),
     }
 }
 

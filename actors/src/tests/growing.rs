@@ -46,6 +46,7 @@ async fn answers_are_recorded_on_a_full_node() {
             by: None,
             key: None,
             kind: SignalKind::Any,
+            sender: Default::default(),
         };
         let run = node.runtime.signal(*id, answer).await.unwrap();
         assert!(!run.status().is_ended());

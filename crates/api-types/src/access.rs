@@ -53,6 +53,12 @@ pub struct Identity {
     /// What the caller's workflows may call besides these tools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls: Option<Vec<String>>,
+    /// The groups of the token, for approvals with approvers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
+    /// The label whose values are the tenants, if the node has `[tenants]`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant_label: Option<String>,
     /// Whether the node requires a token.
     pub token_required: bool,
 }

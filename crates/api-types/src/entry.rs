@@ -168,7 +168,7 @@ pub struct WorkflowCall {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, Value>>)]
     pub wait: Option<Json>,
-    /// `pure`, `idempotent`, `approve` and `if_changed`; and as in plans `timeout`, `start_within`, `retry`,
+    /// `pure`, `idempotent`, `approve`, `approvers` and `if_changed`; and as in plans `timeout`, `start_within`, `retry`,
     /// `delivery`, `budget`, `child_runs` and `undo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, Value>>)]

@@ -20,6 +20,10 @@ pub struct ForkRequest {
     pub from: Option<OneOrMany>,
     /// Labels on top of those of the source.
     pub labels: Option<BTreeMap<String, String>>,
+    /// Another priority than that of the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<crate::names::PriorityName>)]
+    pub priority: Option<crane_core::tenant::Priority>,
     /// Refuse the fork if it may repeat a call whose outcome is unknown in the source and which `repeat` does not name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuse_unknown_outcomes: bool,

@@ -42,6 +42,7 @@ mod schedule;
 mod steps;
 mod subscription;
 mod supervision;
+mod tenant;
 #[cfg(test)]
 mod tests;
 mod tool;
@@ -89,6 +90,7 @@ pub use steps::{
 };
 pub use subscription::{NewSubscription, Subscription};
 pub use supervision::{ActorKind, LastFailure, RestartBudget, ShardActor, Supervision};
+pub use tenant::{Approvers, Tenant, TenantSettings};
 pub use tool::{
     Breaker, BreakerOrder, LastError, OrderedState, Origin, Tool, ToolTrial, Transition,
 };

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use crane_core::breaker::{Mode, State};
 use crane_core::event::WaitKind;
 use crane_core::plan::StepKind;
+use crane_core::tenant::Priority;
 use crane_core::{Event, RunStatus, StepStatus};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
@@ -45,6 +46,12 @@ names!(
     "RunStatus",
     "Status of a run.",
     RunStatus::ALL.map(RunStatus::as_str)
+);
+names!(
+    PriorityName,
+    "Priority",
+    "The turns of a run while others of its tenant wait too: 16, 4 and 1.",
+    Priority::ALL.map(Priority::as_str)
 );
 names!(
     StepStatusName,

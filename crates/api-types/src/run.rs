@@ -45,6 +45,9 @@ pub struct NewRun {
     /// Only workers of this group get the tasks of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker_group: Option<String>,
+    /// The priority of the run, in place of that of its plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<crane_core::tenant::Priority>,
 }
 
 impl NewRun {
@@ -155,6 +158,10 @@ pub struct Run {
     /// Its tick in the zone of the schedule, or its start if it was started by hand; only if its plan has a schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled_at: Option<String>,
+    /// Its priority, unless that is `normal`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<crate::names::PriorityName>)]
+    pub priority: Option<crane_core::tenant::Priority>,
     /// When it was accepted.
     #[schema(value_type = String, format = DateTime)]
     pub created_at: Timestamp,
@@ -218,6 +225,10 @@ pub struct RunSummary {
     /// Its tick in the zone of the schedule, or its start if it was started by hand; only if its plan has a schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled_at: Option<String>,
+    /// Its priority, unless that is `normal`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<crate::names::PriorityName>)]
+    pub priority: Option<crane_core::tenant::Priority>,
     /// When it was accepted.
     #[schema(value_type = String, format = DateTime)]
     pub created_at: Timestamp,

@@ -61,4 +61,8 @@ pub struct PlanRun {
     pub input: Option<Value>,
     /// Labels to find the run by.
     pub labels: Option<BTreeMap<String, String>>,
+    /// The priority of the run, in place of that of the plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<crate::names::PriorityName>)]
+    pub priority: Option<crane_core::tenant::Priority>,
 }

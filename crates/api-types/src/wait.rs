@@ -38,4 +38,7 @@ pub struct OpenWait {
     /// Why the function of a workflow is held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergence: Option<crate::Divergence>,
+    /// Who may decide an approval, unless every token with the role `operate` may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approvers: Option<crate::Approvers>,
 }

@@ -43,6 +43,9 @@ pub struct Waiting {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String, format = DateTime)]
     pub next_call_at: Option<Timestamp>,
+    /// Who may decide an approval, unless every token with the role `operate` may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approvers: Option<crate::Approvers>,
 }
 
 /// What goes with a person's yes or no.

@@ -21,6 +21,8 @@ pub struct NewFile {
     pub media_type: Option<String>,
     /// The length of its content. With it, a server refuses a file that is too large before it is sent.
     pub bytes: Option<u64>,
+    /// The tenant whose runs may read it; without one, the runs without the tenant label.
+    pub tenant: Option<String>,
 }
 
 /// The content of a file as it arrives.
@@ -69,7 +71,9 @@ impl Client {
 
     fn post_file(&self, file: &NewFile, content: BodyStream) -> RequestBuilder {
         let mut url = self.route(&["files"]);
-        url.query_pairs_mut().append_pair("name", &file.name);
+        url.query_pairs_mut()
+            .append_pair("name", &file.name)
+            .extend_pairs(file.tenant.iter().map(|tenant| ("tenant", tenant)));
         let mut request = self.0.http.post(url).body(Body::wrap_stream(content));
         if let Some(media_type) = &file.media_type {
             request = request.header(CONTENT_TYPE, media_type);

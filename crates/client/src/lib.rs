@@ -54,6 +54,7 @@ mod signals;
 mod steps;
 mod store;
 mod subscriptions;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod text;

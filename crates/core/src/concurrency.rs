@@ -64,9 +64,17 @@ impl Concurrency {
     /// # Errors
     /// Why the input gives no valid key.
     pub fn claim(&self, input: &Json) -> Result<Claim, String> {
+        self.claim_of(input, None)
+    }
+
+    /// The same for a run with this value of `run.tenant`.
+    ///
+    /// # Errors
+    /// As [`Concurrency::claim`].
+    pub fn claim_of(&self, input: &Json, tenant: Option<&str>) -> Result<Claim, String> {
         let key = match self
             .key
-            .resolve(&Scope::new(&OnlyInput(input)))
+            .resolve(&Scope::new(&OnlyRequest(input, tenant)))
             .map_err(|error| error.to_string())?
         {
             Value::String(key) => key,
@@ -97,9 +105,13 @@ impl Concurrency {
 }
 
 /// What a key sees; the check of the plan has refused all other names.
-struct OnlyInput<'a>(&'a Json);
+struct OnlyRequest<'a>(&'a Json, Option<&'a str>);
 
-impl ScopeSource for OnlyInput<'_> {
+impl ScopeSource for OnlyRequest<'_> {
+    fn tenant(&self) -> Option<&str> {
+        self.1
+    }
+
     fn run_id(&self) -> RunId {
         RunId::from_bytes([0; 16])
     }

@@ -35,6 +35,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantNames};
 
+use crate::approvers::Approvers;
 use crate::budget::{Budget, BudgetKind, OnExhausted};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
@@ -406,6 +407,9 @@ pub enum Event {
     },
     /// The failure of this attempt, which follows, has this traceback and log.
     ErrorTraced(Box<ErrorTrace>),
+    /// Only these people may decide the approval that this call has just asked for. Of a step with a child run: they
+    /// were asked in that run.
+    ApproversNamed(Arc<Approvers>),
 }
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.
@@ -508,7 +512,8 @@ impl Event {
             | Self::ProxyClosed
             | Self::RequestReceived { .. }
             | Self::ToolsUnrecorded { .. }
-            | Self::ErrorTraced(_) => false,
+            | Self::ErrorTraced(_)
+            | Self::ApproversNamed(_) => false,
         }
     }
 }

@@ -13,6 +13,7 @@
 //! Architecture Invariant: this crate's manifest names no runtime, clock, random source, file
 //! system or environment; a test reads `cargo metadata` and holds it.
 
+pub mod approvers;
 pub mod breaker;
 pub mod budget;
 pub mod bulk;

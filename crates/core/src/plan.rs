@@ -132,6 +132,8 @@ pub struct Plan {
     pub hook: Option<Box<Hook>>,
     /// How many of its runs may be active for one key.
     pub concurrency: Option<Box<Concurrency>>,
+    /// The priority of its runs, unless a request or a parent gives them one.
+    pub priority: Option<crate::tenant::Priority>,
     /// What cannot be evaluated in a plan of an earlier version.
     refusals: outdated::Refusals,
     /// What the run that has this copy has added for the calls of its workflows.

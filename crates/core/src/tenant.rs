@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ids::RunId;
 use crate::names::named;
+use crate::payload::PayloadHash;
 use crate::run::Run;
 
 /// The runs that have one value of the tenant label. The default is the tenant of the runs without that label.
@@ -15,14 +17,39 @@ use crate::run::Run;
 pub struct Tenant(Option<Arc<str>>);
 
 impl Tenant {
-    /// The tenant with this value of the label.
+    /// The tenant with this value of the label. An empty value counts as none, as it does for budgets.
     pub fn new(name: &str) -> Self {
-        Self(Some(name.into()))
+        Self((!name.is_empty()).then(|| name.into()))
     }
 
     /// The value of the label; `None` for the runs without it.
     pub fn name(&self) -> Option<&str> {
         self.0.as_deref()
+    }
+
+    /// Whether it is the tenant of the runs without the label.
+    pub fn is_default(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Stands for its name where only letters and digits may.
+    pub fn hash_text(&self) -> String {
+        let name = self.name().unwrap_or_default();
+        format!("{:.32}", PayloadHash::of(name.as_bytes()).to_string())
+    }
+
+    /// The name of this tenant's own table of a tool. The default tenant has the table from before there were tenants.
+    pub fn table(&self, tool: &str) -> String {
+        match self.is_default() {
+            true => tool.to_owned(),
+            false => format!("{tool}:{}", self.hash_text()),
+        }
+    }
+
+    /// The id of the run that has this idempotency key within the tenant.
+    pub fn run_of_key(&self, key: &str) -> RunId {
+        let name = self.name().unwrap_or_default();
+        RunId::from_key(&format!("tenant:{name}"), key)
     }
 }
 

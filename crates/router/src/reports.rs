@@ -10,9 +10,12 @@ use std::time::Duration;
 use crane_actors::Runtime;
 use crane_actors::activity::{AuditQuery, AuditRecord, ChangedRuns, StatsRange, StatsReport};
 use crane_actors::runs::Hint;
+use crane_actors::runtime::TenantFigures;
 use crane_actors::supervision::Tree;
+use crane_actors::tenants::DailyCost;
 use crane_cluster::gateway::envelope::{self, Reply};
 use crane_core::breaker::{Mode, State};
+use crane_core::tenant::Tenant;
 use crane_core::{Epoch, NodeName, RunId, ShardId, limits};
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
@@ -22,6 +25,7 @@ use serde_json::to_vec;
 use crate::caps::CapLink;
 use crate::cluster_view::{ClusterView, Place};
 use crate::condition::NodeCondition;
+use crate::error::RouteError;
 use crate::routing::Routing;
 use crate::wire::REPORT;
 
@@ -40,6 +44,8 @@ enum Topic {
     ForceBreaker(String, Mode),
     /// Asks for no report: it travels the same way, once and without a guarantee.
     Hint(Hint),
+    /// The figures of the one tenant in the list, or of all. An option would not tell the default tenant from none.
+    Tenants(Vec<Tenant>),
 }
 
 impl Topic {
@@ -116,6 +122,40 @@ impl Reports {
     /// The waiting calls and degraded checks of each node. A node of an earlier version is among the missing ones.
     pub async fn conditions(&self) -> Gathered<NodeCondition> {
         self.gather(self.nodes(), &Topic::Condition).await
+    }
+
+    /// The load and today's use of models of the tenants that have any, or only of one, over all nodes. Also the nodes
+    /// that did not respond.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn tenants(
+        &self,
+        only: Option<&Tenant>,
+    ) -> Result<(BTreeMap<Tenant, TenantFigures>, BTreeSet<NodeName>), RouteError> {
+        let today = DailyCost::none_at(self.runtime.now());
+        // The store is read first, so that a cost which is on its way there is never counted twice.
+        let written = self.runtime.written_tenant_costs(only).await?;
+        let written = written.into_iter().map(|(tenant, used)| {
+            let figures = TenantFigures {
+                used,
+                ..TenantFigures::default()
+            };
+            (tenant, figures)
+        });
+        let topic = Topic::Tenants(Vec::from_iter(only.cloned()));
+        let gathered: Gathered<Vec<(Tenant, TenantFigures)>> =
+            self.gather(self.nodes(), &topic).await;
+        let mut all: BTreeMap<Tenant, TenantFigures> = BTreeMap::new();
+        for (tenant, mut figures) in written.chain(gathered.reports.into_values().flatten()) {
+            if figures.used.day != today.day {
+                figures.used = DailyCost::default();
+            }
+            if figures != TenantFigures::default() {
+                all.entry(tenant).or_default().add(&figures);
+            }
+        }
+        Ok((all, gathered.missing))
     }
 
     /// The audit entries that each node knows. Most are the same.
@@ -212,6 +252,7 @@ impl Reports {
                 Ok(records) => to_vec(&records),
                 Err(error) => return Reply::Failed(error.to_string()),
             },
+            Ok(Topic::Tenants(only)) => to_vec(&runtime.tenant_figures(only.first())),
             Ok(Topic::Condition) => to_vec(&NodeCondition::of(runtime)),
             Ok(Topic::HeldUp) => to_vec(&Box::pin(runtime.held_up()).await),
             Ok(Topic::ForceBreaker(tool, mode)) => to_vec(&runtime.force_breaker(&tool, mode)),

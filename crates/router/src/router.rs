@@ -132,10 +132,13 @@ impl Router {
     /// The request is refused, or no node can accept the run at the moment.
     pub async fn route_submit(
         &self,
-        submission: submit::Request,
+        mut submission: submit::Request,
         wait: Option<Wait>,
     ) -> Result<Accepted, RouteError> {
         self.check_store()?;
+        if self.runtime.has_key_of_tenant(&submission) {
+            submission.id = Some(Box::pin(self.runtime.keyed_id(&submission)).await?);
+        }
         if submission.fork_guard.is_some() && !self.is_alone {
             // The owner checks it too, unless it is of a version that ignores the guard.
             Box::pin(self.runtime.check_fork_guard(&submission)).await?;

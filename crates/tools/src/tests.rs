@@ -48,6 +48,7 @@ pub(crate) fn dry_run() -> CallContext {
         trace: None,
         followers: Followers::default(),
         secrets: Vec::new(),
+        tenant: Default::default(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The `todo_store` tool: a list of todos, shared by all runs and as durable as a run.
+//! The `todo_store` tool: a list of todos, shared by all runs of a tenant and as durable as a run.
 //!
 //! ```text
 //!   call ──> is a write with this key recorded? ──yes──> the recorded result
@@ -203,8 +203,8 @@ impl Shared {
     async fn call(&self, input: Value, context: &CallContext) -> Result<Value, ToolError> {
         let mut input: Input = crate::input::read(input)?;
         let change = match input.action {
-            Action::List => return list(&*context.store).await,
-            Action::Get => return Ok(load(&*context.store, &input.id()?).await?.output()),
+            Action::List => return list(context).await,
+            Action::Get => return Ok(load(context, &input.id()?).await?.output()),
             Action::Add => Change::Add {
                 text: input
                     .text()?
@@ -232,7 +232,7 @@ impl Shared {
     }
 
     async fn write(&self, change: Change, context: &CallContext) -> Result<Value, ToolError> {
-        let store = &*context.store;
+        let (store, table) = (&*context.store, table(context));
         let (key, id) = match &context.origin {
             Some(origin) => {
                 let key = origin.idempotency_key();
@@ -253,11 +253,11 @@ impl Shared {
         loop {
             let guard = self.lock(&id).await;
             if context.origin.is_some()
-                && let Some(result) = store.receipt(&table(), &key).await.map_err(failed)?
+                && let Some(result) = store.receipt(&table, &key).await.map_err(failed)?
             {
                 return Ok(result.to_value());
             }
-            let before = store.row(&table(), &id).await.map_err(failed)?;
+            let before = store.row(&table, &id).await.map_err(failed)?;
             let (row, result) = self.decide(&change, &id, before.as_ref(), context).await?;
             let receipt = Receipt {
                 key: key.clone(),
@@ -268,7 +268,7 @@ impl Shared {
                 receipt: Some(receipt),
                 fence: context.fence,
                 expected: BTreeMap::from([(id.clone(), before)]),
-                ..RowWrite::new(table(), BTreeMap::from([(id.clone(), row)]))
+                ..RowWrite::new(table.clone(), BTreeMap::from([(id.clone(), row)]))
             };
             match commit(store, write, guard).await {
                 // Another node has changed it in between.
@@ -288,7 +288,7 @@ impl Shared {
     ) -> Result<(Option<Json>, Value), ToolError> {
         let todo = match change {
             Change::Add { text } => {
-                let (order, created_at) = self.order.next(&*context.store, context.now).await?;
+                let (order, created_at) = self.order.next(context).await?;
                 Todo::new(id.to_owned(), text.clone(), order, created_at)
             }
             Change::Complete { .. } => {
@@ -326,13 +326,13 @@ impl Shared {
     }
 }
 
-/// All todos, of all runs.
-fn table() -> Table {
-    Table::shared(NAME)
+/// The todos of all runs of the caller's tenant.
+fn table(context: &CallContext) -> Table {
+    Table::shared(context.tenant.table(NAME))
 }
 
-async fn list(store: &dyn RunStore) -> Result<Value, ToolError> {
-    let mut todos = all(store).await?;
+async fn list(context: &CallContext) -> Result<Value, ToolError> {
+    let mut todos = all(context).await?;
     todos.sort_unstable_by(|a, b| (a.order, &a.id).cmp(&(b.order, &b.id)));
     let completed = todos.iter().filter(|todo| todo.is_completed()).count();
     let total = todos.len();
@@ -345,15 +345,20 @@ async fn list(store: &dyn RunStore) -> Result<Value, ToolError> {
 }
 
 /// All todos, unsorted.
-async fn all(store: &dyn RunStore) -> Result<Vec<Todo>, ToolError> {
-    let rows = store.rows(RowQuery::shared(NAME)).await.map_err(failed)?;
+async fn all(context: &CallContext) -> Result<Vec<Todo>, ToolError> {
+    let query = RowQuery::shared(table(context).name);
+    let rows = context.store.rows(query).await.map_err(failed)?;
     rows.into_iter()
         .map(|row| Todo::from_row(row.key, &row.value))
         .collect()
 }
 
-async fn load(store: &dyn RunStore, id: &str) -> Result<Todo, ToolError> {
-    let row = store.row(&table(), id).await.map_err(failed)?;
+async fn load(context: &CallContext, id: &str) -> Result<Todo, ToolError> {
+    let row = context
+        .store
+        .row(&table(context), id)
+        .await
+        .map_err(failed)?;
     read(id, row.as_ref())
 }
 

@@ -134,6 +134,10 @@ fn message(description: &str, given: &str, schema: Value) -> Value {
                 "type": ["object", "null"],
             },
             "labels": labels(),
+            "priority": {
+                "description": "The turns of the run while others of its tenant wait too; by default as in its plan.",
+                "enum": ["high", "normal", "low", null],
+            },
             "worker_group": {
                 "description": "Only workers of this group get the tasks of the run.",
                 "type": ["string", "null"],

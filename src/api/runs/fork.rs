@@ -102,6 +102,7 @@ fn fork_request(source: RunId, edits: ForkRequest) -> submit::Request {
         fork_guard: is_guarded.then(|| Box::new(ForkGuard { repeat })),
         input: edits.input,
         labels: edits.labels.unwrap_or_default(),
+        priority: edits.priority,
         derived: Some(Box::new(Derived::Fork {
             source,
             plan: edits.plan,

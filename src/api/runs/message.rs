@@ -7,6 +7,7 @@ use crane_actors::submit::{NamedPlan, Request, WorkflowRun};
 use crane_core::event::Labels;
 use crane_core::json::kind;
 use crane_core::plan::Finding;
+use crane_core::tenant::Priority;
 use crane_router::RouteError;
 use serde_json::{Map, Value};
 
@@ -14,7 +15,7 @@ use super::document;
 use crate::api::error::{ApiError, shorten};
 
 /// The fields of a run message.
-const FIELDS: [&str; 7] = [
+const FIELDS: [&str; 8] = [
     "prompt",
     "plan",
     "plan_name",
@@ -22,6 +23,7 @@ const FIELDS: [&str; 7] = [
     "labels",
     "workflow",
     "worker_group",
+    "priority",
 ];
 
 /// A run of a plan that was sent without anything else.
@@ -59,6 +61,7 @@ pub(super) async fn read(
         labels: take_labels(&mut fields, &mut findings),
         workflow: take_workflow(&mut fields, &mut findings),
         worker_group: take_text(&mut fields, "worker_group", &mut findings).map(Into::into),
+        priority: take_priority(&mut fields, &mut findings),
         ..Request::default()
     };
     let completed = runtime.complete(&mut request).await;
@@ -93,6 +96,16 @@ fn take_text(
             Some("?".to_owned())
         }
     }
+}
+
+fn take_priority(fields: &mut Map<String, Value>, findings: &mut Vec<Finding>) -> Option<Priority> {
+    let word = take(fields, "priority")?;
+    let priority = word.as_str().and_then(|word| word.parse().ok());
+    if priority.is_none() {
+        let message = "must be one of high, normal, low".to_owned();
+        findings.push(finding("priority", message));
+    }
+    priority
 }
 
 /// A workflow with its settings. A plan has its own, so for any other run these fields stay unknown.

@@ -11,6 +11,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use crane_api_types::{DecisionComment, Role, RunSummary};
+use crane_core::approvers::Sender;
 use crane_core::plan::Finding;
 use crane_core::run::{Signal, SignalKind, SignalTo};
 use crane_core::{Address, Json, RunId};
@@ -59,13 +60,15 @@ pub(super) async fn post_signal(
         by: caller.name.clone(),
         key,
         kind: kind(&caller),
+        sender: sender(&caller),
     };
     send(&api, &caller, run, signal, StatusCode::ACCEPTED).await
 }
 
 /// Approves what a step asks for.
 ///
-/// The first decision counts. The same one again gets the same response, another one a conflict.
+/// The first decision counts. The same one again gets the same response, another one a conflict. If the approval names
+/// groups, only their members may decide it, and the role `submit` is enough for them.
 #[utoipa::path(
     post, path = "/runs/{id}/steps/{address}/approve", tag = "runs", operation_id = "approve_step",
     params(
@@ -91,7 +94,8 @@ pub(super) async fn post_approve(
 
 /// Rejects what a step asks for: the step fails.
 ///
-/// The first decision counts. The same one again gets the same response, another one a conflict.
+/// The first decision counts. The same one again gets the same response, another one a conflict. If the approval names
+/// groups, only their members may decide it, and the role `submit` is enough for them.
 #[utoipa::path(
     post, path = "/runs/{id}/steps/{address}/reject", tag = "runs", operation_id = "reject_step",
     params(
@@ -146,6 +150,7 @@ pub(super) async fn post_answer(
         by: caller.name.clone(),
         key: None,
         kind: kind(&caller),
+        sender: sender(&caller),
     };
     send(&api, &caller, run, signal, StatusCode::OK).await
 }
@@ -170,7 +175,11 @@ async fn decide(
         data: Json::from_value(&data),
         by: caller.name.clone(),
         key: None,
-        kind: SignalKind::Decision,
+        kind: match kind(caller) {
+            SignalKind::Any => SignalKind::Decision,
+            _ => SignalKind::GroupDecision,
+        },
+        sender: sender(caller),
     };
     send(api, caller, run, signal, StatusCode::OK).await
 }
@@ -203,6 +212,13 @@ fn kind(caller: &Caller) -> SignalKind {
     }
 }
 
+fn sender(caller: &Caller) -> Sender {
+    Sender {
+        groups: caller.groups.as_deref().unwrap_or_default().to_vec(),
+        is_submitter: None,
+    }
+}
+
 /// What identifies a repeated signal. The same webhook may go to several names.
 fn signal_key(headers: &HeaderMap, name: &str) -> Result<Option<u128>, ApiError> {
     let key = match key::read(headers, key::IDEMPOTENCY)? {
@@ -232,7 +248,7 @@ async fn send(
         Ok(summary) => Ok(answer::respond(status, summary)),
         Err(error) => {
             // Only the run knows that its step asks for an approval.
-            if error.kind == ErrorKind::Forbidden {
+            if error.kind == ErrorKind::Forbidden && error.details["approvers"].is_null() {
                 roles::permit(caller, Role::Operate)?;
             }
             Err(about(run, error.into()))

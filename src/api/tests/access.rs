@@ -103,6 +103,7 @@ pub(super) async fn secured() -> Bench {
             role,
             tools: None,
             calls: None,
+            groups: None,
         };
         (TokenHash::of(role.as_str().as_bytes()), caller)
     });

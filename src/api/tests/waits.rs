@@ -83,6 +83,7 @@ async fn lists_what_runs_ask_until_somebody_answers() {
         by: None,
         key: None,
         kind: SignalKind::Any,
+        sender: Default::default(),
     };
     let asked = runs[1].parse().unwrap();
     let answered = bench.api.node.runtime().signal(asked, answer).await;

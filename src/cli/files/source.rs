@@ -43,6 +43,7 @@ impl Source {
         let about = NewFile {
             name: name.unwrap_or_else(last),
             media_type,
+            tenant: None,
             // Pipes and the files of /proc have no length before they are read.
             bytes: Some(found.len()).filter(|bytes| found.is_file() && *bytes > 0),
         };
@@ -53,9 +54,17 @@ impl Source {
         })
     }
 
-    /// Stores the file on the node of the client.
-    pub(in crate::cli) async fn upload(&self, client: &Client) -> Result<FileRef, Failure> {
-        let uploaded = Box::pin(client.upload(&self.about, || self.content())).await;
+    /// Stores the file on the node of the client, for the runs of this tenant.
+    pub(in crate::cli) async fn upload(
+        &self,
+        client: &Client,
+        tenant: Option<String>,
+    ) -> Result<FileRef, Failure> {
+        let new = NewFile {
+            tenant,
+            ..self.about.clone()
+        };
+        let uploaded = Box::pin(client.upload(&new, || self.content())).await;
         let about = |message| format!("cannot upload {}: {message}", self.path.display());
         uploaded.map_err(|error| match Failure::from(error) {
             Failure::Usage(message) => Failure::Usage(about(message)),

@@ -49,8 +49,13 @@ impl InputFiles {
         client: &Client,
         request: &mut NewRun,
     ) -> Result<(), Failure> {
+        let label = match self.0.is_empty() || request.labels.is_empty() {
+            true => None,
+            false => client.me().await?.tenant_label,
+        };
+        let tenant = label.and_then(|label| request.labels.get(&label).cloned());
         for (name, source) in &self.0 {
-            let file = source.upload(client).await?;
+            let file = source.upload(client, tenant.clone()).await?;
             request.input.get_or_insert_default()[name] = file.to_value();
         }
         Ok(())

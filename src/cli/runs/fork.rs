@@ -59,6 +59,10 @@ pub(crate) struct Arguments {
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
     labels: Vec<(String, String)>,
 
+    /// `high`, `normal` or `low` [default: that of the source]
+    #[arg(long, value_name = "PRIORITY")]
+    priority: Option<crane_core::tenant::Priority>,
+
     /// Print which steps would be called, and start nothing
     #[arg(long, conflicts_with = "detach")]
     preview: bool,
@@ -103,6 +107,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         plan: plan.as_ref().map(|document| document.value.clone()),
         from: Some(OneOrMany::Many(arguments.from.clone())),
         labels: Some(request::labels(&arguments.labels)?),
+        priority: arguments.priority,
         ..ForkRequest::default()
     };
     let target = arguments

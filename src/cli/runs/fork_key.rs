@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crane_core::tenant::Tenant;
 use crane_core::{Run, RunId};
 use serde_json::json;
 
@@ -23,7 +24,11 @@ pub(super) fn default_key(source: &Run, steps: &[String]) -> String {
 /// The id that a fork with the default key has if it repeats all unknown calls of an ended run.
 /// The list of the run's forks would not show which of them repeats the calls.
 pub(super) fn default_id(source: &Run) -> Option<RunId> {
-    source
+    let key = source
         .has_ended_with_unknown_calls()
-        .then(|| RunId::from_key("", &default_key(source, &watch::unknown_steps(source))))
+        .then(|| default_key(source, &watch::unknown_steps(source)))?;
+    Some(match &source.accepted.as_ref()?.tenant {
+        Some(tenant) => Tenant::new(tenant).run_of_key(&key),
+        None => RunId::from_key("", &key),
+    })
 }

@@ -120,6 +120,9 @@ pub(super) fn run(run: &Run, all: bool) -> String {
     let unmatched = Vec::from_iter(run.unmatched_calls().map(|step| step.as_str()));
     line("unmatched", one_line(&unmatched.join(", "), CELL_CHARS));
     line("scheduled", run.scheduled_at().unwrap_or_default());
+    if !run.priority().is_normal() {
+        line("priority", run.priority().to_string());
+    }
     relatives(run).for_each(|(name, value)| line(name, value));
     line("goal", one_line(&goal(run), CELL_CHARS));
     if let Some(accepted) = &run.accepted {

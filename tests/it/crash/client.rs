@@ -138,6 +138,7 @@ impl Client {
             by: None,
             key,
             kind: SignalKind::Any,
+            sender: Default::default(),
         };
         loop {
             match self.runtime.signal(run, signal.clone()).await {

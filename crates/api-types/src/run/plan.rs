@@ -36,6 +36,10 @@ pub struct RunPlan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = BTreeMap<String, Value>)]
     pub hook: Option<Value>,
+    /// The priority of its runs, unless a request or a parent gives them one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<crate::names::PriorityName>)]
+    pub priority: Option<crane_core::tenant::Priority>,
     /// What a run of it may use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<BudgetLimits>,

@@ -64,7 +64,8 @@ macro_rules! value_of {
 | Event::ProxyClosed
 | Event::RequestReceived { .. }
 | Event::ToolsUnrecorded { .. }
-| Event::ErrorTraced(_) => None,
+| Event::ErrorTraced(_)
+| Event::ApproversNamed(_) => None,
         }
     };
 }
@@ -111,6 +112,7 @@ impl Event {
             Self::RequestReceived { terms, .. } => terms_bytes(terms.as_deref()),
             Self::ToolsUnrecorded { names } => names.iter().map(|name| name.len()).sum(),
             Self::ErrorTraced(trace) => trace.content_bytes(),
+            Self::ApproversNamed(approvers) => approvers.groups.iter().map(|name| name.len()).sum(),
             Self::ValueRecorded { id, parent, .. } => {
                 id.len() + parent.as_deref().map_or(0, str::len)
             }
@@ -217,7 +219,8 @@ impl Event {
             | Self::ProxyClosed
             | Self::RequestReceived { .. }
             | Self::ToolsUnrecorded { .. }
-            | Self::ErrorTraced(_) => None,
+            | Self::ErrorTraced(_)
+            | Self::ApproversNamed(_) => None,
         }
     }
 }

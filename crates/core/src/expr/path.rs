@@ -45,6 +45,8 @@ pub(crate) enum Root {
     ScheduledAt,
     /// `run.labels`
     Labels,
+    /// `run.tenant`
+    Tenant,
     /// `steps.X`
     Step(StepName),
     /// `steps.X.status`
@@ -134,6 +136,7 @@ impl Root {
             Self::Run
             | Self::RunId
             | Self::ScheduledAt
+            | Self::Tenant
             | Self::Step(_)
             | Self::Status(_)
             | Self::SignalUrl(_) => false,
@@ -152,6 +155,7 @@ impl Root {
             | Self::Run
             | Self::RunId
             | Self::ScheduledAt
+            | Self::Tenant
             | Self::Labels
             | Self::Word(_)
             | Self::SignalUrl(_) => None,
@@ -167,6 +171,7 @@ impl fmt::Display for Root {
             Self::RunId => f.write_str("run.id"),
             Self::ScheduledAt => f.write_str("run.scheduled_at"),
             Self::Labels => f.write_str("run.labels"),
+            Self::Tenant => f.write_str("run.tenant"),
             Self::Step(step) => step.fmt(f),
             Self::Status(step) => write!(f, "{step}.status"),
             Self::Output(step) => write!(f, "{step}.output"),

@@ -31,6 +31,11 @@ pub trait ScopeSource {
         Json::from_trusted("{}")
     }
 
+    /// `run.tenant`, which is no member of `run` either; `None` if the node has no tenants.
+    fn tenant(&self) -> Option<&str> {
+        None
+    }
+
     /// `input`
     fn input(&self) -> &Json;
 
@@ -160,6 +165,7 @@ impl<'a> Scope<'a> {
             Root::Run
             | Root::RunId
             | Root::ScheduledAt
+            | Root::Tenant
             | Root::Labels
             | Root::Step(_)
             | Root::Status(_)
@@ -191,6 +197,13 @@ impl<'a> Scope<'a> {
             Root::RunId => return Ok(Piece::Id(self.source.run_id())),
             Root::ScheduledAt => {
                 return Ok(Piece::Text(self.source.scheduled_at().unwrap_or_default()));
+            }
+            Root::Tenant => {
+                let tenant = self.source.tenant().ok_or_else(|| Missing {
+                    what: "run.tenant (the node has no [tenants] label)".to_owned(),
+                    hint: String::new(),
+                });
+                return Ok(Piece::Text(tenant?.to_owned()));
             }
             Root::Status(step) => {
                 return Ok(Piece::Plain(self.source.step_status(step.at).as_str()));

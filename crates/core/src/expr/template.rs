@@ -123,6 +123,15 @@ impl Template {
 
     /// Whether its expressions name nothing but `input`.
     pub(crate) fn uses_only_input(&self) -> bool {
+        self.uses_only(|root| matches!(root, Root::Input))
+    }
+
+    /// Whether they name only what is known before a run exists.
+    pub(crate) fn uses_only_request(&self) -> bool {
+        self.uses_only(|root| matches!(root, Root::Input | Root::Tenant))
+    }
+
+    fn uses_only(&self, is_allowed: impl Fn(&Root) -> bool) -> bool {
         let Body::Parts(parts) = &self.body else {
             return true;
         };
@@ -133,7 +142,7 @@ impl Template {
                     && expression
                         .references()
                         .iter()
-                        .all(|name| matches!(name.path.root, Root::Input))
+                        .all(|name| is_allowed(&name.path.root))
             }
         })
     }

@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::grant::wire_name;
 use super::{Attachment, ContentPart, EarlierStep, FileContent, Message, ModelRequest};
+use crate::tenant::Tenant;
 
 /// What a wire adds to each message, call and tool, in bytes.
 const FRAME_BYTES: usize = 48;
@@ -25,6 +26,9 @@ pub struct Conversation {
     /// Whether messages before these are missing, and `earlier` does not lead to them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub history_lost: bool,
+    /// The tenant of its run, which the node that reads the run fills in.
+    #[serde(default, skip_serializing_if = "Tenant::is_default")]
+    pub tenant: Tenant,
 }
 
 /// The messages that an agent continues.

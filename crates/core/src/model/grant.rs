@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{AGENT, FixedArguments, LLM, ToolOffer};
+use crate::approvers::Approvers;
 use crate::limits;
 use crate::plan::{AgentBodies, Delivery, NamedPlan, Plan, nearest, parse_duration, unknown_tool};
 use crate::tool::ToolCatalog;
@@ -38,6 +39,8 @@ pub(crate) struct Grant {
     pub(crate) timeout: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) approve_timeout: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) approvers: Option<Approvers>,
     #[serde(skip_serializing_if = "FixedArguments::is_empty")]
     pub(crate) input: FixedArguments,
 }
@@ -135,6 +138,16 @@ impl Grant {
                     .to_owned(),
             );
         }
+        if entry.approvers.is_some() {
+            Approvers::read(&written["approvers"])
+                .map_err(|problem| format!("approvers: {problem}"))?;
+            if *entry.approve.get_or_insert(Approve::Always) == Approve::Never {
+                return Err(
+                    "\"approvers\" cannot be combined with \"approve: never\": leave one of them out"
+                        .to_owned(),
+                );
+            }
+        }
         if !entry.schema.is_null() {
             catalog
                 .check_schema(&entry.schema)
@@ -215,6 +228,7 @@ impl Grantable<'_> {
                 first.delivery = first.delivery.or(grant.delivery);
                 first.timeout = first.timeout.take().or(grant.timeout);
                 first.approve_timeout = first.approve_timeout.take().or(grant.approve_timeout);
+                first.approvers = first.approvers.take().or(grant.approvers);
                 first.input.fill(grant.input);
             }
         }

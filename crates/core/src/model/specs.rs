@@ -87,6 +87,7 @@ fn tools() -> Value {
                 "schema": { "description": "JSON Schema of the arguments; by default that of the tool.", "type": "object" },
                 "approve": { "description": "Which calls a person must approve.", "enum": ["destructive", "always", "never"] },
                 "approve_timeout": { "description": "How long a call waits for that; by default without end.", "type": "string" },
+                "approvers": crate::approvers::Approvers::schema(),
                 "input": { "description": "Fixed arguments, which the model neither sees nor sets.", "type": "object" },
                 "delivery": { "enum": ["at_least_once", "at_most_once"] },
                 "timeout": { "description": "Longest time of one attempt.", "type": "string" },

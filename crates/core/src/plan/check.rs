@@ -34,6 +34,7 @@ pub(super) const FIELDS: &[&str] = &[
     "schedule",
     "concurrency",
     "hook",
+    "priority",
 ];
 
 /// What a plan is checked against besides its own rules. A stored plan was checked when it was
@@ -109,6 +110,7 @@ fn checked(
     let (schedule, concurrency) = super::starting::read(fields, &root, &mut compiler, findings);
     let hook = super::hook::read(fields, &root, findings);
     let inputs = compiler.inputs;
+    let priority = super::starting::priority(fields, &root, findings);
     let steps = read.steps?;
     let root_body = Body::new(BodyKind::Root, steps, read.output, ids);
     let (root_body, nested) = lists.finish(root_body, findings)?;
@@ -129,6 +131,7 @@ fn checked(
         schedule,
         hook,
         concurrency,
+        priority,
         refusals: Default::default(),
         forms: Default::default(),
         derived: Default::default(),

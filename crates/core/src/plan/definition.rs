@@ -18,6 +18,7 @@ use serde_json::{Map, Value};
 use super::child::Slices;
 use super::driver::Driver;
 use super::links;
+use crate::approvers::Approvers;
 use crate::budget::Budget;
 use crate::expr::{Condition, InputNames, Template};
 use crate::ids::{BodyIndex, StepId, StepIndex, ToolName};
@@ -162,6 +163,8 @@ pub struct Wait {
     pub schema: Option<Value>,
     /// The output when the time is over; without it the step fails then.
     pub default: Option<Template>,
+    /// Who may decide an approval; without them every operator.
+    pub approvers: Option<Arc<Approvers>>,
 }
 
 /// What ends a wait.

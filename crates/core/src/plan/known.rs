@@ -92,6 +92,11 @@ impl Known for Here<'_> {
     }
 
     fn signal(&self, name: &str) -> Result<(), String> {
+        if self.answers.restricted.contains(name) {
+            return Err(format!(
+                "step {name} has approvers, so no link can answer it: send them the id of the run instead"
+            ));
+        }
         if self.answers.signals.contains(name) || self.answers.questions.contains(name) {
             return Ok(());
         }
@@ -114,6 +119,8 @@ pub struct Answers {
     pub signals: BTreeSet<Box<str>>,
     /// Steps that ask a person, by id.
     pub questions: BTreeSet<Box<str>>,
+    /// Those of them that have approvers.
+    restricted: BTreeSet<Box<str>>,
 }
 
 impl Answers {
@@ -142,6 +149,8 @@ impl Answers {
                     && (wait.contains_key("approval") || wait.contains_key("ask"))
                 {
                     self.questions.insert(id.into());
+                    self.restricted
+                        .extend(given(wait, "approvers").map(|_| id.into()));
                 }
             }
             self.take(step);

@@ -182,6 +182,7 @@ impl<'a> Lists<'a> {
         // Only checked: they apply to runs of their own.
         super::starting::read(fields, place, &mut compiler, findings);
         super::hook::read(fields, place, findings);
+        super::starting::priority(fields, place, findings);
         let kind = BodyKind::Plan(Box::new(NamedPlan {
             name: name.into(),
             goal,

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::starting::{concurrency_schema, schedule_schema};
+use super::starting::{concurrency_schema, priority_schema, schedule_schema};
 use crate::limits::{self, Limits};
 
 /// The JSON Schema (draft 2020-12) of a plan, under these limits.
@@ -44,6 +44,7 @@ pub fn schema(limits: &Limits) -> Value {
             "schedule": { "$ref": "#/$defs/schedule" },
             "concurrency": { "$ref": "#/$defs/concurrency" },
             "hook": { "$ref": "#/$defs/hook" },
+            "priority": { "$ref": "#/$defs/priority" },
             "output": {
                 "description": "The result of the run, with ${...}; by default the output of the last step."
             }
@@ -61,6 +62,8 @@ pub fn schema(limits: &Limits) -> Value {
             "steps": steps(limits),
             "step": step(),
             "wait": wait(),
+            "approvers": crate::approvers::Approvers::schema(),
+            "priority": priority_schema(),
             "budget": budget(),
             "schedule": schedule_schema(),
             // Client generators fail on an inline object inside one that may be null.
@@ -88,6 +91,7 @@ fn inner_plan() -> Value {
             "schedule": { "$ref": "#/$defs/schedule" },
             "concurrency": { "$ref": "#/$defs/concurrency" },
             "hook": { "$ref": "#/$defs/hook" },
+            "priority": { "$ref": "#/$defs/priority" },
             "output": { "description": "Its result; by default the output of the last step." }
         }
     })
@@ -295,6 +299,7 @@ fn wait() -> Value {
                     "until": { "description": "A time, such as 2027-01-31T09:00:00Z.", "type": "string" },
                     "signal": { "description": "The name of a signal.", "$ref": "#/$defs/id" },
                     "approval": { "description": "A question that a person answers with yes or no.", "type": "string" },
+                    "approvers": { "$ref": "#/$defs/approvers" },
                     "ask": { "description": "A question that a person answers.", "type": "string" },
                     "schema": {
                         "description": "JSON Schema of the data of a signal or an answer.",

@@ -1,4 +1,4 @@
-//! When runs of a plan start: its `schedule` and its `concurrency`, from JSON, and their JSON Schemas.
+//! When runs of a plan start: its `schedule`, `concurrency` and `priority`, from JSON, and their JSON Schemas.
 
 use std::str::FromStr;
 
@@ -14,6 +14,7 @@ use crate::event::Labels;
 use crate::expr::{Compiler, Uses};
 use crate::limits;
 use crate::schedule::{CatchUp, Overlap, Pattern, Schedule};
+use crate::tenant::Priority;
 
 type Fields = Map<String, Value>;
 
@@ -53,6 +54,20 @@ pub(super) fn read(
     let concurrency = given(plan, "concurrency")
         .and_then(|written| concurrency(written, &place.key("concurrency"), compiler, findings));
     (schedule.map(Box::new), concurrency.map(Box::new))
+}
+
+/// The priority of the plan at `place`.
+pub(super) fn priority(
+    plan: &Fields,
+    place: &Place<'_>,
+    findings: &mut Findings,
+) -> Option<Priority> {
+    let written = given(plan, "priority")?;
+    let priority = written.as_str().and_then(|word| word.parse().ok());
+    if priority.is_none() {
+        findings.add(&place.key("priority"), "must be one of high, normal, low");
+    }
+    priority
 }
 
 fn schedule(written: &Value, place: &Place<'_>, findings: &mut Findings) -> Option<Schedule> {
@@ -142,10 +157,10 @@ fn concurrency(
         return None;
     };
     let key = compiler.template(key, &place, &mut Uses::default(), findings);
-    if !key.uses_only_input() {
+    if !key.uses_only_request() {
         findings.add(
             &place,
-            "may use only \"input\": the key is needed before the run starts",
+            "may use only \"input\" and \"run.tenant\": the key is needed before the run starts",
         );
     }
     Some(Concurrency {
@@ -179,6 +194,14 @@ fn choice_schema<T: VariantNames>(description: &str) -> Value {
     json!({ "description": description, "enum": words })
 }
 
+pub(super) fn priority_schema() -> Value {
+    let words = Priority::ALL.map(Some).into_iter().chain([None]);
+    json!({
+        "description": "The turns of a run while others of its tenant wait too; normal by default.",
+        "enum": Vec::from_iter(words),
+    })
+}
+
 pub(super) fn schedule_schema() -> Value {
     let text = |description| json!({ "description": description, "type": ["string", "null"], "maxLength": limits::CRON_CHARS });
     let duration = |description| json!({ "description": description, "$ref": "#/$defs/duration" });
@@ -206,7 +229,7 @@ pub(super) fn concurrency_schema() -> Value {
         "additionalProperties": false,
         "required": ["key"],
         "properties": {
-            "key": { "description": "The key, with ${input...}.", "type": "string" },
+            "key": { "description": "The key, with ${input...} and ${run.tenant}.", "type": "string" },
             "limit": { "description": "1 by default.", "type": ["integer", "null"], "minimum": 1, "maximum": limits::CONCURRENCY_LIMIT },
             "overflow": choice_schema::<Overflow>("What happens when the key has no free place.")
         }

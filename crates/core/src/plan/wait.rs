@@ -4,18 +4,27 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-use super::fields::{must_be, unknown_fields};
+use super::fields::{given, must_be, unknown_fields};
 use super::findings::Place;
 use super::ids::check_id;
 use super::step::Reader;
 use super::work::Reading;
 use super::{Wait, WaitFor, parse_duration};
+use crate::approvers::Approvers;
 use crate::event::WaitKind;
 use crate::expr::{StepName, Template, is_templated};
 use crate::time::Timestamp;
 
 /// The fields of a wait.
-const FIELDS: [&str; 6] = ["until", "signal", "approval", "ask", "schema", "default"];
+const FIELDS: [&str; 7] = [
+    "until",
+    "signal",
+    "approval",
+    "ask",
+    "schema",
+    "default",
+    "approvers",
+];
 
 /// Those for what ends it.
 const ENDS: [&str; 4] = ["until", "signal", "approval", "ask"];
@@ -61,6 +70,7 @@ impl Reader<'_> {
                     on: WaitFor::Duration(template(written, &place, reading)),
                     schema: None,
                     default: None,
+                    approvers: None,
                 });
             }
             Value::Object(fields) => fields,
@@ -76,10 +86,12 @@ impl Reader<'_> {
         let on = wait_for(fields, &place, reading)?;
         let schema = schema(fields, &on, &place, reading);
         let default = default(fields, &on, &place, reading);
+        let approvers = approvers(fields, &on, &place, reading);
         Some(Wait {
             on,
             schema,
             default,
+            approvers,
         })
     }
 }
@@ -185,6 +197,21 @@ fn schema(
         reading.findings.add(&place, problem);
     }
     Some(schema.clone())
+}
+
+fn approvers(
+    fields: &Map<String, Value>,
+    on: &WaitFor,
+    place: &Place<'_>,
+    reading: &mut Reading<'_, '_, '_>,
+) -> Option<Arc<Approvers>> {
+    let written = given(fields, "approvers")?;
+    let read = match on {
+        WaitFor::Approval(_) => Approvers::read(written).map(Arc::new),
+        _ => Err("is for an approval: leave it out".to_owned()),
+    };
+    read.map_err(|problem| reading.findings.add(&place.key("approvers"), problem))
+        .ok()
 }
 
 /// The default; `null` is one as well.

@@ -285,7 +285,8 @@ impl Graph {
             | Event::ProxyClosed
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_) => {}
+            | Event::ErrorTraced(_)
+            | Event::ApproversNamed(_) => {}
         }
     }
 

@@ -87,7 +87,8 @@ impl Run {
             | Event::ProxyClosed
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_) => return,
+            | Event::ErrorTraced(_)
+            | Event::ApproversNamed(_) => return,
         };
         if let Some(undoing) = &self.facts.undos.undoing {
             // Also if an undo has poisoned the run: users need the first cause.

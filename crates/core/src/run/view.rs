@@ -177,6 +177,9 @@ impl Serialize for PlanView<'_> {
         if let Some(hook) = &self.0.hook {
             map.serialize_entry("hook", &hook.written)?;
         }
+        if let Some(priority) = &self.0.priority {
+            map.serialize_entry("priority", priority)?;
+        }
         if let Some(plans) = &self.0.written_plans {
             map.serialize_entry("plans", &hide::input(plans))?;
         }

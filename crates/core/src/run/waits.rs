@@ -1,5 +1,6 @@
 //! Steps that wait for a time, a signal or a person, and what is sent to them.
 
+mod approvers;
 mod arrival;
 mod early;
 pub(super) mod open_waits;

@@ -116,6 +116,7 @@ pub(crate) struct Options {
     pub(crate) pure: bool,
     pub(crate) idempotent: bool,
     pub(crate) approve: bool,
+    pub(crate) approvers: Option<Value>,
     pub(crate) if_changed: Option<IfChanged>,
     pub(crate) timeout: Option<Value>,
     pub(crate) start_within: Option<Value>,

@@ -40,7 +40,8 @@ impl RouteError {
 
     /// A concurrency key or a schedule has no room for another run.
     fn occupied(occupied: &Occupied) -> Self {
-        let Occupied { claim, holder } = occupied;
+        let claim = &occupied.claim;
+        let holder = Some(occupied.holder).filter(|_| !occupied.is_foreign);
         let kind = if claim.max_queued == limits::QUEUED_RUNS {
             ErrorKind::TooMany
         } else {
@@ -192,6 +193,10 @@ impl From<Rejected> for RouteError {
             Rejected::MayNotApprove(step) => {
                 Self::new(ErrorKind::Forbidden, message).with(json!({ "step": step }))
             }
+            Rejected::NotApprover {
+                step, approvers, ..
+            } => Self::new(ErrorKind::Forbidden, message)
+                .with(json!({ "step": step, "approvers": approvers })),
             Rejected::TooManySignals => Self::new(ErrorKind::Conflict, message),
             Rejected::Stale { .. } | Rejected::NotLoaded | Rejected::Plan { .. } => {
                 Self::new(ErrorKind::Conflict, message)

@@ -56,7 +56,8 @@ impl Local {
     ) -> Result<Response, ReadError> {
         loop {
             match self.find_conversation(&mut run, address, is_whole) {
-                Ok(Some(found)) => {
+                Ok(Some(mut found)) => {
+                    found.tenant = self.runtime.tenant(&run);
                     return Ok(self.response(&run, false, Ok(json!(found).to_string().into())));
                 }
                 Ok(None) => break,

@@ -152,7 +152,14 @@ impl Router {
         let count = runs.len();
         // The first request with this key has changed what matches.
         let is_repeat = match order.key.as_ref().filter(|_| count != expect) {
-            Some(key) => self.summary(RunId::from_key("", key)).await?.is_some(),
+            Some(key) => {
+                let keyed = submit::Request {
+                    key: Some(key.clone()),
+                    ..submit::Request::default()
+                };
+                let id = self.runtime.keyed_id(&keyed).await?;
+                self.summary(id).await?.is_some()
+            }
             None => false,
         };
         if count != expect && !is_repeat {

@@ -38,6 +38,8 @@ pub(super) struct SubmitBody<'a> {
     pub(super) workflow: Option<Box<submit::WorkflowRun>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) worker_group: Option<std::sync::Arc<str>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) priority: Option<crane_core::tenant::Priority>,
 }
 
 /// Any command. Those that earlier versions know are sent with the bodies below.

@@ -180,6 +180,7 @@ fn submit(new: &NewRun) -> Vec<u8> {
         by: submission.by.clone(),
         workflow: submission.workflow.clone(),
         worker_group: submission.worker_group.clone(),
+        priority: submission.priority,
     })
 }
 
@@ -290,6 +291,7 @@ impl Request {
                 stored_plan: body.stored_plan.map(Cow::into_owned),
                 workflow: body.workflow,
                 worker_group: body.worker_group,
+                priority: body.priority,
                 used_plans: body.used_plans.map(Cow::into_owned),
                 input: body.input.map(Cow::into_owned),
                 derived: body.derived,

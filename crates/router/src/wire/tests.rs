@@ -132,6 +132,7 @@ fn questions_arrive_as_they_were_sent() {
             by: Some("anna".into()),
             key: Some(u128::MAX),
             kind: SignalKind::Data,
+            sender: Default::default(),
         })),
         Request::Signal(Box::new(Signal {
             to: SignalTo::Step(Address::new("page.3.ask")),
@@ -139,6 +140,7 @@ fn questions_arrive_as_they_were_sent() {
             by: None,
             key: None,
             kind: SignalKind::Any,
+            sender: Default::default(),
         })),
     ] {
         assert_eq!(format!("{:?}", sent(&request)), format!("{request:?}"));

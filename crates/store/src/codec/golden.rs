@@ -10,6 +10,7 @@ mod agents;
 mod children;
 mod forks;
 mod proxy;
+mod tenants;
 mod workflows;
 
 use std::fmt::Debug;
@@ -237,6 +238,8 @@ fn events() -> Vec<(String, Fact)> {
         "run_accepted_in_group".into(),
         Event::RunAccepted(Box::new(grouped)).into(),
     ));
+    named.extend(tenants::accepted(&bare));
+    named.push(("approvers_named".into(), of(tenants::approvers())));
     named.extend(workflows::other_calls().map(|(name, event)| (name, of(event))));
     named.push(("call_remembered_proxied".into(), proxy::remembered().into()));
     let bare = Event::RunAccepted(Box::new(bare));

@@ -43,6 +43,7 @@ impl Bench {
             trace: None,
             followers: Followers::default(),
             secrets: Vec::new(),
+            tenant: Default::default(),
         }
     }
 

@@ -42,6 +42,7 @@ async fn actors_send_a_large_signal_to_a_run_of_another_node() {
         by: None,
         key: Some(1),
         kind: SignalKind::Data,
+        sender: Default::default(),
     };
     let runs = pair.a.api.node.runtime().runs().unwrap();
     for _ in 0..2 {

@@ -109,6 +109,7 @@ async fn limits_a_token_to_its_tools() {
         role: crane_api_types::Role::Work,
         tools: Some([crane_core::ToolName::new("t")].into()),
         calls: None,
+        groups: None,
     };
     config.api.tokens.add(TokenHash::of(b"key"), caller);
     let bench = Bench::with(config).await;

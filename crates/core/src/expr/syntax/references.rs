@@ -206,8 +206,9 @@ fn member_of_run(member: &Segment) -> Result<Root, String> {
         Segment::Key(key) if &**key == "id" => Ok(Root::RunId),
         Segment::Key(key) if &**key == "scheduled_at" => Ok(Root::ScheduledAt),
         Segment::Key(key) if &**key == "labels" => Ok(Root::Labels),
+        Segment::Key(key) if &**key == "tenant" => Ok(Root::Tenant),
         other => Err(format!(
-            "\"run{other}\" does not exist: known are run.id, run.scheduled_at, run.labels"
+            "\"run{other}\" does not exist: known are run.id, run.scheduled_at, run.labels, run.tenant"
         )),
     }
 }

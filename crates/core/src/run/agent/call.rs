@@ -86,6 +86,9 @@ impl Run {
         let event = self.question(agent, step, grant, input, now);
         self.check_room(&event, limits)?;
         decision.note(self.about(step, event));
+        if let Some(approvers) = grant.approvers.clone() {
+            decision.note(self.about(step, Event::ApproversNamed(approvers.into())));
+        }
         Ok(None)
     }
 

@@ -156,6 +156,7 @@ impl Run {
             messages,
             has_ended: false,
             history_lost: is_summed_up && self.has_lost_history(step),
+            ..Conversation::default()
         }
     }
 

@@ -154,6 +154,7 @@ impl Run {
                 failed_items,
                 failures,
             },
+            approvers: self.first_approvers().cloned(),
             result: result.ok_or_else(|| self.error_for_parent(order)),
             detail: self
                 .first_failure()

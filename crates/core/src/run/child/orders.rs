@@ -134,6 +134,7 @@ impl Run {
             may_repeat: self.facts.undos.released.contains(&step),
             labels: accepted.labels.clone(),
             worker_group: accepted.worker_group.clone(),
+            priority: accepted.priority,
             trace: accepted.span(self.id, SpanKey::Attempt(step, self.last_attempt(step))),
         })
     }

@@ -109,6 +109,7 @@ impl Run {
             mut end,
             result,
             detail,
+            approvers,
         }) = outcome_of(child, report)
         else {
             return;
@@ -120,6 +121,9 @@ impl Run {
                 .map(|()| output)
         });
         let spent = end.spent;
+        if let Some(approvers) = approvers {
+            decision.note(self.about(step, Event::ApproversNamed(approvers)));
+        }
         decision.note(self.about(step, Event::ChildEnded(Box::new(end))));
         match result {
             _ if !self.awaits_child(step) => {}
@@ -162,6 +166,7 @@ fn outcome_of(child: &Child, report: ChildReport) -> Option<ChildOutcome> {
                 },
                 result: Err(ToolError::new(ErrorKind::OutcomeUnknown, problem)),
                 detail: None,
+                approvers: None,
             }
         }
         ChildReport::Refused(problem) if !child.exists => ChildOutcome {
@@ -173,6 +178,7 @@ fn outcome_of(child: &Child, report: ChildReport) -> Option<ChildOutcome> {
                 "the child run was refused: {problem}"
             ))),
             detail: None,
+            approvers: None,
         },
         ChildReport::Refused(_)
         | ChildReport::Unreached

@@ -105,7 +105,8 @@ impl Run {
     /// A signal or a pause has no input: it belongs to the steps before it. An answer that the fork has received
     /// comes before that of the source.
     fn find_wait(&self, step: StepIndex) -> Option<Seq> {
-        let is_question = matches!(self.wait(step)?.kind(), WaitKind::Approval | WaitKind::Ask);
+        let wait = self.wait(step).filter(|wait| wait.approvers.is_none())?;
+        let is_question = matches!(wait.kind(), WaitKind::Approval | WaitKind::Ask);
         let may_keep =
             self.signal_for(step).is_none() && (is_question || !self.is_behind_fresh(step));
         may_keep.then(|| self.find_by_key(step, &Json::null()))?

@@ -47,6 +47,7 @@ impl Run {
         self.spread_over_callers(&mut changed, &mut forgotten);
         let (mut steps, mut missing, mut whole) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut workflows = Vec::new();
+        let decided = self.around_decisions();
         for step in (0..self.steps.len()).map(StepIndex::from_position) {
             let is_covered = self
                 .outward_steps(step)
@@ -55,15 +56,14 @@ impl Run {
                 continue;
             }
             let inside = in_children.get(&step).map_or(&[][..], Vec::as_slice);
-            if self.is_inherited(step) && !changed.contains(&step) {
+            let is_decided = decided.contains(&step);
+            if self.is_inherited(step) && !changed.contains(&step) && !is_decided {
                 whole.insert(step);
             } else if self.is_workflow(step) {
                 workflows.push(step);
             } else if self.is_keepable(step) && !(changed.contains(&step) && inside.is_empty()) {
-                steps.extend(
-                    self.remembered(step, inside)
-                        .inspect(|_| _ = whole.insert(step)),
-                );
+                let remembered = self.remembered(step, inside, is_decided);
+                steps.extend(remembered.inspect(|_| _ = whole.insert(step)));
                 missing.extend(self.take_missing());
             }
         }
@@ -94,8 +94,8 @@ impl Run {
             .any(|part| part.parent == Some(StepIndex(0)) && items.contains(&part.number))
     }
 
-    /// `from` has the steps that are forgotten in its child run.
-    fn remembered(&self, step: StepIndex, from: &[String]) -> Option<Remembered> {
+    /// `from` has the steps that are forgotten in its child run. One that `is_decided` by approvers has no output to keep.
+    fn remembered(&self, step: StepIndex, from: &[String], is_decided: bool) -> Option<Remembered> {
         let (state, null) = (self.step(step)?, Json::null());
         let whole = |value| self.payload(value).unwrap_or(&null).clone();
         // Neither an undo, nor a step of a loop that a retry has begun anew.
@@ -104,7 +104,7 @@ impl Run {
         })?;
         let error = match state.status {
             // Functions and their calls are taken over with a record, or not at all.
-            _ if self.recorded_input(step).is_some() => {
+            _ if is_decided || self.recorded_input(step).is_some() => {
                 return self.remembered_for_child(step, address.as_str(), from);
             }
             StepStatus::Completed

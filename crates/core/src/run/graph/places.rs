@@ -73,7 +73,12 @@ impl Run {
     /// The name under which the run keeps what this step takes next: its own, or that of a link to it, whichever has
     /// the oldest signal.
     pub(in crate::run) fn kept_for(&self, step: StepIndex) -> Option<Arc<str>> {
-        let name = self.definition(step)?.answers_to()?;
+        let definition = self.definition(step)?;
+        let name = definition.answers_to()?;
+        if definition.approvers().is_some() {
+            // What was sent to another wait of this name was not checked against its approvers.
+            return Some("".into());
+        }
         let is_here = |kept: &&Arc<str>| {
             let place = LinkPlace::read(kept);
             place.is_some_and(|place| self.is_at(step, &place))

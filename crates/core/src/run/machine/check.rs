@@ -192,7 +192,8 @@ impl Run {
             | Event::ProxyClosed
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_) => false,
+            | Event::ErrorTraced(_)
+            | Event::ApproversNamed(_) => false,
         }
     }
 
@@ -277,6 +278,7 @@ impl Run {
             // A step waits while a child run does its work.
             Event::ErrorRaised(_) => open && (step.running || step.waiting && step.current),
             Event::ErrorTraced(_) => open && step.running,
+            Event::ApproversNamed(_) => open || self.phase == Phase::Cancelling,
             Event::CodeSuspended { .. }
             | Event::CodeDiverged(_)
             | Event::CallsUnmatched { .. }

@@ -94,7 +94,8 @@ impl Run {
             | Event::ProxyClosed
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_) => Eager,
+            | Event::ErrorTraced(_)
+            | Event::ApproversNamed(_) => Eager,
         }
     }
 

@@ -205,7 +205,8 @@ impl Run {
             | Event::ProxyClosed
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_) => {}
+            | Event::ErrorTraced(_)
+            | Event::ApproversNamed(_) => {}
         }
     }
 

@@ -26,6 +26,7 @@ static APPROVAL: LazyLock<Wait> = LazyLock::new(|| Wait {
     on: WaitFor::Approval(Template::nothing()),
     schema: None,
     default: None,
+    approvers: None,
 });
 
 impl Run {
@@ -67,6 +68,9 @@ impl Run {
         };
         state.ask(StepWait::Held(hold), state.attempt, question, None, at);
         self.facts.agenda.held.insert(step);
+        if hold == Hold::Approval {
+            self.forget_approvers(step);
+        }
         if hold != Hold::Room {
             self.facts.signals.ask_again(step);
             let asks = if hold == Hold::Diverged {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::approvers::Sender;
 use crate::budget::Budget;
 use crate::event::{
     Accepted, ErrorDetail, ErrorTrace, Fact, ParentOrder, Record, Reservation, Settlement,
@@ -188,6 +189,9 @@ pub struct Signal {
     /// Which waits it may end.
     #[serde(default)]
     pub kind: SignalKind,
+    /// What approvers need to know of its sender.
+    #[serde(default, skip_serializing_if = "Sender::has_no_groups")]
+    pub sender: Sender,
 }
 
 /// Which waits a signal may end.
@@ -201,6 +205,8 @@ pub enum SignalKind {
     Decision,
     /// Any but approvals, which its sender may not give.
     Data,
+    /// Only approvals that name a group of its sender, who may give no others.
+    GroupDecision,
 }
 
 /// The receiver of something that was sent.

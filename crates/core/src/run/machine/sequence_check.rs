@@ -80,7 +80,8 @@ impl Mark {
             | Event::ProxyClosed
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_) => Self::Within,
+            | Event::ErrorTraced(_)
+            | Event::ApproversNamed(_) => Self::Within,
         }
     }
 

@@ -52,6 +52,13 @@ impl Run {
 
     /// Whether the step is a wait, a call that waits for its approval, or a loop between two of its turns.
     fn waits_for_time(&self, step: StepIndex) -> bool {
+        // Skipping it would let an operator give the default in place of its approvers.
+        if self
+            .wait(step)
+            .is_some_and(|wait| wait.approvers.is_some() && wait.default.is_some())
+        {
+            return false;
+        }
         let both = self.definition(step).zip(self.step(step));
         self.hold(step).is_some()
             || both.is_some_and(|(definition, state)| {

@@ -181,6 +181,7 @@ pub(super) fn decision(address: &str, data: Value) -> Input {
         by: Some("anna".into()),
         key: None,
         kind: SignalKind::Decision,
+        sender: Default::default(),
     }))
 }
 

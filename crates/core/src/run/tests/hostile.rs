@@ -158,6 +158,7 @@ fn raw_answer(data: String) -> Input {
         by: None,
         key: None,
         kind: SignalKind::Any,
+        sender: Default::default(),
     }))
 }
 

@@ -27,6 +27,7 @@ fn through(place: &str, shown: Option<(&str, u32)>, data: Value) -> Input {
         by: Some("link".into()),
         key: None,
         kind: crate::run::SignalKind::Any,
+        sender: Default::default(),
     }))
 }
 

@@ -67,6 +67,7 @@ fn keeps_signals_and_can_be_cancelled() {
         by: None,
         key: None,
         kind: SignalKind::Any,
+        sender: Default::default(),
     };
     assert_eq!(
         names(&bench.turn([PAUSE, Input::Signal(Box::new(signal))])),

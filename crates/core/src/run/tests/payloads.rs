@@ -240,6 +240,7 @@ fn takes_a_large_early_approval_once() {
             by: None,
             key: None,
             kind: SignalKind::Any,
+            sender: Default::default(),
         }))
     };
     bench.turn([approve("x")]);

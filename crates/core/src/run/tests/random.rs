@@ -89,6 +89,7 @@ fn send(to: SignalTo, number: u8) -> Input {
         by: Some("ada".into()),
         key: None,
         kind: SignalKind::Any,
+        sender: Default::default(),
     }))
 }
 

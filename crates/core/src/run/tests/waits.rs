@@ -24,6 +24,7 @@ fn signal_as(kind: SignalKind, to: SignalTo, data: Value, key: Option<u128>) -> 
         by: Some("anna".into()),
         key,
         kind,
+        sender: Default::default(),
     }))
 }
 

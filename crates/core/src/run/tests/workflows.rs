@@ -69,6 +69,7 @@ fn send(to: SignalTo, data: Value, kind: SignalKind) -> Input {
         by,
         key: None,
         kind,
+        sender: Default::default(),
     }))
 }
 

@@ -132,7 +132,8 @@ pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
         | Event::ProxyClosed
         | Event::RequestReceived { .. }
         | Event::ToolsUnrecorded { .. }
-        | Event::ErrorTraced(_) => None,
+        | Event::ErrorTraced(_)
+        | Event::ApproversNamed(_) => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)
 }

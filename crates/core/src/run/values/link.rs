@@ -126,6 +126,10 @@ impl ScopeSource for Marked<'_> {
         self.inside.scheduled_at()
     }
 
+    fn tenant(&self) -> Option<&str> {
+        self.inside.tenant()
+    }
+
     fn labels(&self) -> Json {
         self.inside.labels()
     }

@@ -110,6 +110,10 @@ impl ScopeSource for Inside<'_> {
         Some(self.run.tick_or_start())
     }
 
+    fn tenant(&self) -> Option<&str> {
+        self.run.accepted.as_ref()?.tenant.as_deref()
+    }
+
     fn labels(&self) -> Json {
         let labels = self
             .run

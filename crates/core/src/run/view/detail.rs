@@ -122,6 +122,7 @@ impl<'a> AttemptView<'a> {
             | Event::CallRepeated { .. }
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
+            | Event::ApproversNamed(_)
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
             | Event::CallRemembered(_)

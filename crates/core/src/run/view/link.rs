@@ -66,7 +66,7 @@ pub fn link_view(run: &Run, place: &LinkPlace) -> Option<LinkView> {
         return question_view(run, step, since);
     }
     let asks = *run.planned_at(place).first()?;
-    let Action::Wait(wait) = &asks.action else {
+    let (Action::Wait(wait), None) = (&asks.action, asks.approvers()) else {
         return None;
     };
     let open = run.waits_at(place).into_iter();

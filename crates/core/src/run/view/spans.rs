@@ -247,7 +247,8 @@ impl Ends {
             | Event::ProxyClosed
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_) => Self::Nothing,
+            | Event::ErrorTraced(_)
+            | Event::ApproversNamed(_) => Self::Nothing,
         }
     }
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::origin::http_origin;
 use super::workflow::FunctionView;
+use crate::approvers::Approvers;
 use crate::budget::Budget;
 use crate::event::WaitKind;
 use crate::ids::{Address, Attempt, PartIndex, RunId, StepIndex, ToolName};
@@ -109,6 +110,8 @@ pub struct Waiting<'a> {
     origin: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next_call_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    approvers: Option<&'a Approvers>,
 }
 
 impl Waiting<'_> {
@@ -124,6 +127,7 @@ impl Waiting<'_> {
             model: None,
             origin: None,
             next_call_at: None,
+            approvers: None,
         }
     }
 
@@ -297,6 +301,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         model: run.model_use(step).map(|used| &*used.model),
         origin: http_origin(run, step),
         next_call_at: run.next_call_at(step),
+        approvers: run.approvers(step),
     })
 }
 

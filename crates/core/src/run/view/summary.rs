@@ -10,6 +10,7 @@ use crate::budget::Budget;
 use crate::event::{FailureReason, Labels};
 use crate::ids::{RunId, Seq};
 use crate::run::{Run, RunStatus, Spent, StepState, StepStatus, UndoCounts};
+use crate::tenant::Priority;
 use crate::time::Timestamp;
 
 /// Steps that are named for a plan without a goal and a name.
@@ -50,6 +51,8 @@ pub(super) struct Footer<'a> {
     node: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     scheduled_at: Option<String>,
+    #[serde(skip_serializing_if = "Priority::is_normal")]
+    priority: Priority,
     created_at: Timestamp,
     started_at: Option<Timestamp>,
     completed_at: Option<Timestamp>,
@@ -65,6 +68,7 @@ impl<'a> Footer<'a> {
             seq: run.seq,
             node,
             scheduled_at: run.scheduled_at(),
+            priority: run.priority(),
             created_at: run.created_at,
             started_at: run.started_at,
             completed_at: run.completed_at,

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::NO_LABELS;
 use super::workflow::DivergenceView;
+use crate::approvers::Approvers;
 use crate::event::{Labels, WaitKind};
 use crate::ids::{Address, RunId, StepIndex};
 use crate::run::Run;
@@ -23,6 +24,8 @@ pub struct WaitView<'a> {
     labels: &'a Labels,
     #[serde(skip_serializing_if = "Option::is_none")]
     divergence: Option<DivergenceView<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    approvers: Option<&'a Approvers>,
 }
 
 /// The wait of a step, whose kind [`Run::open_waits`] gives; `None` for a step that does not wait.
@@ -38,5 +41,6 @@ pub fn wait_view(run: &Run, step: StepIndex, kind: WaitKind) -> Option<WaitView<
         expires_at: state.until,
         labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
         divergence: run.divergence(step).map(DivergenceView::of),
+        approvers: run.approvers(step),
     })
 }

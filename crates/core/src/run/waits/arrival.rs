@@ -22,13 +22,14 @@ impl Signal {
 }
 
 impl SignalKind {
-    /// Whether it may end this wait.
+    /// Whether it may end this wait, if that has no approvers.
     pub fn may_end(self, wait: &Wait) -> bool {
         let is_approval = matches!(wait.on, WaitFor::Approval(_));
         match self {
             Self::Any => true,
             Self::Decision => is_approval,
             Self::Data => !is_approval,
+            Self::GroupDecision => false,
         }
     }
 }
@@ -83,7 +84,9 @@ impl Run {
         let name = step.map_or_else(|| name.to_owned(), |step| self.name_of(step));
         Err(match kind {
             SignalKind::Decision => Rejected::NoApproval(name),
-            SignalKind::Any | SignalKind::Data => Rejected::MayNotApprove(name),
+            SignalKind::Any | SignalKind::Data | SignalKind::GroupDecision => {
+                Rejected::MayNotApprove(name)
+            }
         })
     }
 

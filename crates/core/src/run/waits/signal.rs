@@ -254,7 +254,7 @@ impl Run {
         }
         let step = self.receiver(&signal)?;
         let place = self.place_of(&signal.to);
-        self.check_kind(signal.kind, &place.name, step)?;
+        self.check_sender(&signal, &place.name, step)?;
         let answer = match step {
             Some(step) => self.facts.signals.answer(step),
             None => self.early_answer(&place),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::approvers::Approvers;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::payload::PayloadHash;
@@ -76,6 +77,8 @@ pub(in crate::run) struct Signals {
     answers: BTreeMap<StepIndex, Answer>,
     /// Keys of the requests, so that a repeated one counts once.
     keys: BTreeSet<u128>,
+    /// Who was asked by each step, or in its child run, where that was not left to every operator.
+    pub(super) approvers: BTreeMap<StepIndex, Arc<Approvers>>,
 }
 
 impl Unused for Signals {
@@ -85,6 +88,7 @@ impl Unused for Signals {
             direct: BTreeMap::new(),
             answers: BTreeMap::new(),
             keys: BTreeSet::new(),
+            approvers: BTreeMap::new(),
         };
         &UNUSED
     }

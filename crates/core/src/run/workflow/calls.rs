@@ -127,7 +127,11 @@ impl Deciding<'_> {
                     text,
                     until: None,
                 },
-            ))
+            ))?;
+            match request.approvers {
+                Some(named) => self.apply(self.run.about(step, Event::ApproversNamed(named))),
+                None => Ok(()),
+            }
         } else {
             Ok(())
         }

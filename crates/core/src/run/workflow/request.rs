@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::form::{PURE, form, local, word};
+use crate::approvers::Approvers;
 use crate::event::{CallKind, CallSite, Guard};
 use crate::expr::depth;
 use crate::ids::ToolName;
@@ -30,6 +31,7 @@ pub(super) struct Request {
     pub(super) guard: Guard,
     pub(super) if_changed: Option<IfChanged>,
     pub(super) needs_approval: bool,
+    pub(super) approvers: Option<Arc<Approvers>>,
     /// The id of the unreached call that it stands for, once the guard has seen it.
     pub(super) replaces: Option<Arc<str>>,
     /// Why it fails instead of starting.
@@ -54,6 +56,7 @@ struct Wait {
     approval: Option<String>,
     ask: Option<String>,
     schema: Option<Value>,
+    approvers: Option<Value>,
     #[serde(deserialize_with = "is_present")]
     default: bool,
 }
@@ -112,6 +115,7 @@ impl Reader<'_> {
             guard: Guard::Ignored,
             if_changed: None,
             needs_approval: false,
+            approvers: None,
             replaces: None,
             refusal: None,
         };
@@ -131,6 +135,11 @@ impl Reader<'_> {
         }
         let options = call.read_options()?;
         (request.if_changed, request.needs_approval) = (options.if_changed, options.approve);
+        if let Some(written) = &options.approvers {
+            let approvers = Approvers::read(written)
+                .map_err(|problem| format!("options.approvers: {problem}"))?;
+            (request.needs_approval, request.approvers) = (true, Some(approvers.into()));
+        }
         let mut step = Map::new();
         match (
             &call.step,
@@ -285,6 +294,13 @@ impl Reader<'_> {
         if request.needs_approval {
             return Err("options: a wait cannot have \"approve\"; leave it out".to_owned());
         }
+        if let Some(written) = &wait.approvers {
+            let read = match wait.approval {
+                Some(_) => Approvers::read(written),
+                None => Err("is for an approval: leave it out".to_owned()),
+            };
+            read.map_err(|problem| format!("wait.approvers: {problem}"))?;
+        }
         if let Some((catalog, schema)) = self.catalog.zip(wait.schema.as_ref()) {
             catalog
                 .check_schema(schema)
@@ -292,6 +308,7 @@ impl Reader<'_> {
         }
         if let Some(form) = form.as_object_mut() {
             form.extend(wait.schema.map(|schema| ("schema".to_owned(), schema)));
+            form.extend(wait.approvers.map(|named| ("approvers".to_owned(), named)));
             form.extend(
                 wait.default
                     .then(|| ("default".to_owned(), json!("${input['default']}"))),

@@ -16,6 +16,7 @@ static DECISION: LazyLock<Wait> = LazyLock::new(|| Wait {
     on: WaitFor::Answer(Template::nothing()),
     schema: Some(json!({ "type": "string", "enum": ["keep", "repeat", "fail"] })),
     default: None,
+    approvers: None,
 });
 
 /// The resolution in an answer; `Some(None)` for `fail`.

@@ -75,6 +75,7 @@ impl Run {
                         run.limit_hold(step, *until);
                     }),
                     WaitingFor::PlannedWait => self.move_step(step, at, |run| {
+                        run.note_planned_approvers(step);
                         run.facts
                             .agenda
                             .deadlines
@@ -125,6 +126,7 @@ impl Run {
                 .extend(names.iter().cloned()),
             // Only views read it.
             Event::ErrorTraced(_) => {}
+            Event::ApproversNamed(approvers) => self.name_approvers(step, approvers.clone()),
             Event::BudgetSet { budget, .. } => self.set_budget(Some(step), **budget),
             Event::BudgetExhausted {
                 kind,

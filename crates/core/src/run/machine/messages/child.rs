@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Input;
+use crate::approvers::Approvers;
 use crate::event::{ChildEnd, ErrorDetail, Labels, ParentOrder};
 use crate::ids::RunId;
 use crate::json::Json;
+use crate::tenant::Priority;
 use crate::tool::ToolError;
 use crate::trace::TraceContext;
 
@@ -38,6 +40,9 @@ pub struct NewChild {
     /// The worker group of the parent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker_group: Option<Arc<str>>,
+    /// The priority of the parent.
+    #[serde(default, skip_serializing_if = "Priority::is_normal")]
+    pub priority: Priority,
     /// The span of the parent's step.
     pub trace: Option<TraceContext>,
     /// The only source, if all of it may be kept. Earlier versions send and read only this field.
@@ -111,6 +116,9 @@ pub struct ChildOutcome {
     /// The exception with which its workflow has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<ErrorDetail>,
+    /// Approvers whose decision the result may depend on, so that no fork keeps the child as a whole.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approvers: Option<Arc<Approvers>>,
 }
 
 impl ChildOrder {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::approvers::Approvers;
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::plan::Finding;
 use crate::run::RunStatus;
@@ -97,6 +98,16 @@ pub enum Rejected {
     /// The step asks for approval, and the sender may not give it.
     #[error("step {0} waits for an approval, which the sender may not give")]
     MayNotApprove(String),
+    /// The approval has approvers, and the sender is not one of them.
+    #[error("only its approvers may decide step {step}: {reason}")]
+    NotApprover {
+        /// The step.
+        step: String,
+        /// What stands against the sender, and what to do.
+        reason: String,
+        /// Who may.
+        approvers: Box<Approvers>,
+    },
     /// The step asks for something else than approval.
     #[error("step {0} does not wait for an approval, but for an answer: send that instead")]
     NoApproval(String),

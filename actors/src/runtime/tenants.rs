@@ -1,0 +1,197 @@
+//! What the handle of a node knows of tenants: whose a run or a key is, their weights, and their figures.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crane_core::tenant::Tenant;
+use crane_core::{RunId, limits};
+use crane_store::{Error, Filter, Page};
+use serde::{Deserialize, Serialize};
+
+use super::{ReadError, Runtime};
+use crate::submit::{Derived, Request, SubmitError};
+use crate::tenants::{DailyCost, TenantSettings};
+
+/// What a tenant has on a node, or on several. Sent to other nodes as it stands here.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TenantFigures {
+    /// Runs that have a slot.
+    pub active_runs: usize,
+    /// Runs that wait for one.
+    pub pending_runs: usize,
+    /// Calls and tasks in progress.
+    pub running_calls: usize,
+    /// Those that wait for their turn.
+    pub waiting_calls: usize,
+    /// For how long the oldest of the waiting runs and calls has waited.
+    pub oldest_wait: Option<Duration>,
+    /// Its use of models.
+    pub used: DailyCost,
+}
+
+impl TenantFigures {
+    /// Adds the figures of another node.
+    pub fn add(&mut self, other: &Self) {
+        self.active_runs += other.active_runs;
+        self.pending_runs += other.pending_runs;
+        self.running_calls += other.running_calls;
+        self.waiting_calls += other.waiting_calls;
+        self.oldest_wait = self.oldest_wait.max(other.oldest_wait);
+        self.used.add(other.used);
+    }
+}
+
+impl Runtime {
+    /// The label whose values are the tenants; `None` if all runs have one tenant.
+    pub fn tenant_label(&self) -> Option<&str> {
+        self.services.tenants.label()
+    }
+
+    /// The tenant of a run that has been loaded.
+    pub fn tenant(&self, run: &crane_core::Run) -> Tenant {
+        self.services.tenants.share(run).tenant
+    }
+
+    /// The tenant of a stored run, on any node; `None` if there is no such run.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn tenant_of(&self, id: RunId) -> Result<Option<Tenant>, ReadError> {
+        Ok(self.services.tenants.of_stored(id).await?)
+    }
+
+    /// The tenant for whom a worker has a task of this run. The dry run of a tool has the default tenant.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn tenant_of_task(&self, run: RunId) -> Result<Tenant, ReadError> {
+        for _ in 0..limits::TASK_RUN_TRIES {
+            if let Some(tenant) = self.tenant_of(run).await? {
+                return Ok(tenant);
+            }
+            tokio::time::sleep(limits::TASK_RUN_PAUSE).await;
+        }
+        Ok(Tenant::default())
+    }
+
+    /// The tenant of the run that an answer link leads to; `None` if it leads nowhere.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn tenant_of_link(&self, token: &str) -> Result<Option<Tenant>, ReadError> {
+        let store = self.services.store.as_ref();
+        match self.services.links.open(store, token).await? {
+            Some((run, _)) => self.tenant_of(run).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Whether the id of a request's run depends on its tenant, so that it takes [`Runtime::keyed_id`] to find it.
+    pub fn has_key_of_tenant(&self, request: &Request) -> bool {
+        request.key.is_some() && request.id.is_none() && self.tenant_label().is_some()
+    }
+
+    /// The id of the run of a request with a key. A run from before the store had tenants keeps its key for its own
+    /// tenant.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn keyed_id(&self, request: &Request) -> Result<RunId, SubmitError> {
+        let shared = self.id_of(request);
+        let (Some(key), true) = (&request.key, self.has_key_of_tenant(request)) else {
+            return Ok(shared);
+        };
+        let tenant = self.tenant_of_request(request).await?;
+        let earlier = self.services.tenants.of_stored(shared).await?;
+        Ok(match request.tenant.as_str() {
+            _ if earlier.as_ref() == Some(&tenant) => shared,
+            "" => tenant.run_of_key(key),
+            namespace => tenant.run_of_key(&format!("{namespace}\0{key}")),
+        })
+    }
+
+    /// A fork has the tenant of its source. Once retention has removed that, its other forks still show the tenant.
+    async fn tenant_of_request(&self, request: &Request) -> Result<Tenant, Error> {
+        let tenants = &self.services.tenants;
+        if let Some(Derived::Fork { source, .. }) = request.derived.as_deref() {
+            if let Some(tenant) = tenants.of_stored(*source).await? {
+                return Ok(tenant);
+            }
+            let forks = Filter {
+                forked_from: Some(*source),
+                ..Filter::default()
+            };
+            let forks = self.services.store.list(forks, Page::new(0, 1)).await?;
+            if let Some((fork, _)) = forks.runs.first()
+                && let Some(tenant) = tenants.of_stored(*fork).await?
+            {
+                return Ok(tenant);
+            }
+        }
+        Ok(tenants.of(&request.labels))
+    }
+
+    /// The tenants whose weight is not 1, as the store has them.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn tenant_weights(&self) -> Result<BTreeMap<Tenant, u32>, ReadError> {
+        let settings = &self.services.tenants.settings;
+        settings.refresh().await?;
+        let all = settings.current();
+        let weights = all
+            .iter()
+            .map(|(name, set)| (Tenant::new(name), set.weight));
+        Ok(weights.collect())
+    }
+
+    /// Sets the weight of a tenant. It is durable and holds on this node when this returns. Returns whether there was
+    /// room for it among [`limits::WEIGHTED_TENANTS`].
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn set_tenant_weight(&self, name: &str, weight: u32) -> Result<bool, ReadError> {
+        let settings = &self.services.tenants.settings;
+        let is_full = settings.current().len() >= limits::WEIGHTED_TENANTS;
+        let change = |old: Option<&TenantSettings>| match weight {
+            0 | 1 => Ok(None),
+            _ if is_full && old.is_none() => Err(()),
+            _ => Ok(Some(TenantSettings { weight })),
+        };
+        Ok(settings.update(name, change).await?.is_ok())
+    }
+
+    /// Removes the weight and the costs of a tenant whose runs are gone.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn forget_tenant(&self, tenant: &Tenant) -> Result<(), ReadError> {
+        if let Some(name) = tenant.name() {
+            self.set_tenant_weight(name, 1).await?;
+        }
+        self.services.tenants.forget_runs();
+        Ok(self.services.tenants.costs.forget(tenant).await?)
+    }
+
+    /// The costs that nodes have written, of all tenants or only of one.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn written_tenant_costs(
+        &self,
+        only: Option<&Tenant>,
+    ) -> Result<Vec<(Tenant, DailyCost)>, ReadError> {
+        Ok(self.services.tenants.costs.written(only).await?)
+    }
+
+    /// The load on this node, with the costs that it has not written yet; of all tenants or only of one.
+    pub fn tenant_figures(&self, only: Option<&Tenant>) -> Vec<(Tenant, TenantFigures)> {
+        let mut all: BTreeMap<Tenant, TenantFigures> = BTreeMap::new();
+        for (tenant, used) in self.services.tenants.costs.unwritten() {
+            all.entry(tenant).or_default().used = used;
+        }
+        all.retain(|tenant, _| only.is_none_or(|only| only == tenant));
+        all.into_iter().collect()
+    }
+}

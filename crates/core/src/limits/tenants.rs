@@ -1,0 +1,27 @@
+//! Bounds of tenants and approvers.
+
+use std::time::Duration;
+
+/// Highest weight of a tenant.
+pub const TENANT_WEIGHT: u32 = 1_000;
+/// Most tenants with another weight than 1. Every node has them all in memory.
+pub const WEIGHTED_TENANTS: usize = 100_000;
+/// Tenants in a list unless the request asks for another number.
+pub const LISTED_TENANTS: usize = 1_000;
+/// Most tenants in a list.
+pub const MOST_LISTED_TENANTS: usize = 100_000;
+/// Runs whose tenants a node remembers.
+pub const KNOWN_RUN_TENANTS: usize = 16_384;
+/// How long a node collects the costs of tenants before it adds them to the store.
+pub const TENANT_COSTS_FLUSH: Duration = Duration::from_secs(10);
+/// Tenants whose costs are written at the same time.
+pub const TENANT_COST_WRITES: usize = 16;
+/// How often a worker's request for a file looks for the run of its task, whose first event may not be durable yet.
+pub const TASK_RUN_TRIES: usize = 20;
+/// Pause between two of these.
+pub const TASK_RUN_PAUSE: Duration = Duration::from_millis(50);
+
+/// Most groups of an approval.
+pub const APPROVER_GROUPS: usize = 32;
+/// Longest name of a group, in characters.
+pub const GROUP_CHARS: usize = 64;

@@ -1,0 +1,145 @@
+//! Approvals that only certain people may decide.
+//!
+//! A wait has its approvers in the plan, and a held call has them in an event behind its question. Such an approval takes
+//! only a decision that comes while it asks: none in advance, none through a link, and none from the source of a fork.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::approvers::Approvers;
+use crate::ids::StepIndex;
+use crate::plan::{Action, Step};
+use crate::run::{Hold, Rejected, Run, Signal, SignalKind, SignalTo};
+
+impl Step {
+    /// The approvers of a wait.
+    pub(crate) fn approvers(&self) -> Option<&Arc<Approvers>> {
+        match &self.action {
+            Action::Wait(wait) => wait.approvers.as_ref(),
+            Action::Call(_) | Action::Steps(_) | Action::Dynamic(_) | Action::Child(..) => None,
+        }
+    }
+}
+
+impl Run {
+    /// Who may decide the approval that a step asks for or has got; `None` if every operator may.
+    pub fn approvers(&self, step: StepIndex) -> Option<&Approvers> {
+        let named = self.facts.signals.approvers.get(&step)?;
+        // A question about a budget is for operators, whoever has approved the call.
+        let is_asked = match self.hold(step) {
+            Some(hold) => hold == Hold::Approval,
+            None => self.wait(step).is_some(),
+        };
+        is_asked.then_some(&**named)
+    }
+
+    /// Whether a decision may depend on who has submitted the run.
+    pub fn excludes_submitter(&self) -> bool {
+        let mut all = self.facts.signals.approvers.values();
+        all.any(|approvers| approvers.not_submitter)
+    }
+
+    /// The fold of `approvers_named`.
+    pub(in crate::run) fn name_approvers(&mut self, step: StepIndex, approvers: Arc<Approvers>) {
+        self.facts.signals.approvers.insert(step, approvers);
+    }
+
+    /// The same for a wait that begins.
+    pub(in crate::run) fn note_planned_approvers(&mut self, step: StepIndex) {
+        if let Some(approvers) = self.definition(step).and_then(Step::approvers).cloned() {
+            self.name_approvers(step, approvers);
+        }
+    }
+
+    /// A call asks for its approval anew, and names its approvers again if it still has any.
+    pub(in crate::run) fn forget_approvers(&mut self, step: StepIndex) {
+        if self.facts.signals.approvers.contains_key(&step) {
+            self.facts.signals.approvers.remove(&step);
+        }
+    }
+
+    /// The first approvers whose decision may be a part of the run's result.
+    pub(in crate::run) fn first_approvers(&self) -> Option<&Arc<Approvers>> {
+        self.deciding_steps().next().map(|(_, approvers)| approvers)
+    }
+
+    /// The steps that a fork does not keep as a whole, since it would keep a decision of approvers with them.
+    pub(in crate::run) fn around_decisions(&self) -> BTreeSet<StepIndex> {
+        let around = self
+            .deciding_steps()
+            .flat_map(|(step, _)| self.outward_steps(step));
+        around
+            .flat_map(|step| self.callers(step).chain([step]))
+            .collect()
+    }
+
+    /// The steps whose outputs can let later steps go ahead. An approved call, and all in the call of an agent, is not
+    /// among them: a fork that keeps it does not make it again, and one that makes it asks again.
+    fn deciding_steps(&self) -> impl Iterator<Item = (StepIndex, &Arc<Approvers>)> {
+        let named = self.facts.signals.approvers.iter();
+        let named = named.map(|(step, approvers)| (*step, approvers));
+        named.filter(|(step, _)| {
+            let decides = |step: &Step| step.approvers().is_some() || step.is_child();
+            self.definition(*step).is_some_and(decides)
+                && self
+                    .outward_steps(*step)
+                    .all(|step| self.facts.graph.call(step).is_none())
+        })
+    }
+
+    /// Whether the sender may end the wait of `step`, or without one all waits of this name that may begin.
+    pub(super) fn check_sender(
+        &self,
+        signal: &Signal,
+        name: &str,
+        step: Option<StepIndex>,
+    ) -> Result<(), Rejected> {
+        let has_approvers =
+            |step: &Step| step.approvers().is_some() && step.answers_to() == Some(name);
+        let mut planned = self.plan.iter().flat_map(|plan| plan.steps());
+        match step.map(|step| (step, self.approvers(step))) {
+            Some((step, Some(approvers))) => self.check_approver(signal, step, approvers),
+            None if planned.any(has_approvers) => Err(Rejected::NotAsked(name.to_owned())),
+            Some((_, None)) | None => self.check_kind(signal.kind, name, step),
+        }
+    }
+
+    fn check_approver(
+        &self,
+        signal: &Signal,
+        step: StepIndex,
+        approvers: &Approvers,
+    ) -> Result<(), Rejected> {
+        let refuse = |reason: String| {
+            Err(Rejected::NotApprover {
+                step: self.name_of(step),
+                reason,
+                approvers: Box::new(approvers.clone()),
+            })
+        };
+        if matches!(signal.to, SignalTo::Link(_)) {
+            return refuse("a link cannot decide it; use the console or the API".to_owned());
+        }
+        if approvers.groups.is_empty() {
+            if !matches!(signal.kind, SignalKind::Any | SignalKind::Decision) {
+                return Err(Rejected::MayNotApprove(self.name_of(step)));
+            }
+        } else if !approvers.has_member(&signal.sender) {
+            let groups = approvers.groups.join(" or ");
+            return refuse(format!("use a token of the group {groups}"));
+        }
+        match (&signal.by, signal.sender.is_submitter) {
+            _ if !approvers.not_submitter => Ok(()),
+            (None, _) => refuse(
+                "a token without a name cannot be told from the submitter of the run; use one of [api.tokens.NAME]"
+                    .to_owned(),
+            ),
+            (Some(by), Some(true)) => refuse(format!(
+                "{by} has submitted the run, so somebody else must decide"
+            )),
+            (Some(_), Some(false)) => Ok(()),
+            // The step has asked only after the sender's node had looked at the run.
+            (Some(_), None) => Err(Rejected::NotAsked(self.name_of(step))),
+        }
+    }
+}
