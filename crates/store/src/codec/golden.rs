@@ -200,6 +200,7 @@ fn events() -> Vec<(String, Fact)> {
         .chain([of(Event::StepRetryRequested)])
         .chain(workflows::events().map(of))
         .chain(proxy::events().map(of))
+        .chain([of(tenants::approvers())])
         .collect();
     let names: Vec<&str> = facts.iter().map(|fact| fact.event.name()).collect();
     assert_eq!(names, Event::NAMES, "a sample for each event, in order");
@@ -239,7 +240,6 @@ fn events() -> Vec<(String, Fact)> {
         Event::RunAccepted(Box::new(grouped)).into(),
     ));
     named.extend(tenants::accepted(&bare));
-    named.push(("approvers_named".into(), of(tenants::approvers())));
     named.extend(workflows::other_calls().map(|(name, event)| (name, of(event))));
     named.push(("call_remembered_proxied".into(), proxy::remembered().into()));
     let bare = Event::RunAccepted(Box::new(bare));
