@@ -19,7 +19,7 @@ from clients import by_requests, variants
 
 API = "/api/v1"
 # These contain counters or times, which change from one request to the next.
-CHANGING = re.compile(r"/(metrics|health|cluster|supervision|stats|workers|tools)\b")
+CHANGING = re.compile(r"/(metrics|health|cluster|supervision|stats|workers|tools|tenants)\b")
 
 
 class Model(BaseHTTPRequestHandler):
@@ -41,6 +41,7 @@ def node(folder, tls):
     model = HTTPServer(("127.0.0.1", 0), Model)
     threading.Thread(target=model.serve_forever, daemon=True).start()
     settings = f'models.m = {{ wire = "openai", url = "http://127.0.0.1:{model.server_port}", model = "m" }}\n'
+    settings += 'tenants.label = "customer"\n'
     (folder / "crane.toml").write_text(settings + 'api = { tls_cert = "cert.pem", tls_key = "key.pem" }\n' * tls)
     command = [os.environ["CRANE_BIN"], "serve", "--listen", "127.0.0.1:0"]
     with (

@@ -30,6 +30,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/plans/{name}/try-hook", Role::Operate),
     ("put", "/plans/{name}", Role::Admin),
     ("delete", "/plans/{name}", Role::Admin),
+    ("put", "/tenants/{name}", Role::Admin),
     ("post", "/tools/{name}/test", Role::Submit),
     ("post", "/tools/{name}/breaker", Role::Operate),
     ("put", "/caps/{name}", Role::Admin),

@@ -4,6 +4,7 @@
 
 mod agents;
 mod answers;
+mod approvers;
 mod children;
 mod ending;
 mod failures;

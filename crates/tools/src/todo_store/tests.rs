@@ -345,3 +345,26 @@ async fn a_row_of_an_unknown_version_is_an_error_and_no_panic() {
         assert!(error.message.contains("bad"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn each_tenant_has_a_list_of_its_own() {
+    let bench = Bench::new();
+    let id = bench.add("of everybody else").await;
+    let call = |input: Value| {
+        let context = CallContext {
+            tenant: crane_core::tenant::Tenant::new("acme"),
+            ..bench.context(None, NOW)
+        };
+        bench.tool.output(input, context)
+    };
+    call(json!({"action": "add", "text": "ours"}))
+        .await
+        .unwrap();
+    let listed = call(json!({"action": "list"})).await.unwrap();
+    assert_eq!(listed["total_count"], 1);
+    assert_eq!(listed["todos"][0]["text"], "ours");
+    for action in ["get", "complete", "delete"] {
+        let error = call(json!({"action": action, "todo_id": id})).await;
+        assert!(error.unwrap_err().message.contains("todo not found"));
+    }
+}

@@ -251,3 +251,22 @@ proptest! {
         prop_assert_eq!(fetches(json!(size)), fetches(json!(false)));
     }
 }
+
+#[test]
+fn keeps_no_child_as_a_whole_in_which_approvers_have_decided() {
+    let approval = json!({"approval": "Pay?", "approvers": {"groups": ["finance"]}});
+    let plan = json!({
+        "plans": {"check": {"steps": [call("look", json!({})), {"id": "w", "wait": approval}]}},
+        "steps": [{"id": "sub", "plan": "check", "child_runs": true}],
+    });
+    let mut family = Family::new(&plan);
+    for calls in [vec!["look"], vec![]] {
+        family.flush();
+        assert_eq!(family.parent().run.status(), RunStatus::Waiting);
+        let child = family.child("sub").id;
+        family.turn(child, [super::super::approvers::yes_of_finance("w")]);
+        result(family.finish(echo));
+        assert_eq!(family.called, calls);
+        family.fork(&plan, &[]);
+    }
+}
