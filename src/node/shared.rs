@@ -52,6 +52,7 @@ async fn try_open(
         ca: postgres.ca.clone(),
         allow_unsafe: postgres.allow_unsafe,
         sql_views: postgres.sql_views,
+        tenant_label: config.tenant_label.as_deref().map(str::to_owned),
         retention: config.store.retention,
         #[cfg(debug_assertions)]
         unfenced: super::unfenced::for_store(),

@@ -49,6 +49,7 @@ pub(super) async fn answer(
         by: Some("link".into()),
         key: answer.key,
         kind: SignalKind::Data,
+        sender: Default::default(),
     };
     let mut view = view_of(&grant, &run);
     view.open.clear();
