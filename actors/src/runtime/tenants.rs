@@ -81,8 +81,12 @@ impl Runtime {
     /// When the store fails.
     pub async fn tenant_of_link(&self, token: &str) -> Result<Option<Tenant>, ReadError> {
         let store = self.services.store.as_ref();
-        match self.services.links.open(store, token).await? {
-            Some((run, _)) => self.tenant_of(run).await,
+        let run = match self.services.links.open(store, token).await? {
+            Some((run, _)) => Some(run),
+            None => self.question_grant(token).await?.map(|grant| grant.run),
+        };
+        match run {
+            Some(run) => self.tenant_of(run).await,
             None => Ok(None),
         }
     }
@@ -188,6 +192,17 @@ impl Runtime {
     /// The load on this node, with the costs that it has not written yet; of all tenants or only of one.
     pub fn tenant_figures(&self, only: Option<&Tenant>) -> Vec<(Tenant, TenantFigures)> {
         let mut all: BTreeMap<Tenant, TenantFigures> = BTreeMap::new();
+        for (tenant, load) in self.tenant_load() {
+            let figures = TenantFigures {
+                active_runs: load.active_runs,
+                pending_runs: load.pending_runs,
+                running_calls: load.running_calls,
+                waiting_calls: load.waiting_calls,
+                oldest_wait: load.oldest_wait,
+                used: DailyCost::default(),
+            };
+            all.insert(tenant, figures);
+        }
         for (tenant, used) in self.services.tenants.costs.unwritten() {
             all.entry(tenant).or_default().used = used;
         }

@@ -213,7 +213,7 @@ async fn once(
 ) -> Called {
     let context = CallContext {
         origin: call.origin.clone(),
-        tenant: Default::default(),
+        tenant: call.share.tenant.clone(),
         store: services.store.clone(),
         fence: term.filter(|term| term.is_leased()).map(ShardTerm::fence),
         now: services.clock.now(),
