@@ -52,6 +52,7 @@ pub(super) fn click(message: &Message, data: Value) -> Input {
         by: Some("link".into()),
         key: None,
         kind: SignalKind::Any,
+        sender: Default::default(),
     }))
 }
 
