@@ -116,8 +116,10 @@ impl Services {
         let label = options.tenant_label.clone();
         let tenants = Arc::new(Tenants::new(label, options.store.clone()));
         let clock = options.clock.clone();
+        let admission = Admission::new(&options.limits, tenants.clone(), caps.clone(), clock);
         Ok(Self {
-            admission: Admission::new(&options.limits, tenants.clone(), caps.clone(), clock),
+            tasks: SharedQueues::new(admission.clone()),
+            admission,
             caps,
             texts: Texts::new(options.secrets.text_filter()),
             payloads: PayloadReader(options.store.clone(), memory.clone()),
@@ -151,7 +153,6 @@ impl Services {
             unseen_alarms: Alarms::new(limits::UNSEEN_DELAY),
             metrics: RuntimeMetrics::new(),
             sleeping: SleepingCalls::default(),
-            tasks: SharedQueues::default(),
             proxy: Proxy::new(options.models.wires),
             queues: LocalQueues::default(),
             schedules_changed: Notify::new(),

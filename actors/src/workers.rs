@@ -1,11 +1,11 @@
 //! Tools that workers carry out: their declarations, and the tasks of the runs that this node owns.
 //!
 //! ```text
-//!   RunActor ── offer ──> TaskQueues: a queue for each tool ── claim ──> the node that the worker asks
-//!      ^  └── durable end of the attempt ──> ^    ^                        │
-//!      │                                     │    └── update, watch ────────┤
-//!      ├── waits, taken, lost, timed out ── sweeper                        │
-//!      └── result ─────────────────────────────────── report <─────────────┘
+//!   RunActor ── offer ──> task queues ── claim, hint ──> the node that the worker polls
+//!      ^  └── durable end ──> ^  │  ^                       │
+//!      │                         v  └── update, relay ──────┤
+//!      ├── waits, taken, lost ── sweeper                    │
+//!      └── result ─────────────────────── report <──────────┘
 //! ```
 //!
 //! The journal decides the outcome of an attempt. The queues only follow it, and are filled again from the runs
@@ -21,6 +21,7 @@ mod hiding;
 pub(crate) mod intake;
 pub mod messages;
 pub(crate) mod queues;
+pub mod relay;
 pub(crate) mod results;
 pub mod service;
 pub(crate) mod sweeper;

@@ -269,6 +269,7 @@ fn task(given: GivenTask) -> Task {
         }),
         called_by: given.called_by.map(|workflow| workflow.to_string()),
         labels: given.labels,
+        tenant: given.tenant,
         accepts: match given.takes_details {
             true => vec!["details".to_owned(), "text".to_owned()],
             false => Vec::new(),

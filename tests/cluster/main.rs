@@ -17,6 +17,7 @@
 //! when CRANE_REQUIRE_ALL=1 is set.
 //!
 //! * `CRANE_SOAK_ROUNDS=N`: N rounds of every nemesis.
+//! * `ten_disturbed_nodes -- --ignored`: the soak on PostgreSQL with ten nodes.
 //! * `CRANE_SEED=N`: the same choices again.
 //! * `CRANE_BIN=FILE`: another program, such as one that was built for release.
 //! * `CRANE_OLD_BIN=FILE`: the program of the release before, for `a_rolling_upgrade -- --ignored`.

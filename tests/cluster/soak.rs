@@ -125,6 +125,21 @@ fn five_disturbed_nodes_lose_nothing_and_repeat_nothing() {
     assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
 }
 
+#[test]
+#[ignore = "takes several minutes on a small machine"]
+fn ten_disturbed_nodes_lose_nothing_and_repeat_nothing() {
+    let Some(_turn) = system::turn() else { return };
+    let mut fleet = Fleet::start(Shape {
+        nodes: 10,
+        spare: 2,
+        // So many nodes on few cores must not lose their leases without a disturbance.
+        lease: Duration::from_secs(3),
+        ..Shape::default()
+    });
+    let (wrong, _) = soak(&mut fleet, &rounds(&Act::POSTGRES), Kind::MIXED);
+    assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+}
+
 /// Old and new nodes forward requests to each other, and continue each other's runs after kills.
 #[test]
 #[ignore = "needs the program of the release before, in CRANE_OLD_BIN"]

@@ -38,7 +38,10 @@ impl RunState {
                 state.attempt == id.attempt && state.status == StepStatus::Running
             });
             match held {
-                Some(held) => (sent.worker, sent.lease) = held,
+                Some(held) => {
+                    (sent.worker, sent.lease) = held;
+                    queues.admit_local(id, sent, &self.run, now);
+                }
                 // The run knows why the attempt is over.
                 None if !is_running => {}
                 None => {
@@ -52,9 +55,15 @@ impl RunState {
     }
 
     /// Sends an answer whose events are durable. It has all news of its function.
-    pub(super) fn answer_entry(&self, id: TaskId, answer: Answer, sender: oneshot::Sender<Answer>) {
+    pub(super) fn answer_entry(
+        &self,
+        id: TaskId,
+        mut answer: Answer,
+        sender: oneshot::Sender<Answer>,
+    ) {
         // A worker that has stopped waiting repeats its entry.
         let mut queues = self.services.tasks.lock();
+        queues.answer_local(id, &mut answer, &self.run);
         queues.answered(id, sender.send(answer).is_ok());
     }
 

@@ -16,6 +16,9 @@ impl Runtime {
         for tool in tools.guarded() {
             tool.queue().add_load(&mut loads);
         }
+        for load in self.services.tasks.lock().loads() {
+            loads.add_calls(&load);
+        }
         if !admission.has_tenants() {
             let running = tools.guarded().map(|tool| tool.gates.load(now).running);
             loads.set_unlabeled(admission.slots.taken(), running.sum());

@@ -207,27 +207,6 @@ impl ToolEntry {
         (permit.admitted.is_some() || permit.caps.is_some()).then_some(permit)
     }
 
-    /// Decides about a call at the gate alone.
-    pub(crate) fn admit(
-        self: &Arc<Self>,
-        endpoint: &Endpoint,
-        clock: &Clock,
-        queued: bool,
-    ) -> Result<CallPermit, Blocked> {
-        let share = Default::default();
-        let request = Request {
-            endpoint,
-            ..Request::task(&self.spec.name, &share)
-        };
-        let (passed, changed) = self.gates.admit(request, queued, clock.now(), || Ok(None));
-        if changed {
-            self.send(ToolMsg::Look);
-        }
-        let mut permit = self.permit(clock, request);
-        permit.admitted = Some(passed?.0);
-        Ok(permit)
-    }
-
     fn pass(
         self: &Arc<Self>,
         admission: &Admission,

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::ToolName;
 use crane_core::event::TaskLease;
 use crane_core::run::Input;
-use crane_core::workflow::{Answer, Entry, EntryInput, OverReason};
+use crane_core::workflow::{Answer, AnswerStatus, Entry, EntryInput, OverReason};
+use crane_core::{ToolName, limits};
 use crane_store::Error;
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
@@ -43,8 +43,13 @@ impl TaskService {
                     return Answer::over(OverReason::Stale);
                 };
                 hiding::hide_in(&services.secrets, &mut entry);
+                let may_be_kept = entry.suspend && services.admission.has_caps();
                 let decided = timeout_at(until, self.decide(input(id, session, room, entry), id));
                 let answer = decided.await.unwrap_or_else(|_| Answer::later());
+                // A function that waits for a cap is not suspended, and a full worker would ask again at once.
+                if may_be_kept && answer.status == AnswerStatus::Ok && answer.ready.is_empty() {
+                    tokio::time::sleep(limits::TASK_SWEEP).await;
+                }
                 self.with_values(id, answer).await
             }
         });
@@ -136,5 +141,6 @@ fn input(id: TaskId, session: &SessionId, room: usize, entry: Entry) -> Box<Entr
         }),
         room,
         entry,
+        withheld: BTreeSet::new(),
     })
 }

@@ -15,6 +15,7 @@ use super::queues::TaskUpdate;
 use super::queues::task::{Holder, Task, TaskContent};
 use super::sweeper::Sweeper;
 use super::token::TaskId;
+use crate::admission::Request;
 use crate::background::background;
 use crate::large_input::{self, LargeInput};
 use crate::metrics::Refusal;
@@ -32,7 +33,7 @@ impl Sweeper {
         tool: Arc<DeclaredTool>,
     ) {
         let services = &self.services;
-        let Some(mut task) = task_of(run, term, start.step) else {
+        let Some(mut task) = task_of(services, run, term, start.step) else {
             return;
         };
         if task.id.attempt != start.attempt {
@@ -138,7 +139,11 @@ impl Sweeper {
                 if let (Some(holder), Some(tool)) =
                     (&mut task.holder, &queues.queue(&task.tool).tool)
                 {
-                    holder.permit = tool.entry.admit(&None, &services.clock, true).ok();
+                    let request = Request::task(&task.tool, &task.share);
+                    holder.permit = tool.entry.adopt_task(&services.admission, request);
+                }
+                if task.has_spoken {
+                    queues.adopt_local(&mut task, run);
                 }
                 new.push(task.id);
                 queues.ask_holder(&task);
@@ -207,7 +212,12 @@ impl Sweeper {
 }
 
 /// The task of the running attempt of a step, without its content.
-fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task>> {
+fn task_of(
+    services: &Services,
+    run: &Run,
+    term: &Arc<ShardTerm>,
+    step: StepIndex,
+) -> Option<Box<Task>> {
     let (definition, state) = (run.definition(step)?, run.step(step)?);
     let tool = run
         .tool(step)
@@ -231,6 +241,7 @@ fn task_of(run: &Run, term: &Arc<ShardTerm>, step: StepIndex) -> Option<Box<Task
             .accepted
             .as_ref()
             .and_then(|accepted| accepted.worker_group.clone()),
+        share: services.tenants.share(run),
         is_function,
         running_at: run.seq,
         timeout,
@@ -251,7 +262,7 @@ fn surviving(
     term: &Arc<ShardTerm>,
     step: StepIndex,
 ) -> Option<Box<Task>> {
-    let (mut task, state) = (task_of(run, term, step)?, run.step(step)?);
+    let (mut task, state) = (task_of(services, run, term, step)?, run.step(step)?);
     let open_end = task
         .is_function
         .then(|| task.since.after(limits::LONGEST_DURATION));

@@ -8,6 +8,7 @@ use crane_core::workflow::Entry;
 use crane_core::{Address, Attempt, Json, NodeName, RunId, Timestamp, ToolName};
 use serde::{Deserialize, Serialize};
 
+use super::relay::{Relay, RelayReply};
 pub use super::token::parts_of;
 
 /// Another name of [`WorkerUpdate`].
@@ -34,7 +35,7 @@ pub struct ServedTool {
     pub schema: Option<Arc<str>>,
 }
 
-/// A request of a worker without its results, as every node gets it.
+/// A request of a worker without its results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WorkerUpdate {
     /// The session.
@@ -67,6 +68,9 @@ pub struct WorkerUpdate {
     /// The group whose runs it serves, beside those without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Arc<str>>,
+    /// Set if the frontend takes hints for this poll; earlier versions ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay: Option<Relay>,
 }
 
 /// A node's response to a [`WorkerUpdate`].
@@ -88,6 +92,9 @@ pub struct UpdateReply {
     /// Whether the node takes tracebacks and text, and reads runs that have them; earlier versions do not.
     #[serde(default)]
     pub takes_details: bool,
+    /// Set if the node sends hints for the session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay: Option<RelayReply>,
 }
 
 /// What a task reports while it runs, without secrets.
@@ -179,6 +186,9 @@ pub struct GivenTask {
     /// The labels of the run.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
+    /// The tenant of the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// Whether all nodes [take details](UpdateReply::takes_details), since any of them may get its run or its worker.
     #[serde(default)]
     pub takes_details: bool,

@@ -11,37 +11,53 @@ mod claim;
 mod dismissal;
 mod due;
 mod function;
-mod lines;
+mod hints;
+mod holding;
+mod lanes;
+mod local_calls;
+mod overdue;
 mod session;
 pub(crate) mod task;
 pub(crate) mod text;
+mod tool;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use crane_core::breaker::CallOutcome;
-use crane_core::{Event, RunId, Timestamp, ToolName, limits};
+use crane_core::fair::{FairQueue, Load};
+use crane_core::tenant::Tenant;
+use crane_core::{Event, NodeName, RunId, Timestamp, ToolName, limits};
 use tokio::sync::Notify;
 
 use super::declaration::DeclaredTool;
-use super::messages::SessionId;
+use super::messages::{SessionId, StopReason};
 use super::token::TaskId;
+use crate::admission::Admission;
+use crate::caps::CapWaker;
 use crate::metrics::CallEnd;
 use crate::metrics::tasks::{TaskMetrics, TaskOutcome};
 use crate::tools::gate::Verdict;
 pub(crate) use claim::Offer;
 use dismissal::Dismissed;
 pub(crate) use due::{TaskUpdate, unavailable};
-use lines::Lines;
+use hints::{Listeners, Outbox};
+use lanes::{Lane, Lanes};
+use local_calls::LocalQueue;
+use overdue::Overdue;
 use session::Session;
 use task::{AttemptEnd, Task};
+use tool::TaskQueue;
+
+/// The tasks that wait, each with the time since when.
+type Waiting = FairQueue<Lane, (Timestamp, TaskId), ()>;
 
 /// The task queues of a node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct SharedQueues {
-    queues: Mutex<TaskQueues>,
+    queues: Arc<Mutex<TaskQueues>>,
     /// Until it is set, runs need not look at the queues.
     is_used: AtomicBool,
     /// Starts the sweeper.
@@ -49,6 +65,15 @@ pub(crate) struct SharedQueues {
 }
 
 impl SharedQueues {
+    pub(crate) fn new(admission: Admission) -> Self {
+        let queues = Arc::new_cyclic(|me| Mutex::new(TaskQueues::new(me, admission)));
+        Self {
+            queues,
+            is_used: AtomicBool::new(false),
+            used: Arc::default(),
+        }
+    }
+
     /// A std mutex: it is never held over an await.
     pub(crate) fn lock(&self) -> MutexGuard<'_, TaskQueues> {
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
@@ -84,47 +109,20 @@ impl Drop for SharedQueues {
     }
 }
 
-/// The tasks of one tool that wait for a worker.
-#[derive(Debug)]
-pub(super) struct TaskQueue {
-    /// `None` until this node knows the declaration.
-    pub(super) tool: Option<Arc<DeclaredTool>>,
-    pub(super) metrics: TaskMetrics,
-    waiting: Lines,
-    /// How many tasks workers hold.
-    held: usize,
-    /// Whether the tool's gate has refused the last task.
-    is_blocked: bool,
-    /// Wakes polls that have free slots, in turn.
-    offers: Arc<Notify>,
-}
-
-impl TaskQueue {
-    /// Its tool, unless that is unknown or deleted.
-    fn declared(&self) -> Option<&Arc<DeclaredTool>> {
-        self.tool.as_ref().filter(|tool| !tool.record.is_deleted)
-    }
-
-    fn is_workflow(&self) -> bool {
-        self.tool.as_ref().is_some_and(|tool| tool.is_workflow())
-    }
-
-    fn offer(&self) {
-        if self.is_blocked || self.waiting.is_empty() {
-            return;
-        }
-        match self.waiting.has_groups() {
-            // The poll whose turn it is may be of another group.
-            true => self.offers.notify_waiters(),
-            false => self.offers.notify_one(),
-        }
-    }
-}
-
 /// Tasks, their queues, and sessions.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct TaskQueues {
+    me: Weak<Mutex<Self>>,
+    admission: Admission,
     tasks: BTreeMap<TaskId, Box<Task>>,
+    /// The order of the waiting tasks of all tools, so that it is also fair among the tools of one worker.
+    waiting: Waiting,
+    overdue: HashMap<TaskId, Overdue>,
+    local: LocalQueue,
+    /// By frontend.
+    outboxes: HashMap<NodeName, Arc<Outbox>>,
+    /// Notified when a queue has credit for hints.
+    wanted: Arc<Notify>,
     queues: HashMap<ToolName, TaskQueue>,
     sessions: HashMap<SessionId, Session>,
     dismissed: Dismissed,
@@ -139,19 +137,74 @@ pub(crate) struct TaskQueues {
     awake_since: Timestamp,
 }
 
+/// A waker for caps that does this under the lock of the queues.
+fn waker(
+    queues: &Weak<Mutex<TaskQueues>>,
+    wake: impl Fn(&mut TaskQueues, &Tenant) + Send + Sync + 'static,
+) -> CapWaker {
+    let queues = queues.clone();
+    Arc::new(move |tenant: &Tenant| {
+        if let Some(queues) = queues.upgrade() {
+            let mut queues = queues.lock().unwrap_or_else(PoisonError::into_inner);
+            wake(&mut queues, tenant);
+        }
+    })
+}
+
 impl TaskQueues {
+    fn new(me: &Weak<Mutex<Self>>, admission: Admission) -> Self {
+        Self {
+            me: me.clone(),
+            admission,
+            tasks: BTreeMap::new(),
+            waiting: FairQueue::default(),
+            overdue: HashMap::new(),
+            local: LocalQueue::new(waker(me, Self::grant_local)),
+            outboxes: HashMap::new(),
+            wanted: Arc::default(),
+            queues: HashMap::new(),
+            sessions: HashMap::new(),
+            dismissed: Dismissed::default(),
+            due: BTreeSet::new(),
+            updates: Vec::new(),
+            acknowledged: Default::default(),
+            swept_at: Timestamp::default(),
+            awake_since: Timestamp::default(),
+        }
+    }
+
     pub(super) fn queue(&mut self, tool: &ToolName) -> &mut TaskQueue {
-        let has_label = self.queues.len() < limits::LABELED_TOOLS;
-        self.queues
-            .entry(tool.clone())
-            .or_insert_with(|| TaskQueue {
+        let number = self.queues.len();
+        self.queues.entry(tool.clone()).or_insert_with(|| {
+            let (has_label, name) = (number < limits::LABELED_TOOLS, tool.clone());
+            TaskQueue {
                 tool: None,
                 metrics: TaskMetrics::new(if has_label { tool.as_str() } else { "other" }),
-                waiting: Lines::default(),
+                lanes: Lanes::new(number),
                 held: 0,
+                overdue: 0,
                 is_blocked: false,
                 offers: Arc::default(),
-            })
+                listeners: Listeners::default(),
+                wanted: self.wanted.clone(),
+                waker: waker(&self.me, move |queues, tenant| queues.unpark(&name, tenant)),
+            }
+        })
+    }
+
+    /// Offers the tasks of a tenant again that a cap has refused.
+    fn unpark(&mut self, tool: &ToolName, tenant: &Tenant) {
+        if let Some(queue) = self.queues.get_mut(tool) {
+            for lane in queue.lanes.take_parked(tenant) {
+                self.waiting.unpark(&lane, tenant);
+            }
+            queue.offer();
+        }
+    }
+
+    /// The waiting and held tasks of each tenant, which may occur several times.
+    pub(crate) fn loads(&self) -> impl Iterator<Item = Load<'_, (Timestamp, TaskId)>> {
+        self.waiting.all_loads()
     }
 
     /// The tasks that wait for a worker, while the journal does not show that yet.
@@ -179,15 +232,21 @@ impl TaskQueues {
     /// Puts a task in the queues, and into the lists that its state puts it in.
     pub(super) fn insert(&mut self, task: Box<Task>) {
         if task.term.is_over() {
-            return;
+            return task.hand_over();
         }
         let id = task.id;
         self.take_out(id);
         let queue = self.queue(&task.tool);
+        let lane = queue.lanes.of(&task);
         queue.held += usize::from(task.holder.is_some());
         if task.is_offered() {
-            queue.waiting.insert(&task);
+            queue.lanes.add(&lane);
             queue.offer();
+            let weight = self.admission.weight(&task.share.tenant);
+            let key = (task.since, id);
+            self.waiting.push(&lane, &task.share, weight, key, ());
+        } else if task.holder.is_some() && self.admission.has_tenants() {
+            self.waiting.hold(&lane, &task.share.tenant);
         }
         if let Some(session) = task.session() {
             self.sessions
@@ -212,9 +271,17 @@ impl TaskQueues {
     fn take_out(&mut self, id: TaskId) -> Option<Box<Task>> {
         let task = self.tasks.remove(&id)?;
         self.due.remove(&(task.due, id));
-        let queue = self.queue(&task.tool);
-        queue.held -= usize::from(task.holder.is_some());
-        queue.waiting.remove(&task);
+        if let Some(queue) = self.queues.get_mut(&task.tool) {
+            let (lane, key) = (queue.lanes.of(&task), (task.since, id));
+            if task.holder.is_some() {
+                queue.held -= 1;
+                if self.admission.has_tenants() {
+                    self.waiting.release(&lane, &task.share.tenant);
+                }
+            } else if self.waiting.remove(&lane, &task.share, &key).is_some() {
+                queue.lanes.subtract(&lane);
+            }
+        }
         if let Some(session) = task.session().and_then(|id| self.sessions.get_mut(id)) {
             session.held.remove(&id);
         }
@@ -236,7 +303,9 @@ impl TaskQueues {
     /// Drops the tasks of shards that this node does not own any more. Their workers continue.
     pub(crate) fn drop_moved(&mut self) {
         for id in self.find(|task| task.term.is_over()) {
-            self.remove(id);
+            if let Some(task) = self.remove(id) {
+                task.hand_over();
+            }
         }
     }
 
@@ -259,7 +328,12 @@ impl TaskQueues {
             (None, ..) if end.outcome == TaskOutcome::Completed || task.is_function => {
                 self.acknowledge(id)
             }
-            (Some(reason), Some(session), Some(token)) => session.stop(token, reason),
+            (Some(reason), Some(session), Some(token)) => {
+                session.stop(token, reason);
+                if reason != StopReason::Stale && !task.is_function {
+                    self.begin_overdue(&task);
+                }
+            }
             _ => {}
         }
         let queue = self.queue(&task.tool);
@@ -282,9 +356,7 @@ impl TaskQueues {
             tool.entry.metrics.duration.record(permit.finish(verdict));
             tool.entry.metrics.called(call);
         }
-        if std::mem::take(&mut queue.is_blocked) {
-            queue.offer();
-        }
+        queue.unblock();
     }
 
     pub(super) fn acknowledge(&mut self, id: TaskId) {

@@ -55,7 +55,8 @@ impl Sweeper {
         let is_release = matches!(end, TaskEnd::Release);
         let is_error = matches!(end, TaskEnd::Error { .. });
         let (is_known, is_repeated) = {
-            let queues = self.services.tasks.lock();
+            let mut queues = self.services.tasks.lock();
+            queues.end_overdue(id);
             // Its end must pass the guard, and so is part of an entry.
             if !is_release && queues.task(id).is_some_and(|task| task.is_function) {
                 return Acknowledgment::Stale;

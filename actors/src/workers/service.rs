@@ -103,14 +103,17 @@ impl TaskService {
         self.publish(&progress);
         let ended = self.ended(unknown, &seal).await;
         let mut queues = services.tasks.lock();
+        let stop = queues.stops(&update.session, &ended);
+        let relay = queues.relay_reply(update, services.clock.now());
         Ok(Some(UpdateReply {
             number,
             heartbeat: lease / limits::HEARTBEATS,
-            stop: queues.stops(&update.session, &ended),
-            has_offer: queues.has_offer(&update.session),
+            stop,
+            has_offer: relay.is_none() && queues.has_offer(&update.session),
             news: queues.news(&update.session),
             progress,
             takes_details: true,
+            relay,
         }))
     }
 
@@ -185,12 +188,24 @@ impl TaskService {
     /// # Errors
     /// As [`TaskService::update`].
     pub async fn claim_beside(&self, poll: &PollId, taken: Taken) -> Result<Claimed, Error> {
+        self.claim_at_most(poll, taken, None).await
+    }
+
+    /// The same for a poll that may leave some of its slots to other nodes.
+    ///
+    /// # Errors
+    /// As [`TaskService::update`].
+    pub async fn claim_at_most(
+        &self,
+        poll: &PollId,
+        taken: Taken,
+        most: Option<Taken>,
+    ) -> Result<Claimed, Error> {
         let (services, seal) = (&self.0.services, self.seal().await?);
-        let (mut claimed, unrecorded) =
-            services
-                .tasks
-                .lock()
-                .claim(poll, taken, &seal, &services.clock);
+        let (mut claimed, unrecorded) = {
+            let (mut queues, now) = (services.tasks.lock(), services.clock.now());
+            queues.claim(poll, (taken, most), &seal, now)
+        };
         let records: Vec<_> = unrecorded.iter().map(|id| self.0.record(*id)).collect();
         for (id, is_durable) in unrecorded.into_iter().zip(join_all(records).await) {
             if !is_durable {

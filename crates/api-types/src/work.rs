@@ -220,6 +220,9 @@ pub struct Task {
     /// The labels of the run, if it has any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
+    /// The tenant of the run, if the node has tenants and the run has their label.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// What the worker may send for it: `details` (`traceback` and `log` in an error) and `text` (`POST /work/text`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepts: Vec<String>,

@@ -6,6 +6,7 @@ mod checks;
 mod forks;
 mod proxy;
 mod watching;
+mod workers;
 mod workflows;
 
 use std::time::Duration;

@@ -1,5 +1,6 @@
 //! The protocol of workers on one node, in paused time.
 
+mod caps;
 mod declaring;
 mod details;
 mod leases;

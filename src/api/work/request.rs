@@ -155,6 +155,7 @@ pub(super) fn read(
             .workflow_slots
             .map(|slots| slots.min(limits::HELD_TASKS)),
         group: sent.group.map(Arc::from),
+        relay: None,
     };
     for tool in update.tools.iter().flatten() {
         permit_tool(caller, &tool.name)?;

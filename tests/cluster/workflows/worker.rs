@@ -15,6 +15,8 @@ use crate::wire;
 pub(super) const SESSION: &str = "workflows";
 /// Pause before the next try.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
+/// Polls in a row that go to one node.
+const STAY: usize = 10;
 
 pub(super) struct Worker {
     pub(super) shared: Arc<Shared>,
@@ -24,6 +26,8 @@ pub(super) struct Worker {
     held: Mutex<HashMap<String, Arc<AtomicBool>>>,
     /// Requests go to all nodes in turn, so that most of them are forwarded.
     requests: AtomicUsize,
+    /// Polls stay with a node for a while, so that it relays them.
+    polls: AtomicUsize,
 }
 
 impl Worker {
@@ -34,6 +38,7 @@ impl Worker {
             executions: Mutex::default(),
             held: Mutex::default(),
             requests: AtomicUsize::new(0),
+            polls: AtomicUsize::new(0),
         });
         // The lease outlasts a request to a node that is paused.
         let declaration = json!({ "workflow": {}, "lease": "20s" });
@@ -47,16 +52,23 @@ impl Worker {
     /// Repeats a request until a node answers it; `None` if it is refused, or the test is over.
     pub(super) fn ask(&self, method: &str, path: &str, body: &Value) -> Option<Value> {
         let nodes = &self.shared.nodes;
+        let (count, stay) = match path {
+            "work" => (&self.polls, STAY),
+            _ => (&self.requests, 1),
+        };
         let (path, body) = (format!("/api/v1/{path}"), body.to_string());
         while !self.shared.is_gone() {
-            let node = nodes[self.requests.fetch_add(1, Ordering::Relaxed) % nodes.len()];
+            let node = nodes[count.fetch_add(1, Ordering::Relaxed) / stay % nodes.len()];
             match wire::ask(node, method, &path, &[], &body) {
                 Ok(answer) if answer.status < 300 => return Some(answer.json()),
                 Ok(answer) if answer.status < 500 => {
                     self.shared.wrong(format!("{path} {body}: {answer:?}"));
                     return None;
                 }
-                Ok(_) | Err(_) => thread::sleep(PAUSE),
+                Ok(_) | Err(_) => {
+                    count.fetch_add(stay - 1, Ordering::Relaxed);
+                    thread::sleep(PAUSE);
+                }
             }
         }
         None

@@ -1,5 +1,6 @@
-//! Which tasks a poll gets: first those that never arrived, then the oldest of its tools that fit.
+//! Which tasks a poll gets: first those that never arrived, then those of its tools that fit, in fair order.
 
+use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use tokio::sync::futures::OwnedNotified;
 use super::session::Session;
 use super::task::{Holder, Task};
 use super::{TaskQueues, TaskUpdate};
-use crate::clock::Clock;
+use crate::admission::Request;
 use crate::metrics::tasks::TaskOutcome;
 use crate::tools::entry::CallPermit;
 use crate::workers::declaration::DeclaredTool;
@@ -19,7 +20,7 @@ use crate::workers::token::{TaskId, TaskSeal};
 
 /// Whether a poll has room for another task of a tool, and for another function.
 #[derive(Clone, Copy, Debug)]
-struct Room {
+pub(super) struct Room {
     tool: bool,
     function: bool,
 }
@@ -30,6 +31,14 @@ impl Room {
         Self {
             tool: is_open && taken.tools < session.room(false),
             function: is_open && taken.functions < session.room(true),
+        }
+    }
+
+    /// Room for one kind, as if the session had a free slot for it.
+    pub(super) fn only(is_function: bool) -> Self {
+        Self {
+            tool: !is_function,
+            function: is_function,
         }
     }
 
@@ -59,10 +68,12 @@ impl TaskQueues {
             return false;
         };
         let room = Room::of(session, Taken::default());
-        session.stops.values().any(|(_, was_sent)| !was_sent)
-            || session.news.is_fresh()
-            || self.next_missing(id, room).is_some()
-            || self.next_waiting(id, room).is_some()
+        session.has_notices() || self.has_task(id, room)
+    }
+
+    /// Whether a session with this room would get a task.
+    pub(super) fn has_task(&mut self, id: &SessionId, room: Room) -> bool {
+        self.next_missing(id, room).is_some() || self.next_waiting(id, room).is_some()
     }
 
     pub(crate) fn offer(&mut self, poll: &PollId) -> Offer {
@@ -89,14 +100,14 @@ impl TaskQueues {
         Offer::Later(subscribed.collect())
     }
 
-    /// Gives tasks to a poll that has `taken` some from other nodes. Also returns those of them that must be
-    /// recorded before they leave.
+    /// Gives tasks to a poll that has `taken` some from other nodes, and takes at `most` so many here. Also returns
+    /// those of them that must be recorded before they leave.
     pub(crate) fn claim(
         &mut self,
         poll: &PollId,
-        mut taken: Taken,
+        (mut taken, most): (Taken, Option<Taken>),
         seal: &TaskSeal,
-        clock: &Clock,
+        now: Timestamp,
     ) -> (Claimed, Vec<TaskId>) {
         let (mut claimed, mut unrecorded) = (Claimed::default(), Vec::new());
         let session = self.sessions.get_mut(&poll.session);
@@ -117,13 +128,17 @@ impl TaskQueues {
             }
         }
         claimed.news = self.tokens(news.into_iter());
-        let (now, mut bytes) = (clock.now(), 0);
+        let (before, mut bytes) = (taken, 0);
         while bytes < limits::ANSWER_INPUT_BYTES
             && let Some(session) = self.sessions.get(&poll.session)
         {
-            let room = Room::of(session, taken);
+            let mut room = Room::of(session, taken);
+            if let Some(most) = most {
+                room.tool &= taken.tools - before.tools < most.tools;
+                room.function &= taken.functions - before.functions < most.functions;
+            }
             let again = self.give_again(&poll.session, room, now);
-            let next = again.or_else(|| self.give_next(&poll.session, room, clock, now));
+            let next = again.or_else(|| self.give_next(&poll.session, room, now));
             let Some(task) = next.and_then(|id| self.tasks.get_mut(&id)) else {
                 break;
             };
@@ -142,12 +157,10 @@ impl TaskQueues {
             session.slots -= tools;
             session.workflow_slots = session.workflow_slots.map(|slots| slots - functions);
             // What is left is for the next poll.
-            for queue in session
-                .tools
-                .iter()
-                .filter_map(|tool| self.queues.get(&tool.name))
-            {
-                queue.offer();
+            for served in &session.tools {
+                if let Some(queue) = self.queues.get_mut(&served.name) {
+                    queue.offer();
+                }
             }
         }
         (claimed, unrecorded)
@@ -184,56 +197,64 @@ impl TaskQueues {
         Some(id)
     }
 
-    /// The oldest task that a session can take.
+    /// The task whose turn it is among those that a session can take.
     fn next_waiting(&mut self, session: &SessionId, room: Room) -> Option<TaskId> {
         let session = self.sessions.get(session)?;
-        let firsts = session.tools.iter().filter_map(|served| {
+        // The lanes are looked at one after another. This is what the session asks of the present one.
+        let asked = Cell::new(None);
+        let open = session.tools.iter().filter_map(|served| {
             let queue = self
                 .queues
                 .get(&served.name)
-                .filter(|queue| !queue.is_blocked && room.takes(queue.is_workflow()))?;
+                .filter(|queue| queue.has_offers() && room.takes(queue.is_workflow()))?;
             let tool = queue.declared()?;
             let hash = served.schema.as_ref();
             if hash.is_some_and(|hash| tool.schema(hash).is_none()) {
                 return None;
             }
-            let mut may_go = |id: &TaskId| {
-                self.tasks.get_mut(id).is_some_and(|task| {
-                    may_leave(task)
-                        // The name may have been declared as the other kind since.
-                        && task.is_function == tool.is_workflow()
-                        && hash.is_none_or(|hash| fits(task, tool, hash, &mut self.updates))
-                })
-            };
-            let lines = queue.waiting.open_to(session.group.as_deref());
-            lines
-                .filter_map(|line| line.iter().find(|(_, id)| may_go(id)))
-                .min()
+            asked.set(Some((tool, hash)));
+            Some(queue.lanes.open_to(session.group.as_deref()))
         });
-        firsts.min().map(|(_, id)| *id)
+        let turn = self.waiting.next_in(open.flatten(), |_, (_, id), ()| {
+            let task = self.tasks.get_mut(id).zip(asked.get());
+            task.is_some_and(|(task, (tool, hash))| {
+                may_leave(task)
+                    // The name may have been declared as the other kind since.
+                    && task.is_function == tool.is_workflow()
+                    && hash.is_none_or(|hash| fits(task, tool, hash, &mut self.updates))
+            })
+        });
+        turn.map(|turn| turn.key.1)
     }
 
-    fn give_next(
-        &mut self,
-        session: &SessionId,
-        room: Room,
-        clock: &Clock,
-        now: Timestamp,
-    ) -> Option<TaskId> {
+    fn give_next(&mut self, session: &SessionId, room: Room, now: Timestamp) -> Option<TaskId> {
         loop {
             let id = self.next_waiting(session, room)?;
             let task = self.tasks.get(&id)?;
             let queue = self.queues.get_mut(&task.tool)?;
-            let entry = &queue.declared()?.entry;
-            // Its gate does not count the tasks that were taken under an earlier declaration.
-            let has_room = queue.held < entry.spec().concurrency;
-            match has_room.then(|| entry.admit(&None, clock, true)) {
+            let (entry, lane) = (&queue.declared()?.entry, queue.lanes.of(task));
+            // Its gate counts neither the tasks that were taken under an earlier declaration, nor overdue ones.
+            let has_room = queue.held + queue.overdue < entry.spec().concurrency;
+            let request = Request::task(&task.tool, &task.share);
+            match has_room.then(|| entry.admit_task(&self.admission, request, &queue.waker)) {
                 Some(Ok(permit)) => {
                     queue.metrics.waited.record(now.since(task.since));
+                    let share = task.share.clone();
                     self.hand_to(id, session, Some(permit), now);
+                    let weight = self.admission.weight(&share.tenant);
+                    self.waiting.charge(&lane, &share, weight, 1);
                     return Some(id);
                 }
-                Some(Err(_)) | None => queue.is_blocked = true,
+                Some(Err(blocked)) if blocked.cap.is_some() => {
+                    self.waiting.park(&lane, &task.share.tenant);
+                    queue.lanes.note_parked(lane, &task.share.tenant);
+                }
+                refused => {
+                    let blocked = refused.and_then(Result::err);
+                    let scarce = blocked.map(|blocked| blocked.scarce());
+                    self.waiting.set_scarce(&lane, scarce.unwrap_or_default());
+                    queue.is_blocked = true;
+                }
             }
         }
     }

@@ -45,12 +45,18 @@ impl Dismissed {
 }
 
 impl TaskQueues {
+    /// Whether a session was dismissed so lately that requests of it may still be on their way.
+    pub(super) fn is_dismissed(&self, session: &str, now: Timestamp) -> bool {
+        let at = self.dismissed.at(session);
+        at.is_some_and(|at| now.since(at) < limits::TASK_LEASE)
+    }
+
     /// Ends the polls of dead sessions. The next sweep finds their tasks lost.
     pub(crate) fn dismiss(&mut self, dismissal: &Dismissal, now: Timestamp) {
         self.dismissed.add(dismissal, now);
         for (id, session) in &mut self.sessions {
             if self.dismissed.at(id) == Some(now) {
-                (session.open_until, session.cut_at) = (None, Some(now));
+                (session.open_until, session.cut_at, session.remote) = (None, Some(now), None);
                 session.changed.notify_waiters();
             }
         }

@@ -45,6 +45,9 @@ impl TaskQueues {
             self.change(id, |task| task.is_ending = true);
             self.updates.push(TaskUpdate::End(id, Outcome::Lost));
         }
+        self.sweep_overdue(now);
+        self.sweep_local(now);
+        self.sweep_hints();
         self.sessions.retain(|_, session| {
             let last = session.open_until.unwrap_or_default().max(session.seen_at);
             let is_kept = !session.is_anonymous && now.since(last) < limits::SESSION_MEMORY;
@@ -54,7 +57,7 @@ impl TaskQueues {
         for queue in self
             .queues
             .values_mut()
-            .filter(|queue| !queue.waiting.is_empty())
+            .filter(|queue| queue.lanes.len() > 0)
         {
             let Some(tool) = queue.declared() else {
                 continue;
@@ -64,7 +67,16 @@ impl TaskQueues {
             }
             match std::mem::take(&mut queue.is_blocked) {
                 true => queue.offer(),
-                false => queue.offers.notify_waiters(),
+                false => {
+                    queue.offers.notify_waiters();
+                    // Those that were told may have gone, or their frontends.
+                    let is_old = |since| now.since(since) >= limits::TASK_SWEEP;
+                    if !queue.listeners.is_empty()
+                        && queue.oldest(&self.waiting).is_some_and(is_old)
+                    {
+                        queue.hint(usize::MAX);
+                    }
+                }
             }
         }
         std::mem::take(&mut self.updates)
@@ -88,7 +100,8 @@ impl TaskQueues {
                 let Some(holder) = task.holder.as_ref().filter(|_| !task.is_ending) else {
                     continue;
                 };
-                let is_over = now.since(seen_at.max(holder.known_at)) >= holder.lease.length;
+                let lease = holder.lease.length + session.delay();
+                let is_over = now.since(seen_at.max(holder.known_at)) >= lease;
                 let is_dead = dismissed_at.is_some_and(|at| holder.lease.taken_at <= at);
                 if is_over || is_dead || is_cut && !holder.lease.is_once {
                     lost.push(task.id);

@@ -26,6 +26,10 @@ impl News {
         !self.fresh.is_empty()
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.fresh.is_empty() && self.told.is_empty()
+    }
+
     pub(super) fn remove(&mut self, id: TaskId) {
         self.fresh.remove(&id);
         self.told.remove(&id);
@@ -102,7 +106,7 @@ impl TaskQueues {
         if !has_news {
             session.news.remove(id);
         } else if !session.news.told.contains(&id) && session.news.fresh.insert(id) {
-            session.changed.notify_waiters();
+            session.notice();
         }
     }
 

@@ -9,10 +9,12 @@ use tokio::sync::Notify;
 
 use super::TaskQueues;
 use super::function::News;
+use super::hints::Remote;
 use super::task::Task;
 use crate::workers::messages::{
     PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate,
 };
+use crate::workers::relay::Offers;
 use crate::workers::token::{TaskId, TaskSeal};
 
 /// One start of a worker process.
@@ -21,11 +23,15 @@ pub(super) struct Session {
     pub(super) worker: Option<Arc<str>>,
     /// `None` for a session that this node only knows from the journal.
     pub(super) frontend: Option<NodeName>,
+    /// Set while that frontend relays it, and takes hints.
+    pub(super) remote: Option<Remote>,
     pub(super) is_anonymous: bool,
     pub(super) is_closing: bool,
     pub(super) tools: Vec<ServedTool>,
     /// The shortest lease of its tools and tasks.
     pub(super) lease: Duration,
+    /// Whether that is the lease of a task, of which its frontend cannot know.
+    pub(super) holds_shorter_lease: bool,
     pub(super) slots: usize,
     /// Its free slots for the functions of workflows; `None` if it does not know them.
     pub(super) workflow_slots: Option<usize>,
@@ -56,10 +62,50 @@ pub(super) struct Session {
     pub(super) changed: Arc<Notify>,
 }
 
+/// What a request is to its session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Noted {
+    /// Its latest poll, seen for the first time.
+    Poll,
+    /// A request beside that poll, or the poll relayed once more.
+    Report,
+    /// A poll that a later one has overtaken.
+    Overtaken,
+}
+
 impl Session {
     pub(super) fn stop(&mut self, token: &TaskToken, reason: StopReason) {
         self.stops.entry(token.clone()).or_insert((reason, false));
+        self.notice();
+    }
+
+    /// Wakes its poll for something that needs no slot, at whichever frontend.
+    pub(super) fn notice(&mut self) {
         self.changed.notify_waiters();
+        if let Some(remote) = &mut self.remote {
+            remote.hint(Offers {
+                notices: true,
+                ..Offers::default()
+            });
+        }
+    }
+
+    /// Whether it has a task to stop, or news, that no poll has got.
+    pub(super) fn has_notices(&self) -> bool {
+        self.stops.values().any(|(_, was_sent)| !was_sent) || self.news.is_fresh()
+    }
+
+    /// How much later than its frontend this node may learn of its requests.
+    pub(super) fn delay(&self) -> Duration {
+        match self.remote {
+            Some(_) => limits::RELAY_PERIOD,
+            None => Duration::ZERO,
+        }
+    }
+
+    /// Whether an update is about its last poll. Two frontends may choose the same number.
+    pub(super) fn has_poll_of(&self, update: &WorkerUpdate) -> bool {
+        update.number == Some(self.number) && self.frontend.as_ref() == Some(&update.door)
     }
 
     /// How many more functions it can take, or how many more tasks of tools.
@@ -83,26 +129,32 @@ impl Session {
     pub(super) fn is_alive(&self, now: Timestamp) -> bool {
         let is_asking = self.open_until.is_some_and(|until| now <= until);
         let is_done = self.is_closing && self.held.is_empty() && self.held_elsewhere == 0;
-        let is_between =
-            now.since(self.open_until.unwrap_or(self.answered_at)) < limits::QUICK_TASK;
-        let is_recent = !self.is_anonymous && (is_between || now.since(self.seen_at) < self.lease);
+        let between = now.since(self.open_until.unwrap_or(self.answered_at));
+        let is_recent = !self.is_anonymous
+            && (between < limits::QUICK_TASK + self.delay()
+                || now.since(self.seen_at) < self.lease + self.delay());
         self.cut_at.is_none() && !is_done && (is_asking || is_recent)
     }
 
-    /// Notes a request. Returns false for a poll that a later one has overtaken.
-    fn note(&mut self, update: &WorkerUpdate, now: Timestamp) -> bool {
+    fn note(&mut self, update: &WorkerUpdate, now: Timestamp) -> Noted {
         if self.frontend.is_none() {
             (self.since, self.frontend) = (now, Some(update.door.clone()));
         }
-        self.seen_at = now;
+        let age_ms = update.relay.as_ref().map_or(0, |relay| relay.age_ms);
+        let age = i64::try_from(age_ms.saturating_mul(1_000)).unwrap_or(i64::MAX);
+        let sent_at = Timestamp(now.0.saturating_sub(age));
+        self.seen_at = self.seen_at.max(sent_at).min(now);
         self.is_anonymous = update.is_anonymous;
-        if let Some(wait) = update.wait {
+        let is_repeat = update.relay.is_some() && self.has_poll_of(update);
+        let wait = update.wait.filter(|_| !is_repeat);
+        if let Some(wait) = wait {
             let number = update.number.unwrap_or(now.0.max(self.number + 1));
             if number <= self.number {
-                return false;
+                return Noted::Overtaken;
             }
-            (self.number, self.open_until, self.cut_at) = (number, Some(now.after(wait)), None);
+            (self.number, self.open_until, self.cut_at) = (number, Some(sent_at.after(wait)), None);
             self.frontend = Some(update.door.clone());
+            self.remote.take_if(|_| update.relay.is_none());
             (self.slots, self.workflow_slots, self.group) = (1, None, update.group.clone());
         }
         if let Some(tools) = &update.tools {
@@ -113,7 +165,7 @@ impl Session {
         }
         self.worker = update.worker.clone().or(self.worker.take());
         if update.is_closing {
-            (self.is_closing, self.open_until) = (true, None);
+            (self.is_closing, self.open_until, self.remote) = (true, None, None);
         }
         self.slots = match self.is_closing {
             true => 0,
@@ -122,7 +174,7 @@ impl Session {
         let functions = update.workflow_slots.or(self.workflow_slots);
         self.workflow_slots = functions.map(|slots| if self.is_closing { 0 } else { slots });
         self.changed.notify_waiters();
-        true
+        wait.map_or(Noted::Report, |_| Noted::Poll)
     }
 }
 
@@ -141,9 +193,14 @@ impl TaskQueues {
     }
 
     /// Lets all open polls look at the queues again.
-    pub(crate) fn wake_sessions(&self) {
+    pub(crate) fn wake_sessions(&mut self) {
         for session in self.sessions.values() {
             session.changed.notify_waiters();
+        }
+        let relayed = self.sessions.iter();
+        let relayed = relayed.filter(|(_, session)| session.remote.is_some());
+        for id in Vec::from_iter(relayed.map(|(id, _)| id.clone())) {
+            self.listen(&id);
         }
     }
 
@@ -155,14 +212,11 @@ impl TaskQueues {
         seal: &TaskSeal,
         now: Timestamp,
     ) -> (i64, Duration, Vec<(TaskId, TaskToken)>) {
-        let session = self.sessions.entry(update.session.clone()).or_default();
-        let is_current = session.note(update, now);
         // A poll of a dead worker may still have been on its way.
-        if self
-            .dismissed
-            .at(&update.session)
-            .is_some_and(|at| now.since(at) < limits::TASK_LEASE)
-        {
+        let is_dismissed = self.is_dismissed(&update.session, now);
+        let session = self.sessions.entry(update.session.clone()).or_default();
+        let noted = session.note(update, now);
+        if is_dismissed {
             (session.slots, session.workflow_slots) = (0, None);
         }
         let served = session
@@ -174,84 +228,21 @@ impl TaskQueues {
             .iter()
             .filter_map(|id| self.tasks.get(id)?.holder.as_ref());
         let leases = served.map(|tool| tool.record.declaration.lease);
-        let leases = leases.chain(held.map(|holder| holder.lease.length));
-        session.lease = leases.fold(limits::TASK_LEASE, Duration::min);
+        let declared = leases.fold(limits::TASK_LEASE, Duration::min);
+        let leases = held.map(|holder| holder.lease.length);
+        session.lease = leases.fold(declared, Duration::min);
+        session.holds_shorter_lease = session.lease < declared;
         let (number, lease) = (session.number, session.lease);
-        match is_current && (update.wait.is_some() || update.holding.is_some()) {
-            true => (number, lease, self.compare(update, seal, now)),
-            false => (number, lease, Vec::new()),
-        }
-    }
-
-    /// Compares what a worker holds with what it was given.
-    fn compare(
-        &mut self,
-        update: &WorkerUpdate,
-        seal: &TaskSeal,
-        now: Timestamp,
-    ) -> Vec<(TaskId, TaskToken)> {
-        let ending: HashSet<_> = update
-            .ending
-            .iter()
-            .filter_map(|token| TaskId::of(token))
-            .collect();
-        let holding = update.holding.iter().flatten();
-        let holding = holding.filter_map(|token| Some((TaskId::of(token)?, token)));
-        let holding: HashMap<_, _> = holding.filter(|(id, _)| !ending.contains(id)).collect();
-        let mut unknown = Vec::new();
-        for (&id, &token) in &holding {
-            match self.tasks.get_mut(&id) {
-                None => unknown.push((id, token.clone())),
-                // An earlier owner gave it out, perhaps without a record.
-                Some(task) if task.token.is_none() && seal.open(token).is_some() => {
-                    task.token = Some(token.clone());
-                    if task.is_waiting() {
-                        self.hand_to(id, &update.session, None, now);
-                    }
-                }
-                Some(_) => {}
-            }
-        }
-        unknown.retain(|(id, _)| !self.is_acknowledged(*id));
-        let session = self.sessions.entry(update.session.clone()).or_default();
-        unknown.retain(|(_, token)| !session.stops.contains_key(token));
-        session.held_elsewhere = unknown.len();
-        // Any other request may have been sent while an answer was on its way.
-        if update.wait.is_none() {
-            return unknown;
-        }
-        session.stops.retain(|token, (_, was_sent)| {
-            TaskId::of(token)
-                .is_some_and(|id| holding.contains_key(&id) || !*was_sent && !ending.contains(&id))
-        });
-        let missing = session
-            .held
-            .iter()
-            .filter(|id| !holding.contains_key(id) && !ending.contains(id));
-        let missing = missing.copied().collect();
-        self.miss(update, missing, now);
-        unknown
-    }
-
-    /// Keeps the tasks that never arrived for the poll, as far as it has room for them.
-    fn miss(&mut self, update: &WorkerUpdate, missing: Vec<TaskId>, now: Timestamp) {
-        let missing = self.without_spoken(&update.session, missing);
-        let Some(session) = self.sessions.get_mut(&update.session) else {
-            return;
+        let unknown = match noted {
+            Noted::Poll => self.compare(update, true, seal, now),
+            Noted::Report if update.holding.is_some() => self.compare(update, false, seal, now),
+            Noted::Report | Noted::Overtaken => Vec::new(),
         };
-        session.missing.clone_from(&missing);
-        let (mut room, is_closing) = (
-            [session.room(false), session.room(true)],
-            session.is_closing,
-        );
-        for id in missing {
-            let is_function = self.task(id).is_some_and(|task| task.is_function);
-            let room = &mut room[usize::from(is_function)];
-            match room.checked_sub(1) {
-                Some(left) => *room = left,
-                None => self.take_back(id, is_closing && update.holding.is_some(), now),
-            }
+        if noted != Noted::Overtaken && update.relay.as_ref().is_some_and(|relay| relay.is_cut) {
+            let session = update.session.clone();
+            self.leave(&PollId { session, number }, true, now);
         }
+        (number, lease, unknown)
     }
 
     /// A worker that closes and holds nothing is gone. Tasks that were on their way to it get the short lease.
@@ -266,24 +257,13 @@ impl TaskQueues {
         }
     }
 
-    /// Puts a task that never arrived into its queue again. One that is at most once stays with its session until
-    /// that closes: the poll that does not name it may be an old one that was delayed.
-    fn take_back(&mut self, id: TaskId, is_closing: bool, now: Timestamp) {
-        self.set_news(id, false);
-        self.change(id, |task| {
-            if !task.is_ending && (is_closing || !task.is_held_once()) {
-                (task.holder, task.is_recorded, task.due) = (None, false, now);
-            }
-        });
-    }
-
     /// Ends the poll of a session that holds nothing, though the journal shows this task with it: the task never
     /// arrived, and the next poll gets it.
     pub(crate) fn ask_holder(&mut self, task: &Task) {
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         if let Some(session) = session.filter(|session| session.held_elsewhere == 0) {
             session.open_until = None;
-            session.changed.notify_waiters();
+            session.notice();
         }
     }
 

@@ -6,10 +6,12 @@ use std::time::Duration;
 use crane_core::breaker::CallOutcome;
 use crane_core::event::{Labels, TaskLease};
 use crane_core::run::StartStep;
+use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
 use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 
+use super::local_calls::LocalCalls;
 use super::text::OpenTexts;
 use crate::metrics::tasks::TaskOutcome;
 use crate::secrets::GivenSecret;
@@ -25,6 +27,8 @@ pub(crate) struct Task {
     pub(crate) id: TaskId,
     pub(crate) term: Arc<ShardTerm>,
     pub(crate) tool: ToolName,
+    /// For whom it waits.
+    pub(crate) share: Share,
     /// Only workers of this group may take it.
     pub(crate) group: Option<Arc<str>>,
     /// Whether it is the function of a workflow.
@@ -38,6 +42,8 @@ pub(crate) struct Task {
     /// An event of its run at which it was running.
     pub(crate) running_at: Seq,
     pub(crate) texts: OpenTexts,
+    /// The local calls of that function which caps count or hold back.
+    pub(crate) local: LocalCalls,
     /// `None` while its input is being read or filled in.
     pub(crate) content: Option<TaskContent>,
     /// When the attempt started.
@@ -111,6 +117,8 @@ impl Task {
             id,
             term,
             tool,
+            share: Share::default(),
+            local: LocalCalls::default(),
             group: None,
             is_function: false,
             has_spoken: false,
@@ -131,6 +139,14 @@ impl Task {
             is_leaving: false,
             trial: None,
         }
+    }
+
+    /// Leaves its calls, which go on, to the next owner of its run.
+    pub(super) fn hand_over(self) {
+        if let Some(permit) = self.holder.and_then(|holder| holder.permit) {
+            permit.hand_over();
+        }
+        self.local.hand_over();
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
@@ -197,6 +213,7 @@ impl Task {
             function: content.function.clone(),
             called_by: content.called_by.clone(),
             labels: content.labels.clone(),
+            tenant: self.share.tenant.name().map(str::to_owned),
             takes_details: true,
         })
     }

@@ -9,6 +9,7 @@ use crane_core::{Run, Timestamp, ToolName};
 use super::TaskQueues;
 use super::session::Session;
 use super::task::Task;
+use crate::admission::Request;
 use crate::metrics::tasks::{self, TaskLoad, TaskMetrics};
 use crate::workers::declaration::ToolRecord;
 use crate::workers::messages::{SessionView, Staffing};
@@ -79,8 +80,22 @@ impl TaskQueues {
                 _ if run
                     .step(step)
                     .is_none_or(|state| state.attempt != task.id.attempt) => {}
-                Some(_) => run.show_taken(step),
-                None => run.show_waiting(step, self.reason_of(task, now)),
+                Some(_) => {
+                    run.show_taken(step);
+                    self.show_local(task, run);
+                }
+                None => {
+                    let (reason, request) = (
+                        self.reason_of(task, now),
+                        Request::task(&task.tool, &task.share),
+                    );
+                    run.show_waiting(step, reason);
+                    if reason == WaitKind::AllBusy
+                        && let Some(blocked) = self.admission.cap_in_the_way(request)
+                    {
+                        blocked.show(run, step);
+                    }
+                }
             }
         }
     }
@@ -92,7 +107,7 @@ impl TaskQueues {
                 .serving(tool, now)
                 .map(|session| session.room(self.is_workflow(tool)))
                 .sum(),
-            waiting: self.queues.get(tool).map_or(0, |queue| queue.waiting.len()),
+            waiting: self.queues.get(tool).map_or(0, |queue| queue.lanes.len()),
         }
     }
 
@@ -134,8 +149,8 @@ impl TaskQueues {
         for queue in self.queues.values() {
             let load = loads.entry(queue.metrics.label.clone()).or_default();
             load.busy += queue.held;
-            load.waiting += queue.waiting.len();
-            let oldest = queue.waiting.oldest().unwrap_or(now);
+            load.waiting += queue.lanes.len();
+            let oldest = queue.oldest(&self.waiting).unwrap_or(now);
             load.oldest = load.oldest.max(now.since(oldest));
         }
         let sessions = self.sessions(now);

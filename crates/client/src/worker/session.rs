@@ -156,7 +156,7 @@ impl Session {
         let wait = match self.holding().next() {
             // Leaves the time to notice a node that hangs, and to reach another one within the lease.
             Some(_) => self.heartbeat / 2,
-            None => limits::POLL_WAIT,
+            None => limits::IDLE_POLL_WAIT,
         };
         let request = WorkRequest {
             wait: Some(format!("{}ms", wait.as_millis())),

@@ -50,6 +50,18 @@ pub const TASK_LOOKUP_WAIT: Duration = Duration::from_millis(250);
 pub const UPDATE_WAIT: Duration = Duration::from_secs(1);
 /// Another name of [`UPDATE_WAIT`].
 pub const VISIT_WAIT: Duration = UPDATE_WAIT;
+/// How often a frontend sends its sessions to the other nodes. These add it to the leases of such sessions.
+pub const RELAY_PERIOD: Duration = Duration::from_secs(1);
+/// Names of tasks and tools after which such a batch gets no further session.
+pub const RELAY_NAMES: usize = 4_000;
+/// How long a frontend remembers a session beyond the time of its last poll.
+pub const RELAY_MEMORY: Duration = Duration::from_secs(10);
+/// How long a request that is no poll waits for the frontend of its session, before it goes to all nodes.
+pub const FORWARD_WAIT: Duration = Duration::from_millis(250);
+/// Rounds of claims that got nothing, after which a poll is answered.
+pub const EMPTY_CLAIMS: usize = 100;
+/// How long the permits of a workflow's step are kept for a worker that does not start it.
+pub const LOCAL_GRANT: Duration = Duration::from_secs(1);
 /// Dismissed sessions that a node remembers for the runs that it loads later.
 pub const DISMISSED_SESSIONS: usize = 1_000;
 /// Entries of functions in one request.
@@ -68,9 +80,9 @@ pub const LINGER_STEPS: usize = 100;
 /// Tasks that a worker of the client crate, such as `crane work`, carries out at once.
 pub const WORKER_PARALLEL: usize = 256;
 /// How long its polls wait while it holds no task.
-pub const POLL_WAIT: Duration = Duration::from_secs(20);
-/// Another name of [`POLL_WAIT`].
-pub const QUESTION_WAIT: Duration = POLL_WAIT;
+pub const IDLE_POLL_WAIT: Duration = Duration::from_secs(20);
+/// Another name of [`IDLE_POLL_WAIT`].
+pub const QUESTION_WAIT: Duration = IDLE_POLL_WAIT;
 /// First pause before it repeats a request; it doubles each time up to [`WORKER_PAUSE_MAX`].
 pub const WORKER_PAUSE: Duration = Duration::from_millis(50);
 /// Longest such pause, before jitter; well below [`SHORTEST_LEASE`].

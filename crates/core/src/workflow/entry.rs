@@ -1,5 +1,6 @@
 //! An entry: all that a function has to say at one moment.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,8 @@ pub struct EntryInput {
     pub room: usize,
     /// What the function says.
     pub entry: Entry,
+    /// The ids of its local calls that are recorded, but must not start yet.
+    pub withheld: BTreeSet<Arc<str>>,
 }
 
 /// What a function says. Its members are decided in their order.

@@ -7,10 +7,11 @@ use crane_actors::workers::declaration::ToolRecord;
 use crane_actors::workers::messages::{
     Dismissal, Entries, PollId, Taken, TaskEnd, TaskProgress, TaskTexts, TaskToken, WorkerUpdate,
 };
+use crane_actors::workers::relay::{RelayBatch, RelayedClaim};
 use crane_cluster::gateway::envelope::{self, Reply, WAITS};
-use crane_core::{Epoch, NodeName, ToolName};
+use crane_core::{Epoch, NodeName, ToolName, limits};
 use futures_util::future::join_all;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::WorkerFrontend;
@@ -37,6 +38,11 @@ pub(super) enum WorkCall {
     Dismiss(Dismissal),
     Enter(Entries),
     Stream(TaskTexts),
+    /// Only nodes that have promised hints get this and the following ones.
+    Relay(RelayBatch),
+    Take(Box<RelayedClaim>),
+    /// A request that is no poll, for the node that its session polls.
+    Forward(Box<WorkerUpdate>),
 }
 
 /// Whether a request of another node comes from its frontend.
@@ -60,7 +66,7 @@ impl WorkerFrontend {
         deadline: Duration,
     ) -> Option<T> {
         let message = envelope::Request {
-            kind: if matches!(call, WorkCall::Watch(..)) {
+            kind: if matches!(call, WorkCall::Watch(..) | WorkCall::Relay(_)) {
                 WAITS | WORK
             } else {
                 WORK
@@ -88,15 +94,13 @@ impl WorkerFrontend {
             .await;
     }
 
-    /// The same without waiting for it.
-    pub(super) fn notify(&self, call: WorkCall) {
-        if let Ok(runtime) = tokio::runtime::Handle::try_current()
-            && !self.peers().is_empty()
-        {
+    /// Calls a node for something that may be lost, without waiting for it.
+    pub(super) fn notify(&self, node: NodeName, call: WorkCall) {
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let frontend = self.clone();
             runtime.spawn(async move {
                 frontend
-                    .call_all(&call, crane_core::limits::UPDATE_WAIT)
+                    .call::<IgnoredAny>(&node, &call, limits::UPDATE_WAIT)
                     .await
             });
         }
@@ -107,7 +111,13 @@ impl WorkerFrontend {
         let service = &self.service;
         match serde_json::from_slice(body) {
             Err(error) => Reply::NotUnderstood(error.to_string()),
-            Ok(WorkCall::Update(update)) => reply(service.update(&update).await),
+            Ok(WorkCall::Update(update)) => {
+                self.overhear(&update);
+                reply(service.update(&update).await)
+            }
+            Ok(WorkCall::Relay(batch)) => reply(service.relay(&batch).await),
+            Ok(WorkCall::Take(claim)) => reply(service.claim_relayed(&claim).await),
+            Ok(WorkCall::Forward(update)) => reply(Ok(self.take_forwarded(*update).await)),
             Ok(WorkCall::Watch(id, wait)) => {
                 reply(Ok(
                     tokio::time::timeout(wait, service.watch(&id)).await == Ok(true)

@@ -26,7 +26,7 @@ impl WorkerFrontend {
         let hash = record
             .as_ref()
             .and_then(|record| Some(record.schemas.first()?.0.clone()));
-        self.spread(record).await;
+        self.announce(record).await;
         Ok(hash)
     }
 
@@ -35,11 +35,11 @@ impl WorkerFrontend {
     /// # Errors
     /// A built-in tool, or the store fails.
     pub async fn delete(&self, name: &ToolName) -> Result<(), RouteError> {
-        self.spread(self.service.delete(name).await?).await;
+        self.announce(self.service.delete(name).await?).await;
         Ok(())
     }
 
-    async fn spread(&self, record: Option<ToolRecord>) {
+    async fn announce(&self, record: Option<ToolRecord>) {
         if let Some(record) = record {
             self.call_all(&WorkCall::Merge(Box::new(record)), limits::DECLARATION_SYNC)
                 .await;

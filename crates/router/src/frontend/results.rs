@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crane_actors::workers::messages::{Acknowledgment, TaskEnd, TaskToken, parts_of};
-use crane_core::{Json, NodeName, limits};
+use crane_core::{Json, NodeName, ShardId, limits};
 use futures_util::future::join_all;
 
 use super::WorkerFrontend;
@@ -15,10 +15,15 @@ use crate::error::{ErrorKind, RouteError};
 impl WorkerFrontend {
     /// The node that has the run of a task; `None` while its shard has no owner.
     pub(super) fn owner_of(&self, task: &str) -> Option<NodeName> {
-        let Some((run, _)) = parts_of(task) else {
-            return Some(self.me().clone());
-        };
-        match self.routing.cluster().place(run.shard()) {
+        match parts_of(task) {
+            Some((run, _)) => self.owner(run.shard()),
+            None => Some(self.me().clone()),
+        }
+    }
+
+    /// The same for a shard.
+    pub(super) fn owner(&self, shard: ShardId) -> Option<NodeName> {
+        match self.routing.cluster().place(shard) {
             Place::Local(_) => Some(self.me().clone()),
             Place::Remote { node, .. } => Some(node),
             Place::Unowned => None,

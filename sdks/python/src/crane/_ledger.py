@@ -56,6 +56,8 @@ class Ledger:
         self.released: set[str] = set()
         self.held: set[str] = set()
         self.running: set[str] = set()
+        self._overdue: set[str] = set()
+        """Stopped tasks whose functions still run. They keep their permits on the server while requests name them."""
         self.results: dict[str, bytes] = {}
         self.progress: dict[str, bytes] = {}
         self._suspects: set[str] = set()
@@ -77,14 +79,16 @@ class Ledger:
             members["workflow_slots"] = self.free_for_workflows
         if self.released:
             members.setdefault("release", self.released)
-        room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, self.held)) - 3 * len(self.held)
+        self._overdue &= self.running
+        named = self.held | self._overdue if self._overdue and "closing" not in members else self.held
+        room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, named)) - 3 * len(named)
         suspect = next((task for task in self._suspects if task in self.results), None)
         if suspect:
             results, progress = {suspect: self.results.pop(suspect)}, dict[str, bytes]()
         else:
             results, room = _take(self.results, room)
             progress, _ = _take(self.progress, room)
-        members["holding"] = self.held.difference(results)
+        members["holding"] = named.difference(results)
         parts = (encode(members)[:-1], b",".join(results.values()), b",".join(progress.values()))
         return Batch(b'%b,"results":[%b],"progress":[%b]}' % parts, results, frozenset(self.released))
 
@@ -97,6 +101,7 @@ class Ledger:
         stopped = [stop["task"] for stop in response.get("stop", ())]
         self.held.difference_update(batch.results, batch.released, stopped)
         self.workflows.difference_update(stopped)
+        self._overdue.update(stopped)
         self.released.difference_update(batch.released)
         self._suspects.difference_update(batch.results)
         return tasks

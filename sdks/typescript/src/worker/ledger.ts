@@ -28,6 +28,8 @@ export class Ledger {
   readonly results = new Map<string, string>()
   readonly progress = new Map<string, string>()
   readonly #suspects = new Set<string>()
+  /** Stopped tasks whose functions still run. They keep their permits on the server while requests name them. */
+  readonly #overdue = new Set<string>()
 
   constructor(
     readonly identity: object,
@@ -54,7 +56,9 @@ export class Ledger {
     const head = JSON.stringify({ ...this.identity, ...offer, release, ...members }).slice(0, -1)
     const suspect = [...this.#suspects].find((task) => this.results.has(task))
     let room = REQUEST_BYTES - Buffer.byteLength(head)
-    for (const task of this.held) room -= task.length + 3
+    for (const task of this.#overdue) if (!this.running.has(task) || 'closing' in members) this.#overdue.delete(task)
+    const named = [...this.held, ...this.#overdue]
+    for (const task of named) room -= task.length + 3
     const take = (waiting: Map<string, string>) => {
       const taken = new Map<string, string>()
       for (const [task, item] of waiting) {
@@ -68,7 +72,7 @@ export class Ledger {
     }
     const results = take(this.results)
     const progress = [...take(this.progress).values()]
-    const holding = JSON.stringify([...this.held].filter((task) => !results.has(task) && !released.includes(task)))
+    const holding = JSON.stringify(named.filter((task) => !results.has(task) && !released.includes(task)))
     return {
       body: `${head},"holding":${holding},"results":[${[...results.values()]}],"progress":[${progress}]}`,
       results,
@@ -86,7 +90,7 @@ export class Ledger {
       if (workflow) this.functions.add(task)
       else this.running.add(task)
     }
-    for (const { task } of response.stop ?? []) this.held.delete(task)
+    for (const { task } of response.stop ?? []) if (this.held.delete(task)) this.#overdue.add(task)
     for (const task of [...batch.results.keys(), ...batch.released]) this.forget(task)
     return tasks
   }

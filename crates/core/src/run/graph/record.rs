@@ -49,6 +49,22 @@ impl Run {
         record.running.contains(&step).then_some(step)
     }
 
+    /// The local call of this function with this id, while it would start if the function sent it.
+    pub fn ready_local(&self, code: StepIndex, id: &str) -> Option<StepIndex> {
+        let (step, call) = self.record_around(code)?.find(id)?;
+        (call.stage == Stage::Ready && self.is_local(step)).then_some(step)
+    }
+
+    /// The local calls of this function that run, or would start if it sent them.
+    pub fn unended_locals(&self, code: StepIndex) -> impl Iterator<Item = StepIndex> {
+        let steps = self.record_around(code).into_iter().flat_map(|record| {
+            let calls = record.calls.iter();
+            let ready = calls.filter(|(_, call)| call.stage == Stage::Ready);
+            record.running.iter().chain(ready.map(|(step, _)| step))
+        });
+        steps.copied().filter(|step| self.is_local(*step))
+    }
+
     /// What a function has asked for in this step.
     pub fn recorded_call(&self, step: StepIndex) -> Option<&RecordedCall> {
         self.facts.graph.recorded(step)

@@ -35,6 +35,19 @@ impl Run {
         }
     }
 
+    /// Shows a local call that is kept from starting as waiting since then. Only for readers.
+    pub fn show_withheld(&mut self, step: StepIndex, kind: WaitKind, since: Timestamp) {
+        if let Some(state) = self.steps.get_mut(step.position())
+            && state.status == StepStatus::Pending
+        {
+            (state.status, state.attempted_at) = (StepStatus::Waiting, since);
+            state.waiting = Some(StepWait::Observed {
+                kind,
+                is_in_tool_queue: false,
+            });
+        }
+    }
+
     /// Shows an attempt that had to wait as running, since a worker has just taken it. Only for readers.
     pub fn show_taken(&mut self, step: StepIndex) {
         if let Some(state) = self.steps.get_mut(step.position())

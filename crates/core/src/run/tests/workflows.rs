@@ -96,6 +96,7 @@ fn entry_input(step: StepIndex, attempt: Attempt, entry: Entry, room: usize) -> 
         lease: Arc::new(lease),
         room,
         entry,
+        withheld: std::collections::BTreeSet::new(),
     }))
 }
 

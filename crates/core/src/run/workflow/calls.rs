@@ -19,10 +19,11 @@ use crate::run::StepStatus;
 use crate::run::machine::advance::failed;
 use crate::run::state::workflows::Stage;
 use crate::tool::{ErrorKind, ToolError};
-use crate::workflow::{AnswerStatus, Call, Entry};
+use crate::workflow::{AnswerStatus, Call, Entry, EntryInput};
 
 impl Deciding<'_> {
-    pub(super) fn take_calls(&mut self, entry: &Entry) -> Result<(), Dropped> {
+    pub(super) fn take_calls(&mut self, input: &EntryInput) -> Result<(), Dropped> {
+        let entry = &input.entry;
         if entry.calls.is_empty() {
             return Ok(());
         }
@@ -55,7 +56,8 @@ impl Deciding<'_> {
             let Some((step, state)) = self.record()?.find(&call.id) else {
                 continue;
             };
-            if state.stage == Stage::Ready && !self.is_stopped() && !self.run.is_paused() {
+            let may_start = state.stage == Stage::Ready && !input.withheld.contains(&call.id);
+            if may_start && !self.is_stopped() && !self.run.is_paused() {
                 self.run
                     .start_local(step, self.now, self.limits, self.decision);
                 self.commit()?;

@@ -138,7 +138,7 @@ impl Deciding<'_> {
             .cancel
             .iter()
             .try_for_each(|id| self.withdraw(id, Run::has_not_started))?;
-        self.take_calls(entry)?;
+        self.take_calls(input)?;
         match &entry.end {
             Some(end) => self.end(end, entry),
             None if entry.suspend && !self.has_requests(entry) => self.suspend(entry),

@@ -1,0 +1,146 @@
+#!/usr/bin/env python3
+"""The bytes that a worker's task costs, by the number of nodes.
+
+    python3 benches/worker_traffic.py target/debug/crane [--nodes 3 10] [--tenants]
+
+It counts all traffic on the loopback interface, with the headers of TCP and IP: the workers' requests and the messages
+between nodes. What the idle cluster sends in the same time is subtracted. The nodes reach their PostgreSQL through a
+Unix socket, since its bytes would flatter the ratio. It needs PostgreSQL's programs, pydantic and Linux, and nothing else
+may use the interface meanwhile; `unshare --net` with `ip link set lo up` makes sure of that. One line of JSON a figure.
+"""
+
+import argparse
+import json
+import os
+import socket
+import sys
+import time
+from collections.abc import Generator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
+from http.client import HTTPConnection
+from pathlib import Path
+from threading import Event
+from typing import Any
+
+from compare.postgres import database  # pyright: ignore[reportUnknownVariableType]
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
+import crane.testing
+
+IS_QUICK = os.environ.get("CRANE_BENCH_QUICK") == "1"
+STEPS = 20
+RUNS = 10 if IS_QUICK else 120
+IDLE_SECONDS = 0.5 if IS_QUICK else 5
+# Runs at once, workers, and the slots of each.
+LOADS = {"one task at a time": (1, 8, 1), "backlog": (30, 2, 8)}
+
+
+def connect(node: crane.testing.Server) -> closing[HTTPConnection]:
+    return closing(HTTPConnection(node.url.removeprefix("http://"), timeout=120))
+
+
+def call(connection: HTTPConnection, method: str, path: str, body: object = None) -> Any:
+    content = None if body is None else json.dumps(body).encode()
+    connection.request(method, f"/api/v1{path}", content, {"content-type": "application/json"})
+    response = connection.getresponse()
+    if response.status >= 300:
+        raise RuntimeError(f"{path}: {response.status} {response.read()!r}")
+    return json.load(response)
+
+
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def loopback_bytes() -> int:
+    lines = (line.split(":") for line in Path("/proc/net/dev").read_text().splitlines())
+    return next(int(line[1].split()[0]) for line in lines if line[0].strip() == "lo")
+
+
+@contextmanager
+def cluster(url: str, size: int, has_tenants: bool) -> Generator[list[crane.testing.Server]]:
+    """Yields the nodes once they all agree that each of them owns shards."""
+    addresses = [free_address() for _ in range(size)]
+    with ExitStack() as stack:
+        nodes: list[crane.testing.Server] = []
+        for number, address in enumerate(addresses):
+            config = f"""
+                node = {{ name = "n{number}", drain_timeout = "1s" }}
+                store = {{ url = "{url}", schema = "crane_{size}" }}
+                cluster = {{ listen = "{address}", seeds = {json.dumps(addresses)}, lease = "20s" }}
+                {'tenants = { label = "customer" }' if has_tenants else ""}
+            """
+            nodes.append(stack.enter_context(crane.testing.server(config=config)))
+        for node in nodes:
+            with connect(node) as connection:
+                for _ in range(600):
+                    owners = {shard.get("owner") for shard in call(connection, "GET", "/cluster")["shards"]}
+                    if len(owners) == size and None not in owners:
+                        break
+                    time.sleep(0.2)
+                else:
+                    raise RuntimeError(f"the shards have these owners: {owners}")
+                call(connection, "PUT", "/tools/noop", {"timeout": "5m"})
+        yield nodes
+
+
+def work(node: crane.testing.Server, session: str, slots: int, done: Event) -> None:
+    """Completes each task at once, and sends the results with the next poll, as the SDKs do with quick ones."""
+    results: list[dict[str, object]] = []
+    with connect(node) as connection:
+        while not done.is_set():
+            poll = {"session": session, "tools": ["noop"], "slots": slots, "wait": "2s", "results": results}
+            results = [{"task": task["task"], "output": 1} for task in call(connection, "POST", "/work", poll)["tasks"]]
+        call(connection, "POST", "/work", {"session": session, "closing": True})
+
+
+def complete(node: crane.testing.Server, number: int) -> None:
+    """Runs a chain. It stays with the node that gets it, so that only its tasks go between nodes."""
+    steps = [{"id": f"s{n}", "tool": "noop", "depends_on": [f"s{n - 1}"] if n else []} for n in range(STEPS)]
+    request = {"plan": {"steps": steps}, "labels": {"customer": f"c{number % 4}"}}
+    with connect(node) as connection:
+        run = call(connection, "POST", "/runs?wait=60s", request)
+    if run["status"] != "completed":
+        raise RuntimeError(f"a run is {run['status']}")
+
+
+def bytes_a_task(nodes: list[crane.testing.Server], load: str) -> float:
+    (at_once, workers, slots), done = LOADS[load], Event()
+    before = loopback_bytes()
+    time.sleep(IDLE_SECONDS)
+    idle_rate = (loopback_bytes() - before) / IDLE_SECONDS
+    with ThreadPoolExecutor(workers) as serving, ThreadPoolExecutor(at_once) as clients:
+        sessions = [serving.submit(work, nodes[n % len(nodes)], f"{load} {n}", slots, done) for n in range(workers)]
+        try:
+            complete(nodes[0], 0)
+            before, began = loopback_bytes(), time.monotonic()
+            list(clients.map(complete, (nodes[n % len(nodes)] for n in range(RUNS)), range(RUNS)))
+            used = loopback_bytes() - before - idle_rate * (time.monotonic() - began)
+        finally:
+            done.set()
+    for session in sessions:
+        session.result()
+    return used / (RUNS * STEPS)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program")
+    parser.add_argument("--nodes", type=int, nargs="+", default=[2, 3] if IS_QUICK else [3, 10])
+    parser.add_argument("--tenants", action="store_true", help="set [tenants], so that polls divide their slots")
+    arguments = parser.parse_args()
+    os.environ["CRANE_BIN"] = os.path.abspath(arguments.program)
+    costs: dict[str, dict[int, int]] = {load: {} for load in LOADS}
+    for size in arguments.nodes:
+        with database(on_socket=True) as url, cluster(url, size, arguments.tenants) as nodes:
+            for load in LOADS:
+                costs[load][size] = round(bytes_a_task(nodes, load))
+    for load, by_size in costs.items():
+        ratio = round(by_size[arguments.nodes[-1]] / by_size[arguments.nodes[0]], 2)
+        print(json.dumps({"load": load, "bytes_a_task": by_size, "ratio": ratio}), flush=True)
+
+
+if __name__ == "__main__":
+    main()

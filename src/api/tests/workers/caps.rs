@@ -1,0 +1,114 @@
+//! Tasks and the steps of workflows under caps, and calls that go on after their timeouts.
+
+use super::*;
+
+impl Shop {
+    async fn cap(&self, cap: Value) {
+        let answer = self.ask("PUT", "/caps/narrow", &cap).await;
+        assert!(answer.status.is_success(), "{answer:?}");
+    }
+
+    /// The answer to an entry of the session `s`.
+    async fn say(&self, task: &Value, mut entry: Value) -> Value {
+        entry["task"] = task["task"].clone();
+        let request = json!({ "session": "s", "entries": [entry] });
+        self.post("/work/calls", &request).await.json()["entries"][0].take()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_waits_for_its_cap_and_names_it() {
+    let shop = Shop::open(json!({})).await;
+    shop.cap(json!({ "on": ["t"], "parallel": 1 })).await;
+    shop.start(json!({})).await;
+    let first = shop.take("a").await;
+    let id = shop.start(json!({})).await;
+    let none = shop.question(json!({ "wait": "6s" })).await;
+    assert_eq!(count(&none), 0);
+    let waiting = shop.run(&id).await["steps"][0]["waiting_for"].take();
+    assert_eq!(waiting["kind"], "all_busy", "{waiting}");
+    assert!(waiting["text"].as_str().unwrap().contains("narrow"));
+    let (second, _) = tokio::join!(shop.take("s"), later(shop.complete(&first)));
+    assert_eq!(second["run_id"], id);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_overdue_call_keeps_its_place_until_its_worker_lets_go() {
+    for (is_capped, end) in [
+        (false, "omits"),
+        (true, "omits"),
+        (false, "reports"),
+        (true, "dies"),
+    ] {
+        let limit = (!is_capped).then_some(1);
+        let shop =
+            Shop::open(json!({ "timeout": "2s", "lease": "4s", "max_parallel": limit })).await;
+        if is_capped {
+            shop.cap(json!({ "on": ["t"], "parallel": 1 })).await;
+        }
+        let once = json!({ "retry": { "max_attempts": 1 } });
+        shop.start(once.clone()).await;
+        let task = shop.take("s").await;
+        shop.start(once).await;
+        let holding = json!({ "holding": [task["task"]], "slots": 5 });
+        let mut answer = Value::Null;
+        for _ in 0..8 {
+            answer = shop.question(holding.clone()).await;
+            assert_eq!(count(&answer), 0, "{answer}");
+        }
+        assert_eq!(answer["stop"][0]["reason"], "timeout");
+        match end {
+            "omits" => drop(shop.work(json!({ "session": "s", "holding": [] })).await),
+            "reports" => assert!(!shop.complete(&task).await),
+            _ => {}
+        }
+        let wait = if end == "dies" { "5s" } else { "1s" };
+        let next = shop.question(json!({ "session": "b", "wait": wait })).await;
+        assert_eq!(count(&next), 1, "{end}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_steps_of_a_workflow_start_as_their_cap_allows() {
+    for crashes in [false, true] {
+        let mut shop = Shop::open(json!({ "workflow": {} })).await;
+        shop.cap(json!({ "on": ["pay"], "parallel": 1 })).await;
+        let id = shop.submit(&json!({ "workflow": "t" })).await;
+        let task = shop.question(json!({ "workflow_slots": 1 })).await["tasks"][0].take();
+        let call = |id: &str, step: &str| json!({ "id": id, "step": step });
+        let calls = [call("a", "pay"), call("b", "pay"), call("c", "mail")];
+        let first = shop.say(&task, json!({ "n": 1, "calls": calls })).await;
+        let started = |answer: &Value| {
+            let starts = answer["start"].as_array().into_iter().flatten();
+            Value::from_iter(starts.map(|start| start["id"].clone()))
+        };
+        assert_eq!(started(&first), json!(["a", "c"]), "{first}");
+        assert_eq!(first["ready"].get(0), None);
+        assert!(shop.run(&id).await.to_string().contains("narrow"));
+        if crashes {
+            shop = shop.crash().await;
+        }
+        let mut entry = json!({ "n": 2, "after": first["after"], "calls": [call("b", "pay")] });
+        let again = shop.say(&task, entry.clone()).await;
+        assert_eq!(started(&again), json!([]), "{again}");
+        let idle = json!({ "n": 3, "after": again["after"], "suspend": true });
+        assert_eq!(shop.say(&task, idle).await["status"], "ok");
+
+        let result = json!({ "id": "a", "attempt": 1, "output": 1 });
+        let done = json!({ "n": 4, "after": again["after"], "results": [result] });
+        let (mut answer, mut n) = (shop.say(&task, done).await, 5);
+        while started(&answer) != json!(["b"]) {
+            assert!(n < 30, "{answer}");
+            (entry["n"], entry["after"]) = (n.into(), answer["after"].clone());
+            if answer["ready"] == json!(["b"]) {
+                answer = shop.say(&task, entry.clone()).await;
+            } else if shop.question(json!({ "holding": [task["task"]] })).await["news"]
+                == json!([task["task"]])
+            {
+                let fetch = json!({ "n": n, "after": answer["after"] });
+                answer = shop.say(&task, fetch).await;
+            }
+            n += 1;
+        }
+    }
+}
