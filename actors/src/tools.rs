@@ -20,7 +20,6 @@ pub(crate) mod supervisor;
 mod wait_limit;
 
 pub use crate::admission::Cause;
-pub(crate) use crate::admission::gate;
 pub use crate::admission::gate::{EndpointView, LastError};
 pub(crate) use registry::Registry;
 pub use registry::{Error, ToolSet};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crane_core::RunStatus;
-use crane_core::tenant::Tenant;
+use crane_core::tenant::{Priority, Tenant};
 
 use super::*;
 use crate::admission::TenantLoad;
@@ -131,6 +131,25 @@ async fn divides_slots_and_permits_by_weight() {
         node.queued(80).await;
         let heavy = count(&node.next_calls(40).await, "heavy");
         assert!((29..=31).contains(&heavy), "{heavy} of 40 with {slots}");
+    }
+}
+
+#[tokio::test]
+async fn gives_priorities_their_turns_without_tenants() {
+    for slots in SLOTS {
+        let node = node(slots, 1_000, false).await;
+        node.fill("first").await;
+        for priority in Priority::ALL.into_iter().rev() {
+            let request = Request {
+                priority: Some(priority),
+                ..of(priority.as_str(), "block")
+            };
+            node.submit_many(&request, 20).await;
+        }
+        node.queued(60).await;
+        let calls = node.next_calls(21).await;
+        let counts = Priority::ALL.map(|priority| count(&calls, priority.as_str()));
+        assert_eq!(counts, [16, 4, 1], "{slots}");
     }
 }
 

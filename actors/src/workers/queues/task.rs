@@ -13,11 +13,11 @@ use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 
 use super::local_calls::LocalCalls;
 use super::text::OpenTexts;
+use crate::admission::gate::Verdict;
 use crate::metrics::tasks::TaskOutcome;
 use crate::secrets::GivenSecret;
 use crate::term::ShardTerm;
 use crate::tools::entry::CallPermit;
-use crate::tools::gate::Verdict;
 use crate::workers::messages::{GivenFunction, GivenTask, SessionId, StopReason, TaskToken};
 use crate::workers::token::TaskId;
 
