@@ -211,7 +211,7 @@ impl Notice<'_> {
 
     /// Some decisions need a person with a token: those of approvers, and that about a function which has diverged.
     fn link(&self, step: StepIndex, asked: &Question) -> Option<String> {
-        let needs_token = asked.kind == WaitKind::Diverged;
+        let needs_token = asked.kind == WaitKind::Diverged || self.run.approvers(step).is_some();
         let place = LinkPlace::of_question(self.run.id, step, asked.since);
         (!needs_token).then(|| format!("{LINK}{place}"))
     }
