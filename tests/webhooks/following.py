@@ -42,6 +42,13 @@ class Stream:
                 return message
         raise AssertionError(f"no message has {members}: {self.text}")
 
+    def asked(self, kind: str) -> dict[str, Any]:
+        """Returns the next open question of this kind."""
+        while True:
+            for question in self.until(type="status")["questions"]:
+                if question["kind"] == kind:
+                    return question
+
     def rest(self) -> "Stream":
         while self.next():
             pass

@@ -2,6 +2,9 @@
 
 import base64
 import json
+import re
+import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from contextlib import closing
@@ -16,17 +19,52 @@ TOKEN = "a-token-that-only-the-tests-have"
 GATE = {"id": "gate", "wait": {"signal": "go"}}
 ASK = {"id": "hidden_ask", "wait": {"ask": "How many?", "schema": {"type": "integer"}}}
 
+WORKER = """
+import crane
+
+worker = crane.Worker()
+
+@crane.step(approve=True)
+async def pay(account: str) -> None: ...
+
+@worker.workflow
+async def chat(ctx: crane.Flow) -> int:
+    count = await ctx.ask("How many?", int)
+    await ctx.llm("notes", prompt="some notes")
+    await ctx.llm("reply", prompt=f"{count} it is")
+    await pay("hidden account")
+    return count
+
+worker.run()
+"""
+
 
 class Model(BaseHTTPRequestHandler):
-    """Repeats the last message word by word."""
+    """Repeats the last message word by word. As an agent's model, it calls a tool and finds the result too long."""
 
     def do_POST(self) -> None:
-        said = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["messages"][-1]["content"]
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        last = request["messages"][-1]
+        if not request.get("tools"):
+            self.say("hidden summary" if "look it up" in str(request) else last["content"])
+        elif last["role"] == "tool":
+            self.send_response(400)
+            self.end_headers()
+            self.wfile.write(b'{"error": {"code": "context_length_exceeded", "message": "too long"}}')
+        elif "hidden summary" in str(request):
+            self.say("found it")
+        else:
+            call = {"index": 0, "id": "call", "function": {"name": "echo", "arguments": '{"text": "hidden"}'}}
+            self.stream([{"tool_calls": [call]}], "tool_calls")
+
+    def say(self, text: str) -> None:
+        self.stream([{"content": word} for word in re.findall(r"\S+\s*", text)], "stop")
+
+    def stream(self, deltas: list[dict[str, Any]], reason: str) -> None:
         self.send_response(200)
         self.send_header("Content-Type", "text/event-stream")
         self.end_headers()
-        choices = [{"delta": {"content": word}} for word in said.replace(" ", "\0 ").split("\0")]
-        for choice in [*choices, {"delta": {}, "finish_reason": "stop"}]:
+        for choice in [*({"delta": delta} for delta in deltas), {"delta": {}, "finish_reason": reason}]:
             self.wfile.write(f"data: {json.dumps({'choices': [{'index': 0, **choice}]})}\n\n".encode())
         self.wfile.write(b"data: [DONE]\n\n")
 
@@ -91,6 +129,34 @@ def test_steps_choose_the_text(node: Node) -> None:
     assert sorted(stream.texts()) == ["draft 1", "draft 2", "one"]
     assert {message.get("step") for message in stream.messages} == {None, "first", "page.*.draft"}
     assert watch(node, submit(node, *steps), steps=[]).texts() == []
+
+
+def test_the_summary_of_an_agent_stays_hidden(node: Node) -> None:
+    run = submit(node, GATE, {"id": "agent", "tool": "agent", "input": {"prompt": "look it up", "tools": ["echo"]}})
+    stream = watch(node, run)
+    assert stream.texts() == ["found it"] and "hidden" not in stream.text
+    assert "hidden summary" in node.ask("GET", f"/runs/{run}/events").text
+
+
+def test_a_workflow_shows_all_its_text_unless_steps_are_named(node: Node) -> None:
+    worker = subprocess.Popen([sys.executable, "-c", WORKER], env={**node.variables, "CRANE_SERVER": node.url})
+    try:
+        eventually(lambda: node.ask("GET", "/tools/chat").status == 200)
+        run = node.api("POST", "/runs", {"workflow": "chat"})["run_id"]
+        with (
+            Stream(node, link(node, run, answer=True)) as whole,
+            Stream(node, link(node, run, steps=["reply"])) as part,
+        ):
+            assert answer(node, whole.asked("ask")["url"], 3).status == 200
+            assert set(whole.asked("approval")) == {"id", "kind"}
+            [wait] = [wait for wait in node.api("GET", "/waits?limit=100") if wait["run_id"] == run]
+            node.api("POST", f"/runs/{run}/steps/{wait['step']}/approve")
+            assert (whole.rest().texts(), part.rest().texts()) == (["some notes", "3 it is"], ["3 it is"])
+        assert whole.messages[-1]["result"] == 3
+        assert "hidden" in wait["text"] and "hidden" not in whole.text
+    finally:
+        worker.kill()
+        worker.wait()
 
 
 def test_errors_and_the_text_of_approvals_stay_hidden(node: Node) -> None:
