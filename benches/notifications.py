@@ -39,7 +39,7 @@ class Receiver:
                 length = re.findall(rb"(?i)content-length: (\d+)", head)[0]
                 message = json.loads(await reader.readexactly(int(length)))
                 if b"/hangs" not in head:
-                    at = datetime.fromisoformat(message["timestamp"].replace("Z", "+00:00"))
+                    at = datetime.fromisoformat(message["timestamp"])
                     self.delays.put_nowait(time.time() - at.timestamp())
                     writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
         except (asyncio.IncompleteReadError, ConnectionError):

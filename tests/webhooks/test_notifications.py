@@ -154,6 +154,16 @@ def test_a_failing_handler_and_its_children_notify_nobody(node: Node) -> None:
     assert node.ask("POST", "/subscriptions/loop/rotate").status == 409
 
 
+def test_a_delivery_does_not_wait_for_a_cap_on_runs(node: Node, server: Receivers) -> None:
+    subscribe(node, server, "capped", "wait.opened")
+    node.api("PUT", "/caps/starts", {"on": ["runs"], "rate": "1/1h"})
+    try:
+        run = start(node, "capped", APPROVAL)
+        assert server.at("/capped", 1)[0].json["data"]["run_id"] == run
+    finally:
+        node.api("DELETE", "/caps/starts")
+
+
 @pytest.mark.parametrize(
     ("change", "advice"),
     [

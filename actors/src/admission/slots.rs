@@ -37,6 +37,16 @@ pub(crate) enum Need {
     Resume,
 }
 
+impl Need {
+    /// That of a run which has not begun. A delivery must not use up the starts of the runs that it reports.
+    pub(crate) fn of_new(run: RunId) -> Self {
+        match run.is_delivery() {
+            true => Self::Resume,
+            false => Self::Start,
+        }
+    }
+}
+
 /// A run's request for a slot.
 #[derive(Clone, Debug)]
 pub(crate) struct Wish {

@@ -128,7 +128,11 @@ impl ShardState {
         } else if std::mem::take(&mut hold.wants_slot) {
             // A run that waits for a concurrency key has passed the caps before.
             let is_new = run.phase == Phase::Pending && !run.is_queued();
-            let need = if is_new { Need::Start } else { Need::Resume };
+            let need = if is_new {
+                Need::of_new(run.id)
+            } else {
+                Need::Resume
+            };
             hold.permit = self.services.admission.slots.try_take(need, &hold.share);
             if hold.permit.is_none() {
                 hold.need = need;

@@ -46,7 +46,7 @@ impl ShardState {
         let permit = match crate::bulk::is_bulk(&submit.submission) {
             // A slot of its own: it must not queue behind the runs that it cancels.
             true => Some(RunPermit::extra()),
-            false => admission.slots.try_take(Need::Start, &share),
+            false => admission.slots.try_take(Need::of_new(run), &share),
         };
         let Some(permit) = permit else {
             self.accept_pending(submit, share, &term);
@@ -100,7 +100,7 @@ impl ShardState {
                 Ok(()) if run.status().is_ended() => Ok(run),
                 Ok(()) => {
                     // This shard actor may have been restarted, and has read the store before.
-                    let waiting = Box::new((first_start(share, run.created_at), place));
+                    let waiting = Box::new((first_start(id, share, run.created_at), place));
                     shards.send(id.shard(), ShardMsg::Accepted(id, epoch, waiting));
                     drop(reply.send(Ok(run)));
                     return;
@@ -148,7 +148,7 @@ impl ShardState {
             Rest::Busy => {
                 let place = self.services.admission.places.take(&share.tenant);
                 let wish = match unfinished.summary.status {
-                    RunStatus::Pending => first_start(share, unfinished.summary.created_at),
+                    RunStatus::Pending => first_start(run, share, unfinished.summary.created_at),
                     _ => self.wish(share, Rank::UnderWay),
                 };
                 self.enqueue(run, wish, Some(place));
@@ -207,9 +207,9 @@ impl ShardState {
 }
 
 /// The wish of a run that was accepted at this time, and has not begun.
-fn first_start(share: Share, since: Timestamp) -> Wish {
+fn first_start(run: RunId, share: Share, since: Timestamp) -> Wish {
     Wish {
-        need: Need::Start,
+        need: Need::of_new(run),
         share,
         rank: Rank::Usual,
         since,
