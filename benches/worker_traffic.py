@@ -5,8 +5,9 @@
 
 It counts all traffic on the loopback interface, with the headers of TCP and IP: the workers' requests and the messages
 between nodes. What the idle cluster sends in the same time is subtracted. The nodes reach their PostgreSQL through a
-Unix socket, since its bytes would flatter the ratio. It needs PostgreSQL's programs, pydantic and Linux, and nothing else
-may use the interface meanwhile; `unshare --net` with `ip link set lo up` makes sure of that. One line of JSON a figure.
+Unix socket, since its bytes would flatter the ratio. It needs PostgreSQL's programs, pydantic and Linux, and nothing
+else may use the interface meanwhile; `unshare --net` with `ip link set lo up` makes sure of that. One line of JSON a
+figure.
 """
 
 import argparse
@@ -29,8 +30,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src
 import crane.testing
 
 IS_QUICK = os.environ.get("CRANE_BENCH_QUICK") == "1"
-STEPS = 20
-RUNS = 10 if IS_QUICK else 120
+STEPS = 5 if IS_QUICK else 20
+RUNS = 3 if IS_QUICK else 60
 IDLE_SECONDS = 0.5 if IS_QUICK else 5
 # Runs at once, workers, and the slots of each.
 LOADS = {"one task at a time": (1, 8, 1), "backlog": (30, 2, 8)}
@@ -81,7 +82,7 @@ def cluster(url: str, size: int, has_tenants: bool) -> Generator[list[crane.test
                         break
                     time.sleep(0.2)
                 else:
-                    raise RuntimeError(f"the shards have these owners: {owners}")
+                    raise RuntimeError("some node has no shards")
                 call(connection, "PUT", "/tools/noop", {"timeout": "5m"})
         yield nodes
 
@@ -91,7 +92,7 @@ def work(node: crane.testing.Server, session: str, slots: int, done: Event) -> N
     results: list[dict[str, object]] = []
     with connect(node) as connection:
         while not done.is_set():
-            poll = {"session": session, "tools": ["noop"], "slots": slots, "wait": "2s", "results": results}
+            poll = {"session": session, "tools": ["noop"], "slots": slots, "wait": "1s", "results": results}
             results = [{"task": task["task"], "output": 1} for task in call(connection, "POST", "/work", poll)["tasks"]]
         call(connection, "POST", "/work", {"session": session, "closing": True})
 
