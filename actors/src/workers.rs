@@ -22,6 +22,7 @@ pub(crate) mod intake;
 pub mod messages;
 pub(crate) mod queues;
 pub mod relay;
+mod relayed;
 pub(crate) mod results;
 pub mod service;
 pub(crate) mod sweeper;

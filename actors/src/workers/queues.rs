@@ -237,7 +237,7 @@ impl TaskQueues {
         let id = task.id;
         self.take_out(id);
         let queue = self.queue(&task.tool);
-        let lane = queue.lanes.of(&task);
+        let lane = queue.lanes.of(task.group.as_ref());
         queue.held += usize::from(task.holder.is_some());
         if task.is_offered() {
             queue.lanes.add(&lane);
@@ -272,7 +272,7 @@ impl TaskQueues {
         let task = self.tasks.remove(&id)?;
         self.due.remove(&(task.due, id));
         if let Some(queue) = self.queues.get_mut(&task.tool) {
-            let (lane, key) = (queue.lanes.of(&task), (task.since, id));
+            let (lane, key) = (queue.lanes.of(task.group.as_ref()), (task.since, id));
             if task.holder.is_some() {
                 queue.held -= 1;
                 if self.admission.has_tenants() {

@@ -232,7 +232,10 @@ impl TaskQueues {
             let id = self.next_waiting(session, room)?;
             let task = self.tasks.get(&id)?;
             let queue = self.queues.get_mut(&task.tool)?;
-            let (entry, lane) = (&queue.declared()?.entry, queue.lanes.of(task));
+            let (entry, lane) = (
+                &queue.declared()?.entry,
+                queue.lanes.of(task.group.as_ref()),
+            );
             // Its gate counts neither the tasks that were taken under an earlier declaration, nor overdue ones.
             let has_room = queue.held + queue.overdue < entry.spec().concurrency;
             let request = Request::task(&task.tool, &task.share);

@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use crane_core::tenant::Tenant;
 
-use super::task::Task;
-
 /// The number of a tool's queue, and the group of workers that may take these tasks.
 pub(super) type Lane = (usize, Option<Arc<str>>);
 
@@ -33,8 +31,8 @@ impl Lanes {
         }
     }
 
-    pub(super) fn of(&self, task: &Task) -> Lane {
-        (self.common.0, task.group.clone())
+    pub(super) fn of(&self, group: Option<&Arc<str>>) -> Lane {
+        (self.common.0, group.cloned())
     }
 
     /// Counts a task that has come into a lane.
