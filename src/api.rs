@@ -24,6 +24,7 @@ mod console;
 mod cors;
 mod docs;
 mod doors;
+mod erasure;
 mod error;
 mod events;
 mod fallback;
@@ -89,6 +90,7 @@ pub fn router(api: Api) -> Router {
         .merge(operate::routes())
         .merge(identity::routes())
         .merge(runs::routes())
+        .merge(erasure::routes())
         .merge(events::routes())
         .merge(waits::routes())
         .merge(files::routes())

@@ -22,6 +22,7 @@ mod cluster;
 mod completions;
 mod config;
 mod endpoint;
+mod erase;
 mod failure;
 mod files;
 mod folder;

@@ -96,9 +96,9 @@ pub(crate) fn submission(
     }
 }
 
-/// Whether this is the submission of a bulk action.
+/// Whether this is the submission of a bulk action, or of the job that erases runs.
 pub(crate) fn is_bulk(submission: &Submission) -> bool {
-    submission.accepted.plan.as_ref() == Some(&*PLAN)
+    submission.accepted.plan.as_ref() == Some(&*PLAN) || crate::erasure::is_job(submission)
 }
 
 /// Carries out an attempt of one of its steps.

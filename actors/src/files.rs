@@ -20,9 +20,9 @@ use crate::background::background;
 use crate::clock::Clock;
 use crate::services::Services;
 pub use crane_store::files::{FileRecord, NewFile};
-pub(crate) use sweeper::start_sweeping;
 #[cfg(test)]
 pub(crate) use sweeper::sweep;
+pub(crate) use sweeper::{files_of_plans, start_sweeping};
 
 /// The files of a node's store. Cheap to clone.
 #[derive(Clone, Debug)]

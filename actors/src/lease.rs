@@ -107,6 +107,7 @@ impl Lease {
                 Error::Fenced { .. }
                 | Error::LeaseLost { .. }
                 | Error::Conflict { .. }
+                | Error::Erased(_)
                 | Error::Limit { .. }
                 | Error::RowChanged { .. }
                 | Error::DiskReserve { .. },

@@ -27,6 +27,7 @@ pub mod activity;
 pub mod admission;
 pub mod caps;
 pub mod clock;
+pub mod erasure;
 pub mod files;
 pub mod follow;
 pub mod follow_links;

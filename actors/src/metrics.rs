@@ -169,6 +169,7 @@ pub(crate) struct RuntimeMetrics {
     /// By [`BudgetKind`].
     exhausted: [Counter; 5],
     pub(crate) deduplicated: Counter,
+    pub(crate) erased: Counter,
     pub(crate) queue_wait: Histogram,
     pub(crate) schedule_to_start: Histogram,
     pub(crate) timeouts: Counter,
@@ -213,6 +214,7 @@ impl RuntimeMetrics {
             failed_undos: counter!("crane_undos_failed_total"),
             signals: Count::new(counter!("crane_signals_total")),
             deduplicated: plain("crane_runs_deduplicated_total"),
+            erased: plain("crane_runs_erased_total"),
             queue_wait: histogram!("crane_run_queue_wait_seconds"),
             schedule_to_start: histogram!("crane_step_schedule_to_start_seconds"),
             timeouts: plain("crane_step_timeouts_total"),

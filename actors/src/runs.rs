@@ -70,6 +70,9 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
     /// Gives a run the hint that the child of one of its steps has ended.
     fn notify_parent(&self, parent: RunId, step: Address) -> BoxFuture<'_, Result<(), Unreached>>;
 
+    /// Ends a run without undos; succeeds as well when the run has ended already, or is gone.
+    fn abort(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;
+
     /// Cancels a run; succeeds as well when the run has ended already.
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;
 }

@@ -5,6 +5,7 @@ mod checking;
 mod children;
 mod commands;
 mod concurrency;
+mod erasing;
 mod follow_links;
 mod forking;
 mod hooks;

@@ -18,6 +18,7 @@ use crate::alarms::Alarms;
 use crate::caps::Caps;
 use crate::clock::Clock;
 use crate::concurrency::local::LocalQueues;
+use crate::erasure::Erasures;
 use crate::error::{LoadError, ReadError, StartError};
 use crate::hooks::Hooks;
 use crate::hub::{Hub, StepProgress};
@@ -57,6 +58,7 @@ pub(crate) struct Services {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) tenants: Arc<Tenants>,
     pub(crate) caps: Caps,
+    pub(crate) erasures: Erasures,
     pub(crate) secrets: Secrets,
     pub(crate) links: Links,
     pub(crate) hooks: Hooks,
@@ -133,6 +135,7 @@ impl Services {
             ),
             activity: Activity::new(options.store.clone(), options.clock.clone()),
             notifier: Notifier::new(options.store.clone(), &options.limits),
+            erasures: Erasures::new(options.store.clone()),
             quarantine: Quarantine::new(options.store.clone()),
             tenants,
             store: options.store,
@@ -167,6 +170,7 @@ impl Services {
 
     /// Reads what other nodes have changed in the tables of which this node keeps copies.
     pub(crate) async fn refresh_shared_rows(&self) -> Result<(), Error> {
+        self.erasures.refresh().await?;
         self.tenants.settings.refresh().await?;
         self.caps.refresh().await?;
         self.notifier.subscriptions.refresh().await?;

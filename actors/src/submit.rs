@@ -64,6 +64,14 @@ pub enum SubmitError {
     /// Its concurrency key or its schedule has no room for the run.
     #[error(transparent)]
     Occupied(#[from] Box<Occupied>),
+    /// The run's tenant is being erased.
+    #[error("tenant {tenant:?} is being erased by run {job}; submit its runs when that has ended")]
+    Erasing {
+        /// Its name.
+        tenant: String,
+        /// The run that erases it.
+        job: RunId,
+    },
     /// The run exists already.
     #[error("run {0} exists already")]
     Exists(RunId),
@@ -95,9 +103,11 @@ impl SubmitError {
             Self::Invalid(_) | Self::NoSource(_) | Self::UnknownOutcomes { .. } => {
                 Rejection::Invalid
             }
-            Self::KeyReused(_) | Self::Exists(_) => Rejection::KeyReused,
+            Self::KeyReused(_) | Self::Exists(_) | Self::Store(crane_store::Error::Erased(_)) => {
+                Rejection::KeyReused
+            }
             Self::TooMany { .. } => Rejection::TooManyRuns,
-            Self::Occupied(_) => Rejection::Occupied,
+            Self::Occupied(_) | Self::Erasing { .. } => Rejection::Occupied,
             Self::Stopping => Rejection::Draining,
             Self::Store(crane_store::Error::DiskReserve { .. }) => Rejection::DiskReserve,
             Self::Store(_) => Rejection::Store,

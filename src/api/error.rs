@@ -130,6 +130,7 @@ impl From<RouteError> for ApiError {
             ErrorKind::NotInRun => ErrorType::NotFound,
             ErrorKind::Forbidden => ErrorType::Forbidden,
             ErrorKind::Conflict => ErrorType::Conflict,
+            ErrorKind::Gone => ErrorType::Gone,
             ErrorKind::TooMany => ErrorType::TooManyRequests,
             ErrorKind::Unavailable => ErrorType::Unavailable,
             ErrorKind::Damaged => ErrorType::Internal,

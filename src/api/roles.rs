@@ -84,6 +84,8 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("GET", "/work/{task}/input", WORK),
     ("PUT", "/work/{task}/output", WORK),
     ("PUT", "/tools/{name}", WORK),
+    ("POST", "/runs/{id}/erase", ADMIN),
+    ("POST", "/tenants/{name}/erase", ADMIN),
     ("DELETE", "/tools/{name}", ADMIN),
     ("PUT", "/caps/{name}", ADMIN),
     ("DELETE", "/caps/{name}", ADMIN),

@@ -93,6 +93,8 @@ pub(super) enum Command {
     Fork(fork::Arguments),
     /// Cancel, retry, pause, resume or try now all runs that match a filter
     Bulk(bulk::Arguments),
+    /// Erase an ended run for good, with its children, forks and files
+    Erase(super::erase::EraseRun),
     /// Print the result of a completed run
     Result(Outcome),
     /// Approve what a step of a run asks for
@@ -120,6 +122,7 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
         Command::Messages(arguments) => messages::print(arguments).await,
         Command::Fork(arguments) => fork::run(arguments).await,
         Command::Bulk(arguments) => bulk::run(arguments).await,
+        Command::Erase(arguments) => arguments.run().await,
         Command::Retry(arguments) => arguments.run().await,
         Command::Cancel(arguments) => arguments.cancel().await,
         Command::Undo(arguments) => arguments.undo().await,

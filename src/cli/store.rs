@@ -1,7 +1,8 @@
-//! `crane store`: back up and restore a data directory, and recover a cluster that has lost its majority.
+//! `crane store`: back up, restore and scrub a data directory, and recover a cluster that has lost its majority.
 
 mod backup;
 mod recover;
+mod scrub;
 
 use clap::Subcommand;
 use crane_store::embedded;
@@ -11,7 +12,7 @@ use super::place::Data;
 use super::threads::block_on;
 use crate::config::Config;
 
-/// Back up, restore and recover the store
+/// Back up, restore, recover and scrub the store
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
     /// Copy all runs, plans and tool data into a new directory, also while the node runs
@@ -20,6 +21,8 @@ pub(super) enum Command {
     Restore(backup::Restore),
     /// Continue a cluster from one stopped node after a majority is lost for good
     Recover(recover::Recover),
+    /// Remove the bytes of erased runs from the data directory of a stopped node
+    Scrub(scrub::Scrub),
 }
 
 /// Executes one of the commands.
@@ -28,6 +31,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Backup(arguments) => block_on(backup::backup(arguments)),
         Command::Restore(arguments) => backup::restore(&arguments),
         Command::Recover(arguments) => recover::run(&arguments),
+        Command::Scrub(arguments) => scrub::run(&arguments),
     }
 }
 

@@ -35,6 +35,8 @@ enum Command {
     Show(One),
     /// Set the weight of a tenant, on all nodes
     Set(Set),
+    /// Erase all runs, files and todos of a tenant for good
+    Erase(super::erase::EraseTenant),
 }
 
 #[derive(Debug, Args)]
@@ -85,6 +87,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         Command::List(arguments) => list(arguments).await,
         Command::Show(one) => show(one, None).await,
         Command::Set(Set { weight, one }) => show(one, Some(weight)).await,
+        Command::Erase(arguments) => arguments.run().await,
     }
 }
 

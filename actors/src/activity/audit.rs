@@ -227,6 +227,22 @@ impl AuditLog {
         Ok(())
     }
 
+    /// Removes the entries about runs that are erased: the reason of a failure may quote their data.
+    pub(crate) async fn forget_runs(&self, runs: &[RunId]) -> Result<(), Error> {
+        self.write_all().await?;
+        let runs = std::collections::HashSet::<_>::from_iter(runs.iter().copied());
+        let mut rows = self.store.rows(RowQuery::shared(TABLE)).await?;
+        rows.retain(|row| {
+            let record = serde_json::from_str::<AuditRecord>(row.value.as_str());
+            record.is_ok_and(|record| record.note.run.is_some_and(|run| runs.contains(&run)))
+        });
+        for some in rows.chunks(limits::AUDIT_BATCH) {
+            self.write(some.iter().map(|row| (row.key.clone(), None)).collect())
+                .await?;
+        }
+        Ok(())
+    }
+
     fn next_batch(&self) -> Option<Vec<AuditRecord>> {
         let mut backlog = self.backlog();
         backlog.is_writing = !backlog.records.is_empty();

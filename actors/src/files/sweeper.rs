@@ -76,7 +76,7 @@ pub(crate) async fn sweep(
 }
 
 /// The files that stored plans and schedules name, for runs that are still to come.
-async fn files_of_plans(store: &dyn RunStore) -> Result<BTreeSet<FileId>, ReadError> {
+pub(crate) async fn files_of_plans(store: &dyn RunStore) -> Result<BTreeSet<FileId>, ReadError> {
     let mut files = BTreeSet::new();
     for head in stored_plans::list(store, None, usize::MAX).await? {
         if let Some(plan) = stored_plans::load(store, &head.name).await? {

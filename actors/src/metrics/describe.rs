@@ -71,6 +71,10 @@ const COUNTERS: &[(&str, &str)] = &[
         "Submissions refused, by reason.",
     ),
     (
+        "crane_runs_erased_total",
+        "Runs that jobs on this node have erased.",
+    ),
+    (
         "crane_runs_deduplicated_total",
         "Submissions answered with the run that their key had created.",
     ),

@@ -30,6 +30,7 @@ impl Refused {
     pub(crate) fn outline(&self) -> String {
         match &self.0 {
             Error::Fenced { .. }
+            | Error::Erased(_)
             | Error::Conflict { .. }
             | Error::DiskReserve { .. }
             | Error::Schema { .. }

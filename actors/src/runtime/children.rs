@@ -71,6 +71,8 @@ fn refusal(error: &SubmitError) -> Result<ChildReport, ChangeError> {
         SubmitError::Invalid(_)
         | SubmitError::KeyReused(_)
         | SubmitError::Occupied(_)
+        | SubmitError::Erasing { .. }
+        | SubmitError::Store(crane_store::Error::Erased(_))
         | SubmitError::UnknownOutcomes { .. } => Ok(ChildReport::Refused(error.to_string().into())),
         SubmitError::NotOwner(shard) => Err(ChangeError::NotOwner(*shard)),
         SubmitError::NoSource(_)

@@ -32,6 +32,7 @@ impl Runtime {
                 *first,
                 hash,
             )),
+            Some(Derived::Erase(subject)) => Ok(crate::erasure::submission(subject)),
             Some(Derived::Child { sources }) => {
                 let mut submission = submit::check(&self.services, request, hash)?;
                 let _permit = self.forks.acquire().await;

@@ -172,28 +172,6 @@ impl Runtime {
         removed.ok_or(SubscriptionError::NotFound)
     }
 
-    /// Deletes the subscriptions whose `labels` have this one, such as those of a tenant. Returns how many.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn remove_subscriptions_with(
-        &self,
-        key: &str,
-        value: &str,
-    ) -> Result<usize, ReadError> {
-        let has_label = |one: &Subscription| one.labels.get(key).is_some_and(|own| own == value);
-        let mut found = self.subscriptions(None, usize::MAX).await?;
-        found.retain(|one| has_label(one));
-        let rows = &self.services.notifier.subscriptions;
-        for one in &found {
-            let delete = |old: Option<&Subscription>| {
-                Ok::<_, ReadError>(old.filter(|old| !has_label(old)).cloned())
-            };
-            rows.update(&one.name, delete).await??;
-        }
-        Ok(found.len())
-    }
-
     /// The request for a delivery that tries a subscription out.
     ///
     /// # Errors
@@ -240,5 +218,27 @@ impl Runtime {
         }
         request.stored_plan = Some(named);
         submit::check(&self.services, &request, None)
+    }
+}
+
+impl crate::services::Services {
+    /// Deletes the subscriptions whose `labels` have this one, such as those of a tenant.
+    pub(crate) async fn remove_subscriptions_with(
+        &self,
+        key: &str,
+        value: &str,
+    ) -> Result<(), ReadError> {
+        let has_label = |one: &Subscription| one.labels.get(key).is_some_and(|own| own == value);
+        let rows = &self.notifier.subscriptions;
+        rows.refresh().await?;
+        for (name, one) in rows.current().iter() {
+            if has_label(one) {
+                let delete = |old: Option<&Subscription>| {
+                    Ok::<_, ReadError>(old.filter(|old| !has_label(old)).cloned())
+                };
+                rows.update(name, delete).await??;
+            }
+        }
+        Ok(())
     }
 }

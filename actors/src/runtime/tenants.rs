@@ -166,18 +166,6 @@ impl Runtime {
         Ok(settings.update(name, change).await?.is_ok())
     }
 
-    /// Removes the weight and the costs of a tenant whose runs are gone.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn forget_tenant(&self, tenant: &Tenant) -> Result<(), ReadError> {
-        if let Some(name) = tenant.name() {
-            self.set_tenant_weight(name, 1).await?;
-        }
-        self.services.tenants.forget_runs();
-        Ok(self.services.tenants.costs.forget(tenant).await?)
-    }
-
     /// The costs that nodes have written, of all tenants or only of one.
     ///
     /// # Errors
@@ -208,5 +196,20 @@ impl Runtime {
         }
         all.retain(|tenant, _| only.is_none_or(|only| only == tenant));
         all.into_iter().collect()
+    }
+}
+
+impl crate::services::Services {
+    /// Removes the weight and the costs of a tenant whose runs are gone.
+    pub(crate) async fn forget_tenant(&self, tenant: &Tenant) -> Result<(), crane_store::Error> {
+        if let Some(name) = tenant.name() {
+            let Ok(_) = self
+                .tenants
+                .settings
+                .update(name, |_| Ok::<_, std::convert::Infallible>(None))
+                .await?;
+        }
+        self.tenants.forget_runs();
+        self.tenants.costs.forget(tenant).await
     }
 }

@@ -193,6 +193,7 @@ fn may_pass(error: &LoadError) -> bool {
             | Error::Schema { .. }
             | Error::Limit { .. }
             | Error::RowChanged { .. }
+            | Error::Erased(_)
             | Error::Unsuitable(_)
             | Error::Fatal(_) => false,
         },

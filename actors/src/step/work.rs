@@ -205,6 +205,10 @@ impl Work {
                 report.duration_us = u64::try_from(took).unwrap_or(u64::MAX);
                 return report;
             }
+            if self.start.tool.as_str() == crate::erasure::TOOL {
+                let output = Box::pin(crate::erasure::call(services, &self.start)).await;
+                return Report::not_called(output.map_or_else(Outcome::Failed, Outcome::Completed));
+            }
             if self.start.tool.as_str() == crate::bulk::TOOL {
                 let output = Box::pin(crate::bulk::call(services.runs(), &self.start)).await;
                 return Report::not_called(output.map_or_else(Outcome::Failed, Outcome::Completed));

@@ -80,6 +80,8 @@ pub enum Derived {
         #[serde(default)]
         first: usize,
     },
+    /// The job that erases a run or a tenant.
+    Erase(crate::erasure::Subject),
     /// The child run of a fork; the request is complete.
     Child {
         /// The child runs whose steps it may keep.

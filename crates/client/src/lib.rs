@@ -36,6 +36,7 @@ mod addresses;
 mod bench;
 mod caps;
 mod commands;
+mod erasure;
 mod error;
 mod events;
 mod files;

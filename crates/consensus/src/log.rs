@@ -132,6 +132,25 @@ impl<D: Disk> Log<D> {
         })
     }
 
+    /// Begins a segment of zeros with `snapshot` and the entries after it, and removes all other segments.
+    pub(crate) fn rewrite(&mut self, snapshot: Snapshot) -> Result<(), Error> {
+        let entries = (snapshot.index + 1..=self.last()).map(|index| self.entry(index));
+        let entries = entries.collect::<Result<Vec<_>, _>>()?;
+        let mut hard_state = self.hard_state().clone();
+        hard_state.commit = hard_state.commit.max(snapshot.index);
+        let checkpoint = Checkpoint {
+            identity: self.identity(),
+            snapshot,
+            replaces_entries: true,
+        };
+        self.segments.start_afresh()?;
+        self.append(Batch {
+            hard_state: &hard_state,
+            checkpoint: Some(&checkpoint),
+            entries: &entries,
+        })
+    }
+
     /// The entry with this index, from memory or from the disk.
     pub(crate) fn entry(&self, index: u64) -> Result<Entry, Error> {
         let slot = self.contents.entries.get(index);

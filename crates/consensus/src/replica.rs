@@ -7,6 +7,7 @@ mod flush;
 mod lead;
 mod read;
 mod receive;
+mod scrub;
 mod start;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -35,13 +35,15 @@ pub enum RunCommand {
     SkipTimer,
     /// Make the next attempt of every step due, and run the functions that are held. Only a bulk operation sends it.
     TryAllNow,
+    /// End the run at once, without undos or orders to its children. Only the job that erases it sends this.
+    Abort,
 }
 
 impl RunCommand {
     /// Its name in the audit log and, with hyphens, in its route.
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Cancel => "cancel",
+            Self::Cancel | Self::Abort => "cancel",
             Self::Retry(_) => "retry",
             Self::Pause => "pause",
             Self::Resume => "resume",
@@ -61,7 +63,8 @@ impl RunCommand {
             | Self::Resume
             | Self::Undo
             | Self::SkipTimer
-            | Self::TryAllNow => None,
+            | Self::TryAllNow
+            | Self::Abort => None,
         }
     }
 
@@ -75,14 +78,15 @@ impl RunCommand {
             | Self::Undo
             | Self::TryNow(_)
             | Self::SkipTimer
-            | Self::TryAllNow => None,
+            | Self::TryAllNow
+            | Self::Abort => None,
         }
     }
 
     /// Whether a repetition has no further effect, so that it can be sent again when its response is lost.
     pub fn is_idempotent(&self) -> bool {
         match self {
-            Self::Cancel | Self::Pause | Self::Resume => true,
+            Self::Cancel | Self::Pause | Self::Resume | Self::Abort => true,
             // The run may have failed again in between.
             Self::Retry(_) | Self::Undo | Self::TryNow(_) | Self::TryAllNow => false,
             // It would end the timer after that one.
@@ -101,7 +105,8 @@ impl RunCommand {
             | Self::Undo
             | Self::TryNow(_)
             | Self::SkipTimer
-            | Self::TryAllNow => false,
+            | Self::TryAllNow
+            | Self::Abort => false,
         }
     }
 
@@ -158,6 +163,7 @@ impl From<BulkAction> for RunCommand {
 impl From<RunCommand> for Input {
     fn from(command: RunCommand) -> Self {
         match command {
+            RunCommand::Abort => Self::Abort,
             RunCommand::Cancel => Self::Cancel,
             RunCommand::Retry(options) => Self::Retry(options),
             RunCommand::Pause => Self::Control(Control::Pause),

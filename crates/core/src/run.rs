@@ -19,6 +19,7 @@
 //! Architecture Invariant: a feature uses the machine and never another feature. What two features share belongs to the
 //! machine, which calls each feature where a plan uses it.
 
+mod abort;
 mod agent;
 mod budget;
 mod calls;

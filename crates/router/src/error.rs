@@ -26,6 +26,8 @@ pub enum ErrorKind {
     Forbidden,
     /// The run is not in a state for it, or its key was used for another request.
     Conflict,
+    /// The run that the request would create was erased.
+    Gone,
     /// The node holds as many runs as it may.
     TooMany,
     /// Not now: a repetition may succeed.
@@ -62,6 +64,7 @@ impl RouteError {
             | ErrorKind::NotFound
             | ErrorKind::NotInRun
             | ErrorKind::Forbidden
+            | ErrorKind::Gone
             | ErrorKind::Conflict
             | ErrorKind::Damaged
             | ErrorKind::Internal => None,

@@ -394,6 +394,7 @@ fn of_submit(error: SubmitError, open: bool) -> Answered {
         SubmitError::Invalid(_)
         | SubmitError::NoSource(_)
         | SubmitError::Occupied(_)
+        | SubmitError::Erasing { .. }
         | SubmitError::UnknownOutcomes { .. }
         | SubmitError::KeyReused(_)
         | SubmitError::Exists(_)

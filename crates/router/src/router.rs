@@ -3,6 +3,7 @@
 mod bulk;
 mod commands;
 mod download;
+mod erasure;
 mod held_up;
 mod links;
 mod observe;

@@ -116,7 +116,7 @@ impl Routing {
     }
 
     /// The id of a run without a key: any will do, so that a shard which moves delays no new run.
-    fn new_id(&self) -> RunId {
+    pub(crate) fn new_id(&self) -> RunId {
         let cluster = self.cluster();
         let mut id = self.local.new_id();
         for _ in 1..limits::RUN_ID_TRIES {

@@ -65,6 +65,18 @@ impl Runs for Routing {
         Box::pin(async move { Ok(done(parent, self.send(parent, &request).await?)?) })
     }
 
+    fn abort(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>> {
+        let request = Request::Command(RunCommand::Abort, None);
+        Box::pin(async move {
+            match done(id, self.send(id, &request).await?) {
+                Err(error) if matches!(error.kind, ErrorKind::Conflict | ErrorKind::NotFound) => {
+                    Ok(())
+                }
+                done => Ok(done?),
+            }
+        })
+    }
+
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>> {
         Box::pin(async move {
             match done(
@@ -118,7 +130,7 @@ impl From<RouteError> for Unreached {
     fn from(error: RouteError) -> Self {
         Self {
             is_retryable: error.is_retryable(),
-            is_gone: error.kind == ErrorKind::NotFound,
+            is_gone: matches!(error.kind, ErrorKind::NotFound | ErrorKind::Gone),
             message: error.message,
         }
     }

@@ -18,6 +18,7 @@
 //!
 //! What never lives here: locks (the store has one around it), files, events.
 
+mod labeled;
 mod labels;
 mod list;
 mod order;

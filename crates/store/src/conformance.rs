@@ -9,6 +9,7 @@
 
 mod appends;
 mod clock;
+mod erasure;
 mod files;
 mod lists;
 mod payloads;
@@ -25,6 +26,7 @@ use futures_core::future::BoxFuture;
 
 pub use appends::*;
 pub use clock::TestClock;
+pub use erasure::*;
 pub use files::*;
 pub use lists::*;
 pub use payloads::*;
@@ -58,6 +60,7 @@ macro_rules! conformance_suite {
             a_payload_stays_when_it_comes_during_its_removal,
             a_reopened_run_outlives_its_record_in_history,
             a_file_goes_a_day_after_its_last_run,
+            the_mark_of_an_erased_run_is_retired,
         );
     };
     ($open:expr) => {
@@ -102,6 +105,10 @@ macro_rules! conformance_suite {
             an_unfinished_upload_is_removed,
             a_file_stays_only_if_a_run_names_it,
             a_file_stays_when_it_is_named_during_its_removal,
+            an_erased_run_is_gone_for_good,
+            a_run_is_either_reopened_or_erased,
+            runs_are_found_by_any_of_their_labels,
+            a_file_is_erased_with_its_last_run,
         );
     };
     (@retire $pair:expr; $($name:ident),+ $(,)?) => {

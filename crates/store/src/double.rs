@@ -14,8 +14,8 @@ use futures_core::stream::BoxStream;
 
 use crate::files::FileStore;
 use crate::{
-    Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
-    Unfinished, Write,
+    Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
+    RunStore, Summary, Table, Unfinished, Write,
 };
 
 /// A [`RunStore`] that hands everything on to another one, but for the methods that it defines itself.
@@ -42,6 +42,10 @@ pub trait Double: fmt::Debug + Send + Sync + 'static {
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         self.inner().list(filter, page)
+    }
+
+    fn erase(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<(), Error>> {
+        self.inner().erase(runs)
     }
 
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {
@@ -92,6 +96,18 @@ impl<D: Double> RunStore for D {
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
         self.inner().mark_certain(runs)
+    }
+
+    fn labeled(&self, query: LabelQuery) -> BoxFuture<'_, Result<Vec<LabeledRun>, Error>> {
+        self.inner().labeled(query)
+    }
+
+    fn erase(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<(), Error>> {
+        Double::erase(self, runs)
+    }
+
+    fn needs_scrub(&self) -> bool {
+        self.inner().needs_scrub()
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {

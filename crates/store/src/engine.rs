@@ -36,6 +36,15 @@ impl Engine {
     }
 }
 
+/// Waits on a thread of its own, since that of the caller may belong to a runtime.
+pub(crate) fn block_on<T: Send>(
+    work: impl Future<Output = Result<T, Error>> + Send,
+) -> Result<T, Error> {
+    let engine = Engine::start("crane-offline", 1)?;
+    let joined = std::thread::scope(|scope| scope.spawn(|| engine.handle().block_on(work)).join());
+    joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
 impl Drop for Engine {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {

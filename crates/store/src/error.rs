@@ -25,6 +25,9 @@ pub enum Error {
         /// What the writer expected.
         expected: Seq,
     },
+    /// The run was erased, and its id cannot be used again yet.
+    #[error("run {0} was erased")]
+    Erased(RunId),
     /// Free disk space is below the reserve: no new runs until space returns.
     #[error("free disk space is below the reserve of {reserve} bytes ({free} bytes free)")]
     DiskReserve {

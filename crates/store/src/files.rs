@@ -17,6 +17,7 @@
 //! Architecture Invariant: a file's row is durable before its first chunk, and gets its size after the last one. So a
 //! chunk without a row is garbage at any time, and removing a file is one write of rows.
 
+mod erasure;
 mod naming;
 mod record;
 mod sweep;
@@ -26,14 +27,16 @@ use std::fmt;
 use std::future::ready;
 
 use bytes::Bytes;
+use crane_core::RunId;
 use crane_core::file::FileId;
 use crane_core::payload::PayloadHash;
 use futures_core::future::BoxFuture;
 
 use crate::Error;
 use crate::blocks::BLOCK_BYTES;
+pub use erasure::{condemn, condemned, remove_of_tenant, remove_unnamed};
+pub(crate) use naming::{file_of_receipt, is_naming, named_by, named_in};
 pub use naming::{is_named_by, name_files};
-pub(crate) use naming::{is_naming, named_in};
 pub use record::{FileRecord, TABLES, read_chunk, record};
 pub(crate) use record::{changed_records, has_record, records_in};
 pub use sweep::{Survey, SweepTimes};
@@ -69,6 +72,11 @@ pub trait FileStore: Send + Sync {
 
     /// Those of the files that an existing run names, in the same order.
     fn named(&self, files: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>>;
+
+    /// The files that these runs name, in no order and perhaps several times.
+    fn named_by(&self, _runs: Vec<RunId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
+        Box::pin(ready(Ok(Vec::new())))
+    }
 
     /// Removes the chunks of this file, or with `None` of all files, unless the file has a row.
     fn release_chunks(&self, file: Option<FileId>) -> BoxFuture<'_, Result<(), Error>>;

@@ -19,6 +19,7 @@ mod frame;
 mod index;
 mod reader;
 mod retention;
+mod scrub;
 mod segment;
 mod verify;
 mod writer;
@@ -33,6 +34,7 @@ use crane_core::RunId;
 use crane_core::event::Labels;
 
 pub use reader::HistoryReader;
+pub(crate) use scrub::scrub;
 pub(crate) use verify::each_record;
 pub use verify::{Damage, verify};
 pub use writer::History;

@@ -25,6 +25,7 @@ pub mod conformance;
 pub mod double;
 pub mod embedded;
 mod engine;
+mod erasure;
 mod error;
 #[cfg(any(test, feature = "testing"))]
 pub mod faults;
@@ -64,6 +65,7 @@ use futures_core::stream::BoxStream;
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
+pub use erasure::{LabelQuery, LabeledRun};
 pub use error::Error;
 pub use rows::{Receipt, Row, RowQuery, RowWrite, Table};
 
@@ -354,6 +356,23 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
     /// no longer [in doubt](Summary::is_certain). A store may forget that when it is closed.
     fn mark_certain(&self, _runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// The runs with any of some stored labels.
+    fn labeled(&self, _query: LabelQuery) -> BoxFuture<'_, Result<Vec<LabeledRun>, Error>> {
+        Box::pin(std::future::ready(Err(erasure::unsupported())))
+    }
+
+    /// Removes those of the runs that have ended, with their receipts and the payloads that only they name; that is
+    /// durable when this returns. For as long as retention keeps runs, an append that would create one of them again
+    /// fails with [`Error::Erased`].
+    fn erase(&self, _runs: Vec<RunId>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(std::future::ready(Err(erasure::unsupported())))
+    }
+
+    /// Whether files of the store keep the bytes of erased runs until they are [scrubbed](embedded::scrub).
+    fn needs_scrub(&self) -> bool {
+        false
     }
 
     /// Number of runs by status, without deliveries.

@@ -12,12 +12,15 @@ use crate::{Filter, Unfinished};
 
 /// Every child has this label, with an empty value. The lists of PostgreSQL name it as well.
 pub(crate) const CHILD: &str = "=child";
-const PARENT: &str = "=parent";
+pub(crate) const PARENT: &str = "=parent";
 const SOURCE: &str = "=source";
 /// A delivery has the run that it reports under this label.
 pub(crate) const REPORTED: &str = "=reported";
 /// Only of runs whose priority is not the normal one.
 const PRIORITY: &str = "=priority";
+
+/// The keys of the labels by which a run names another one whose data it holds. It is erased with that one.
+pub(crate) const DERIVED_FROM: [&str; 3] = [PARENT, SOURCE, REPORTED];
 
 /// The labels of a child of this run.
 pub(crate) fn child_labels(parent: RunId) -> [(String, String); 2] {

@@ -35,8 +35,8 @@ use crate::catalog::Catalog;
 use crate::files::FileStore;
 use crate::rows::RowData;
 use crate::{
-    Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
-    Unfinished, Write, blocks,
+    Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
+    RunStore, Summary, Table, Unfinished, Write, blocks,
 };
 
 /// A store whose data are gone with its last handle.
@@ -101,26 +101,7 @@ impl MemoryStore {
 
     /// Removes every ended run, as retention does with old ones.
     pub fn retire_ended(&self) {
-        let Data {
-            runs,
-            catalog,
-            rows,
-            payloads,
-            ..
-        } = &mut *self.lock();
-        runs.retain(|run, _| {
-            let entry = catalog.get(*run);
-            let keep = entry.is_some_and(|entry| !entry.summary.status.is_ended());
-            if !keep {
-                catalog.remove(*run);
-                rows.forget_run(*run);
-            }
-            keep
-        });
-        payloads.retain(|_, (_, named_by)| {
-            named_by.retain(|run| runs.contains_key(run));
-            !named_by.is_empty()
-        });
+        self.lock().retire_ended();
     }
 
     fn on(data: Arc<Mutex<Data>>) -> Self {
@@ -200,6 +181,15 @@ impl RunStore for MemoryStore {
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
         self.lock().catalog.mark_certain(&runs);
+        future::ready(Ok(())).boxed()
+    }
+
+    fn labeled(&self, query: LabelQuery) -> BoxFuture<'_, Result<Vec<LabeledRun>, Error>> {
+        future::ready(Ok(self.lock().catalog.labeled(&query))).boxed()
+    }
+
+    fn erase(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<(), Error>> {
+        self.lock().erase(runs);
         future::ready(Ok(())).boxed()
     }
 

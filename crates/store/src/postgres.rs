@@ -33,6 +33,7 @@ mod batch;
 mod connect;
 mod counts;
 mod describe;
+mod erasure;
 mod failover;
 mod files;
 mod format1;

@@ -42,7 +42,7 @@ use crate::embedded;
 use crate::leases::LEASE_TTL;
 pub use crane_consensus::DAMAGED_LOG;
 pub use network::{Connection, Network, Stream};
-pub use offline::{LogPosition, backup, inspect, recover, verify_log};
+pub use offline::{LogPosition, backup, inspect, recover, scrub, verify_log};
 pub use store::ReplicatedStore;
 
 /// Default of [`Options::log_bytes`].

@@ -56,6 +56,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
         (status = OK, body = models::RunOrPlan, description = "The run that an earlier request with this key created; with `plan=only` the plan",
             headers(("location" = String, description = "URL path of the run"))),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another body, or the concurrency key of the plan refuses the run"),
+        (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many runs are waiting (`limits.pending_runs`)",
             headers(("retry-after" = u64, description = "Seconds to wait before the next attempt"))),
     ),
@@ -106,7 +107,7 @@ pub(in crate::api) async fn accept(
 }
 
 /// The run with its location; `created` is the status unless an earlier request has created it.
-pub(super) fn respond(accepted: crane_router::Accepted, created: StatusCode) -> Response {
+pub(in crate::api) fn respond(accepted: crane_router::Accepted, created: StatusCode) -> Response {
     let status = if accepted.created {
         created
     } else {

@@ -18,6 +18,8 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/runs/{id}/undo", Role::Operate),
     ("post", "/runs/{id}/mark-checked", Role::Operate),
     ("post", "/runs/{id}/retry", Role::Operate),
+    ("post", "/runs/{id}/erase", Role::Admin),
+    ("post", "/tenants/{name}/erase", Role::Admin),
     ("post", "/runs/{id}/signals/{name}", Role::Submit),
     ("post", "/runs/{id}/steps/{address}/approve", Role::Operate),
     ("post", "/runs/{id}/steps/{address}/reject", Role::Operate),

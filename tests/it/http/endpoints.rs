@@ -58,6 +58,14 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         "",
         409,
     ),
+    ("POST", "/runs/{id}/erase", "/runs/LIVE/erase", "", 409),
+    (
+        "POST",
+        "/tenants/{name}/erase",
+        "/tenants/acme/erase",
+        "",
+        409,
+    ),
     ("POST", "/runs/{id}/pause", "/runs/LIVE/pause", "", 202),
     ("POST", "/runs/{id}/resume", "/runs/LIVE/resume", "", 202),
     (

@@ -15,7 +15,7 @@ use crate::program::{Home, repository};
 const NAMES: &str = "
     runs_submitted_total runs_reopened_total runs_finished_total runs_active run_duration_seconds
     waits wait_oldest_seconds signals_total undos_failed_total budget_exhausted_total schedule_skipped_total
-    run_queue_wait_seconds runs_rejected_total runs_deduplicated_total
+    run_queue_wait_seconds runs_rejected_total runs_deduplicated_total runs_erased_total
     steps_total step_duration_seconds step_schedule_to_start_seconds step_retries_total
     step_timeouts_total
     actors actor_spawns_total actor_restarts_total actor_failures_total
@@ -25,7 +25,7 @@ const NAMES: &str = "
     journal_append_seconds journal_batch_records journal_bytes_total checkpoint_seconds
     snapshot_bytes_total recovery_seconds recovered_runs_total store_errors_total storage_bytes
     workers worker_slots tasks_waiting tasks_oldest_seconds task_wait_seconds tasks_total
-    payload_bytes_total hooks_accepted_total hooks_refused_total
+    payload_bytes_total runs_erased_total hooks_accepted_total hooks_refused_total
     http_requests_total http_request_seconds event_stream_subscribers build_info";
 
 #[test]

@@ -211,6 +211,22 @@ impl<D: Disk> Segments<D> {
         Ok(())
     }
 
+    /// Has the next frame begin a segment that was never used, and keeps no spare segments from here on.
+    pub(super) fn start_afresh(&mut self) -> Result<(), Error> {
+        self.spare_bytes = 0;
+        // The last one first, so that a power loss leaves no gap between the ids.
+        while self.sizes.len() > self.position(self.end) + 1 {
+            self.sizes.pop_back();
+            self.disk.remove(self.first + self.sizes.len() as u64)?;
+            self.disk.sync_directory()?;
+        }
+        let (segment, size) = (self.end.segment + 1, self.segment_bytes.min(FIRST_BYTES));
+        add_segment(&mut self.disk, segment, size, &[])?;
+        self.sizes.push_back(size);
+        self.end = Place { segment, offset: 0 };
+        Ok(())
+    }
+
     /// Where the last frame ends.
     pub(super) fn end(&self) -> Place {
         self.end

@@ -118,7 +118,7 @@ impl<D: Disk, M: StateMachine> Replica<D, M> {
         Self::with_log(log, machine, options)
     }
 
-    fn with_log(log: Log<D>, mut machine: M, options: Options) -> Result<Self, Error> {
+    pub(super) fn with_log(log: Log<D>, mut machine: M, options: Options) -> Result<Self, Error> {
         let snapshot = log.last_snapshot();
         let config = raft::Config {
             applied: snapshot.index,

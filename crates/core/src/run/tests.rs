@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 #![allow(clippy::needless_pass_by_value, reason = "helpers take json! literals")]
 
+mod abort;
 mod agents;
 mod answers;
 mod approvers;

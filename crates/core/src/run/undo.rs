@@ -90,6 +90,9 @@ impl Run {
             | Event::ErrorTraced(_)
             | Event::ApproversNamed(_) => return,
         };
+        if self.live.is_aborting {
+            return;
+        }
         if let Some(undoing) = &self.facts.undos.undoing {
             // Also if an undo has poisoned the run: users need the first cause.
             *event = self.end_after(undoing);

@@ -100,6 +100,10 @@ impl From<SubmitError> for RouteError {
                 ref unnamed,
             } => Self::new(ErrorKind::Conflict, error.to_string())
                 .with(json!({ "steps": unnamed, "unknown_outcomes": all })),
+            SubmitError::Erasing { ref tenant, job } => {
+                Self::new(ErrorKind::Conflict, error.to_string())
+                    .with(json!({ "tenant": tenant, "job": job }))
+            }
             SubmitError::Stopping => Self::stopping(),
             SubmitError::NotOwner(shard) => Self::elsewhere(shard),
             SubmitError::Store(error) => error.into(),
@@ -124,7 +128,11 @@ impl From<crane_store::Error> for RouteError {
                 refusal.retry_after = Some(SPACE_SECONDS);
                 refusal
             }
-            crane_store::Error::Unavailable(_) => Self::new(
+            crane_store::Error::Erased(run) => Self::new(
+ErrorKind::Gone,
+"the run of this key was erased, and is not started again; for a new run, use a new key",
+).with(json!({ "run_id": run })),
+crane_store::Error::Unavailable(_) => Self::new(
                 ErrorKind::Unavailable,
                 "the store is not available; accepted runs are kept, and new ones are accepted as \
                  soon as it is back",

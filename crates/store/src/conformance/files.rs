@@ -83,7 +83,7 @@ fn value_of(file: &FileRecord) -> String {
 
 impl Session {
     /// Writes the next batch of a run as a node does.
-    async fn tell_naming(&self, sample: &mut SampleRun) {
+    pub(super) async fn tell_naming(&self, sample: &mut SampleRun) {
         let append = sample.next_batch(self.epoch(sample.run));
         files::name_files(&*self.store, &append);
         self.write(append).await.expect("the batch is durable");
@@ -95,7 +95,7 @@ impl Session {
     }
 
     /// Whether the store has the file. It must have all of it or nothing.
-    async fn has_file(&self, file: &FileRecord) -> bool {
+    pub(super) async fn has_file(&self, file: &FileRecord) -> bool {
         let is_known = file_content(&*self.store, file.id).await.is_some();
         assert_eq!(self.has_chunk(file.id).await, is_known, "{file:?}");
         is_known

@@ -28,7 +28,7 @@ impl Session {
     }
 
     /// Whether the store has the payload; it must not have other bytes under its hash.
-    async fn has(&self, payload: &Payload) -> bool {
+    pub(super) async fn has(&self, payload: &Payload) -> bool {
         let read = self.range(payload, 0..usize::MAX).await;
         let text = payload.value.as_str().as_bytes();
         assert!(

@@ -42,6 +42,8 @@ enum Broken {
     Probe,
     /// Events are stored without their payloads.
     Payloads,
+    /// Erasing succeeds, and removes nothing.
+    Erasure,
 }
 
 #[derive(Debug)]
@@ -89,6 +91,11 @@ impl Double for BrokenStore {
             page.offset = 0;
         }
         self.inner.list(filter, page)
+    }
+
+    fn erase(&self, mut runs: Vec<RunId>) -> BoxFuture<'_, Result<(), Error>> {
+        runs.retain(|_| self.broken != Broken::Erasure);
+        self.inner.erase(runs)
     }
 
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {
@@ -236,4 +243,9 @@ control!(
     a_store_that_revives_removed_uploads_turns_the_suite_red,
     Expected,
     an_unfinished_upload_is_removed
+);
+control!(
+    a_store_that_erases_nothing_turns_the_suite_red,
+    Erasure,
+    an_erased_run_is_gone_for_good
 );

@@ -19,6 +19,7 @@ use super::live::{Chunk, FROM_HISTORY};
 use super::payloads::saver;
 use super::readers::{Request, thawed};
 use super::{EmbeddedStore, Shared, horizon, lock, read, record, write};
+use crate::erasure::{self, Erasure};
 use crate::waiter::Waiter;
 use crate::{Append, Error, Filter, Page, RowWrite, Table, files};
 
@@ -215,6 +216,11 @@ impl Applier<'_> {
                 expected,
             }));
         }
+        if stored == Seq(0)
+            && let Err(error) = self.shared.check_unmarked(run)
+        {
+            return Ok(Verdict::Refused(error));
+        }
         if !append.payloads.is_empty() {
             let unsynced = saver::write_unsynced(self.shared, &append)?;
             self.pending.open.unsynced.extend(unsynced);
@@ -332,6 +338,12 @@ impl Applier<'_> {
             }
             rows.lsn = self.pending.lsn;
         }
+        // A start passes over the records of these runs because of the horizon.
+        let marks = shared.marks_before(horizon);
+        let marked: Vec<RunId> = marks.into_iter().map(|(run, _)| run).collect();
+        for some in marked.chunks(record::RETIRED_AT_ONCE) {
+            self.pending.put_rows(shared, &erasure::unmark(some));
+        }
         if !runs.is_empty() {
             tracing::info!(runs = runs.len(), "retention removed finished runs");
         }
@@ -340,6 +352,16 @@ impl Applier<'_> {
             backlog.released.extend(runs);
             backlog.retire = true;
         });
+    }
+
+    /// Erases those of the runs that have ended; `at` is the time of the member that has asked for it.
+    pub(crate) fn erase(&mut self, runs: Vec<RunId>, at: Timestamp) {
+        let erasure = Erasure::of(&read(&self.shared.catalog), runs, at);
+        self.pending
+            .record(|out| record::put_rows(out, &erasure.marks()));
+        self.pending
+            .record(|out| record::put_retired(out, &erasure.runs));
+        self.shared.publish_erasure(&erasure, self.pending.lsn);
     }
 
     /// Writes a fragment of a large command at `offset` of the file `name`.

@@ -13,6 +13,7 @@
 
 mod cursor;
 mod history;
+mod marks;
 mod rows;
 
 use std::collections::{BTreeMap, HashSet};
@@ -49,6 +50,8 @@ pub(crate) struct Settings {
     pub(crate) retire_every: u64,
     /// The time after which it looks again although history has not grown.
     pub(crate) retire_interval: Duration,
+    /// How long ended runs and the marks of erased ones are kept.
+    pub(crate) retention_age: Duration,
 }
 
 /// What the checkpointer takes over when a store is opened.
@@ -180,6 +183,10 @@ impl Checkpointer {
             self.shared.flush_ahead()?;
         }
         self.release_payloads()?;
+        for answer in self.backlog.releases.drain(..) {
+            // The caller may have gone away.
+            let _ = answer.send(());
+        }
         for release in std::mem::take(&mut self.backlog.files) {
             release.carry_out(&self.shared);
         }

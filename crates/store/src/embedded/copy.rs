@@ -22,6 +22,7 @@ use super::layout::{At, PARTS, create_parts, create_private, remove_all, sync_di
 use super::snapshots::{Cursor, Snapshots};
 use super::{EmbeddedStore, Shared, export, frame, horizon, rebuild, segments};
 use crate::Error;
+use crate::faults::Faults;
 pub(crate) use stream::{Receiver, Sender};
 
 const OUTGOING: &str = "outgoing";
@@ -95,7 +96,7 @@ impl StoreCopy {
         Self(dir.join(COPIES.fetch_add(1, Ordering::Relaxed).to_string()))
     }
 
-    /// Has the next start of the replica in `root` install this copy, which is [`complete`].
+    /// Has the next start of the store in `root` install the parts that this copy has.
     pub(crate) fn accept(self, root: &Path) -> Result<(), Error> {
         fs::rename(&self.0, root.join(INSTALLING)).at("cannot rename", &self.0)?;
         sync_dir(root)
@@ -173,7 +174,7 @@ pub(crate) fn complete(dir: &Path) -> Result<(), Error> {
 
 /// Replaces the contents of the closed store in `root` with an accepted copy, if there is one. After a crash it
 /// continues where it was interrupted.
-pub(super) fn install(root: &Path) -> Result<(), Error> {
+pub(super) fn install(root: &Path, faults: &Faults) -> Result<(), Error> {
     let dir = root.join(INSTALLING);
     if !dir.is_dir() {
         return Ok(());
@@ -181,7 +182,9 @@ pub(super) fn install(root: &Path) -> Result<(), Error> {
     for part in contents().chain([STAGING]) {
         let (new, old) = (dir.join(part), root.join(part));
         if new.exists() {
+            faults.pass("install.remove").at("cannot remove", &old)?;
             remove_all(&old)?;
+            faults.pass("install.rename").at("cannot rename", &new)?;
             fs::rename(&new, &old).at("cannot rename", &new)?;
             sync_dir(root)?;
         }

@@ -13,6 +13,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crane_core::RunId;
 use crane_core::file::FileId;
 use futures_core::future::BoxFuture;
 use tokio::sync::oneshot;
@@ -88,6 +89,11 @@ impl FileStore for EmbeddedStore {
             files::named_in(&lock(&self.shared.rows).data, &catalog, *id)
         });
         Box::pin(std::future::ready(Ok(ids)))
+    }
+
+    fn named_by(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
+        let named = files::named_by(&lock(&self.shared.rows).data, &runs);
+        Box::pin(std::future::ready(Ok(named)))
     }
 
     fn release_chunks(&self, file: Option<FileId>) -> BoxFuture<'_, Result<(), Error>> {

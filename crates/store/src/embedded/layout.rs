@@ -15,7 +15,7 @@
 //!   HORIZON      runs that ended before this time are gone
 //!   replica/     the replicated log
 //!   staging/     large commands whose last fragment is missing
-//!   incoming/    a copy that is being received; installing/ when it is complete
+//!   incoming/    a copy that is being received, or the new parts of any scrub; installing/ when they are complete
 //! ```
 //!
 //! After a file is created, renamed or removed, its directory is synced: without that a power loss may

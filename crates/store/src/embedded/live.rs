@@ -171,6 +171,15 @@ impl LiveTable {
         })
     }
 
+    /// Any run that `is_wanted`.
+    pub(crate) fn find(&self, is_wanted: impl Fn(&Live) -> bool) -> Option<RunId> {
+        self.shards.iter().find_map(|shard| {
+            let runs = lock(shard);
+            runs.iter()
+                .find_map(|(run, live)| is_wanted(live).then_some(*run))
+        })
+    }
+
     /// The oldest segment a run needs, if it is here and needs any.
     pub(crate) fn oldest(&self, run: RunId) -> Option<u32> {
         self.with(run, |runs| runs.get(&run)?.oldest())

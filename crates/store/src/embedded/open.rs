@@ -56,7 +56,7 @@ impl EmbeddedStore {
     /// Opens the store as the copy of a replicated one, to which only an [`Applier`](super::applier::Applier) writes.
     pub(crate) fn open_replica(options: &Options) -> Result<Self, Error> {
         let layout = Layout::open(&options.dir, &options.faults)?;
-        copy::install(&options.dir)?;
+
         Ok(Self::open_in(layout, options, true)?.0)
     }
 
@@ -68,6 +68,7 @@ impl EmbeddedStore {
         is_replica: bool,
     ) -> Result<(Self, Option<Journal>), Error> {
         let metrics = Metrics::default();
+        copy::install(&options.dir, &options.faults)?;
         migration::run(options)?;
         let begun = (options.now)();
         copy::remove_leftovers(&options.dir)?;
@@ -222,6 +223,7 @@ impl Settings {
                 .unwrap_or(usize::MAX)
                 .max(options.spare_segments),
             retire_every: u64::from(options.history_segment_bytes / 8).max(1),
+            retention_age: options.retention.age,
             retire_interval: (options.retention.age / 8)
                 .clamp(Duration::from_secs(1), Duration::from_secs(600)),
         }

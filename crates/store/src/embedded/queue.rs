@@ -12,6 +12,7 @@ use super::{Mutex, lock};
 use crane_core::RunId;
 
 use crate::Write;
+use crate::erasure::Erasure;
 pub(crate) use crate::waiter::Waiter;
 
 /// What is to be written.
@@ -20,6 +21,10 @@ pub(crate) enum Task {
     Write(Write),
     /// Retention has removed these runs.
     Retired(Vec<RunId>),
+    /// Those of these runs that have ended are to be erased.
+    Erase(Vec<RunId>),
+    /// The same, once it is known which they are.
+    Erased(Erasure),
     /// Nothing: somebody asks whether a write would become durable.
     Probe,
 }

@@ -234,7 +234,12 @@ fn thaw(shared: &Shared, job: Job) {
     };
     match found {
         Ok(Some(finished)) => {
-            shared.live.thaw(run, thawed(finished));
+            // Under the lock that an erasure takes, which may have come meanwhile.
+            let catalog = read(&shared.catalog);
+            if catalog.get(run).is_some() {
+                shared.live.thaw(run, thawed(finished));
+            }
+            drop(catalog);
             shared
                 .work
                 .add(|backlog| backlog.dirtied.push((FROM_HISTORY, run)));

@@ -73,6 +73,7 @@ pub(super) fn is_damage(error: &Error) -> bool {
         | Error::RowChanged { .. }
         | Error::Fenced { .. }
         | Error::Conflict { .. }
+        | Error::Erased(_)
         | Error::DiskReserve { .. }
         | Error::InUse { .. }
         | Error::Unavailable(_)

@@ -34,7 +34,7 @@ use crate::catalog::Catalog;
 use crate::history::{History, HistoryReader};
 use crate::metrics::Trouble;
 use crate::rows::RowData;
-use crate::{Encoded, Error, codec};
+use crate::{Encoded, Error, codec, erasure};
 use expired::Expired;
 
 /// The state of a store as it is on disk.
@@ -99,6 +99,7 @@ pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, E
             );
             continue;
         }
+        replay.remove_erased();
         replay.check_orphans(&journal, options)?;
         return assemble(&journal, history, loaded, cursor, replay, &ids, &found);
     }
@@ -327,6 +328,14 @@ impl Replay {
             self.changed.push(run);
         }
         Ok(())
+    }
+
+    /// Forgets the runs that have a mark, whose records stay in history.
+    fn remove_erased(&mut self) {
+        for (run, _) in erasure::marks(|query| self.rows.rows(query)) {
+            self.remove(run);
+            self.catalog.remove(run);
+        }
     }
 
     /// A run without a beginning is a loss, unless it has ended: then retention has removed it.

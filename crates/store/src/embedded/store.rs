@@ -21,8 +21,8 @@ use super::shared::Shared;
 use super::{backup, lock, read, write};
 use crate::files::FileStore;
 use crate::{
-    Ack, Backup, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary,
-    Table, Unfinished, Write,
+    Ack, Backup, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery,
+    RunImage, RunStore, Summary, Table, Unfinished, Write,
 };
 
 /// The embedded store: a handle to its threads and to the state that they share.
@@ -108,6 +108,19 @@ impl RunStore for EmbeddedStore {
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
         write(&self.shared.catalog).mark_certain(&runs);
         Box::pin(std::future::ready(Ok(())))
+    }
+
+    fn labeled(&self, query: LabelQuery) -> BoxFuture<'_, Result<Vec<LabeledRun>, Error>> {
+        let found = read(&self.shared.catalog).labeled(&query);
+        Box::pin(std::future::ready(Ok(found)))
+    }
+
+    fn erase(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.erase_runs(runs))
+    }
+
+    fn needs_scrub(&self) -> bool {
+        true
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {

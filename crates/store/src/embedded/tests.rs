@@ -12,6 +12,7 @@ mod golden;
 pub(crate) mod kit;
 mod payloads;
 mod probing;
+pub(crate) mod scrub;
 mod space;
 
 use std::sync::Arc;

@@ -8,6 +8,7 @@
 pub(super) mod copy;
 mod files;
 
+use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,9 +23,9 @@ use super::record::{self, Image, Record};
 use super::snapshots::{Cursor, Snapshots};
 use super::{Options, backup, export, horizon, migration, scan, segments};
 use crate::named::NamedPayloads;
-use crate::{Error, codec, history};
+use crate::{Error, RowWrite, codec, erasure, history};
 use copy::{copy_dir, copy_place};
-use files::KnownFiles;
+use files::{KnownFiles, rows_of};
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,14 +72,20 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
         return verify_migrated(dir);
     }
     migration::finish(dir, &Default::default())?;
+    super::copy::install(dir, &Default::default())?;
     let mut check = Check::default();
     check.report.findings = backup::missing_files(dir)?;
     check.history(&layout.history(), horizon::read(dir)?)?;
     check.snapshots(&layout.snapshots())?;
     check.exports(&layout.export())?;
     // Apart from those of the journal, where a removed run may have the id of one of these.
-    let elsewhere = std::mem::take(&mut check.named);
+    let mut elsewhere = std::mem::take(&mut check.named);
     check.journal(&layout.journal())?;
+    // Their records stay in history without their payloads.
+    for run in &check.erased {
+        elsewhere.0.remove(run);
+        check.known.remove(run);
+    }
     let dir = PayloadDir(layout.payloads());
     for payload in NamedPayloads::distinct([elsewhere, check.named]) {
         let (hash, path) = (payload.hash, dir.content(payload.hash));
@@ -144,6 +151,8 @@ struct Check {
     in_journal: RunMap<InJournal>,
     named: NamedPayloads,
     files: KnownFiles,
+    /// The runs that have a mark.
+    erased: HashSet<RunId>,
     epoch: Epoch,
     /// That of the snapshots, if they can be read.
     cursor: Option<Cursor>,
@@ -224,7 +233,10 @@ impl Check {
             let snapshots = Snapshots::open(&copy)?;
             // `check_all` reports a damaged cursor.
             self.cursor = snapshots.cursor().ok().flatten();
-            self.files = KnownFiles::of(&snapshots);
+            let rows = rows_of(&snapshots);
+            self.files = KnownFiles::of(&rows);
+            let marks = erasure::marks(|query| rows.rows(query));
+            self.erased = marks.into_iter().map(|(run, _)| run).collect();
             snapshots.check_all(|row| match row {
                 Ok((run, image)) => self.snapshot(dir, run, &image),
                 Err(error) => self.find(dir, None, None, error.to_string()),
@@ -337,7 +349,7 @@ impl Check {
                     None
                 }
                 Ok(Record::Rows(bytes)) => codec::decode_row_write(bytes)
-                    .and_then(|write| self.files.apply(&write))
+                    .and_then(|write| self.rows(&write))
                     .err()
                     .map(|error| error.to_string()),
                 Ok(Record::Append(run, image)) => {
@@ -358,6 +370,17 @@ impl Check {
             self.find(&path, Some(offset), None, detail);
         }
         self.report.records += u64::from(count);
+    }
+
+    /// Follows a write of rows in the journal.
+    fn rows(&mut self, write: &RowWrite) -> Result<(), Error> {
+        for (run, is_marked) in erasure::changed_marks(write) {
+            match is_marked {
+                true => self.erased.insert(run),
+                false => self.erased.remove(&run),
+            };
+        }
+        self.files.apply(write)
     }
 
     fn append(&mut self, path: &Path, segment: u32, offset: u64, run: RunId, image: &Image<'_>) {

@@ -32,13 +32,15 @@ pub(crate) struct Backlog {
     pub(crate) passive: Vec<RunId>,
     /// Runs whose references to payloads go, unless the run exists.
     pub(crate) released: Vec<RunId>,
+    /// Who waits until these references are gone.
+    pub(crate) releases: Vec<oneshot::Sender<()>>,
     /// Files whose chunks go, unless they have a row.
     pub(crate) files: Vec<Release>,
     /// Bytes of payloads since the backlog was taken.
     pub(crate) payload_bytes: usize,
     /// Who waits for a checkpoint of everything.
     pub(crate) requests: Vec<oneshot::Sender<Result<(), Error>>>,
-    /// Runs whose snapshots go, since a replica has retired them.
+    /// Runs whose snapshots go, since a replica has retired them or they were erased.
     pub(crate) outdated: Vec<RunId>,
     /// Who waits for a copy of the store.
     pub(crate) copies: Vec<oneshot::Sender<Result<StoreCopy, Error>>>,
@@ -73,6 +75,7 @@ impl Backlog {
             || self.close
             || self.abandon
             || !self.files.is_empty()
+            || !self.releases.is_empty()
             || !self.requests.is_empty()
             || !self.copies.is_empty()
     }
@@ -83,6 +86,7 @@ impl Backlog {
         other.dirtied.append(&mut self.dirtied);
         other.passive.append(&mut self.passive);
         other.released.append(&mut self.released);
+        other.releases.append(&mut self.releases);
         other.files.append(&mut self.files);
         self.payload_bytes = 0;
         self.sealed = false;

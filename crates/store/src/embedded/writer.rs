@@ -22,7 +22,8 @@ use super::layout::is_no_space;
 use super::live::{Chunk, RunMap};
 use super::queue::{Job, Task, Waiter};
 use super::readers::Request;
-use super::{Shared, lock, read, record, write};
+use super::{Shared, erasure, lock, read, record, write};
+use crate::erasure::Erasure;
 use crate::metrics::Trouble;
 use crate::{Append, Error, RowWrite, Table, Write};
 
@@ -99,9 +100,10 @@ impl Writer {
     fn add(&mut self, job: Job) -> Result<(), Error> {
         loop {
             let verdict = match &job.task {
+                Task::Erase(runs) => return self.erase(runs.clone(), job.waiter),
                 Task::Write(Write::Append(append)) => self.judge_append(append),
                 Task::Write(Write::Rows(write)) => self.judge_rows(write),
-                Task::Retired(_) => Verdict::Accept,
+                Task::Retired(_) | Task::Erased(_) => Verdict::Accept,
                 Task::Probe => {
                     self.probes.push(job.waiter);
                     return Ok(());
@@ -127,6 +129,15 @@ impl Writer {
                 }
             }
         }
+    }
+
+    /// Erases runs in a frame of their own, so that no append is judged by a catalog that is about to change.
+    fn erase(&mut self, runs: Vec<RunId>, waiter: Waiter) -> Result<(), Error> {
+        self.commit()?;
+        let erasure = Erasure::of(&read(&self.shared.catalog), runs, self.shared.now());
+        let task = Task::Erased(erasure);
+        self.put(Job { task, waiter });
+        self.commit()
     }
 
     fn judge_append(&self, append: &Append) -> Verdict {
@@ -175,6 +186,9 @@ impl Writer {
         };
         if stored == expected {
             let is_new = stored == Seq(0);
+            if is_new && let Err(error) = self.shared.check_unmarked(run) {
+                return refuse(error);
+            }
             return match is_new.then(|| self.shared.disk.refusing()).flatten() {
                 Some(error) => refuse(error),
                 None => Verdict::Accept,
@@ -227,8 +241,9 @@ impl Writer {
                 changing.extend(write.rows.keys().cloned());
             }
             Task::Retired(runs) => self.frame.record(|out| record::put_retired(out, runs)),
-            // Answered without a record.
-            Task::Probe => return,
+            Task::Erased(erased) => erasure::put_records(&mut self.frame, erased),
+            // Answered without a record, or replaced before.
+            Task::Probe | Task::Erase(_) => return,
         }
         self.accepted.push(job);
     }
@@ -251,7 +266,11 @@ impl Writer {
                     refused.insert(append.run, append.expected);
                     job.waiter.tell(Err(error.clone()));
                 }
-                Task::Write(_) | Task::Retired(_) | Task::Probe => self.put(job),
+                Task::Write(_)
+                | Task::Retired(_)
+                | Task::Erase(_)
+                | Task::Erased(_)
+                | Task::Probe => self.put(job),
             }
         }
     }
@@ -325,7 +344,7 @@ impl Writer {
         let shared = Arc::clone(&self.shared);
         let segment = self.journal.segment();
         let mut waiters = Vec::with_capacity(self.accepted.len());
-        let mut row_writes = Vec::new();
+        let (mut row_writes, mut erased) = (Vec::new(), None);
         {
             let mut catalog = write(&shared.catalog);
             for job in self.accepted.drain(..) {
@@ -347,9 +366,13 @@ impl Writer {
                         }
                     }
                     Task::Write(Write::Rows(write)) => row_writes.push(write),
-                    Task::Retired(_) | Task::Probe => {}
+                    Task::Erased(erasure) => erased = Some(erasure),
+                    Task::Retired(_) | Task::Erase(_) | Task::Probe => {}
                 }
             }
+        }
+        if let Some(erasure) = erased {
+            shared.publish_erasure(&erasure, self.journal.lsn());
         }
         {
             // In one piece: a reader that sees the number has seen every write before it.

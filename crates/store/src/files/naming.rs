@@ -72,6 +72,20 @@ pub(crate) fn named_in(rows: &RowData, catalog: &Catalog, file: FileId) -> bool 
     })
 }
 
+/// The files that these runs have named.
+pub(crate) fn named_by(rows: &RowData, runs: &[RunId]) -> Vec<FileId> {
+    let receipts = runs.iter().flat_map(|run| rows.receipts_of(*run));
+    let namings = receipts.filter(is_naming).filter_map(|write| write.receipt);
+    namings
+        .filter_map(|receipt| file_of_receipt(&receipt.key))
+        .collect()
+}
+
+/// The file in the key of a receipt.
+pub(crate) fn file_of_receipt(key: &str) -> Option<FileId> {
+    key.split_once('/')?.0.parse().ok()
+}
+
 fn receipt_key(file: FileId, run: RunId) -> String {
     format!("{file}/{run}")
 }

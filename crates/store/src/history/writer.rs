@@ -136,11 +136,18 @@ impl History {
     /// When the run that ended first, of those in the oldest segment, ended; `None` when there are
     /// no runs. How far back the history reaches.
     pub fn oldest(&self) -> Option<Timestamp> {
-        self.sealed
-            .front()
-            .or(self.active.as_ref().map(|active| &active.info))
-            .map(|info| info.oldest)
-            .filter(|oldest| oldest.0 != i64::MAX)
+        // A scrub may have left segments without a run.
+        self.first_ends().find(|oldest| oldest.0 != i64::MAX)
+    }
+
+    /// A time before which no run of any segment ended.
+    pub(crate) fn earliest_end(&self) -> Timestamp {
+        self.first_ends().min().unwrap_or(Timestamp(i64::MAX))
+    }
+
+    fn first_ends(&self) -> impl Iterator<Item = Timestamp> {
+        let active = self.active.as_ref().map(|active| &active.info);
+        self.sealed.iter().chain(active).map(|info| info.oldest)
     }
 
     /// Bytes appended since the last sync.

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use crane_core::file::FileId;
 use crane_core::payload::PayloadHash;
-use crane_core::{Epoch, Json, RunId, Seq};
+use crane_core::{Epoch, Json, RunId, Seq, Timestamp};
 
 use crate::catalog::Catalog;
+use crate::erasure::{self, Erasure};
 use crate::rows::RowData;
 use crate::{Append, Encoded, Error, RowWrite, codec};
 
@@ -55,6 +56,9 @@ impl Data {
             let is_repeat = upto <= stored.0 && self.holds(append)?;
             return if is_repeat { Ok(()) } else { conflict };
         }
+        if stored == Seq(0) {
+            erasure::check_unmarked(&self.rows, append.run)?;
+        }
         if let (Some((free, reserve)), Seq(0)) = (self.reserve, stored) {
             return Err(Error::DiskReserve { free, reserve });
         }
@@ -71,6 +75,34 @@ impl Data {
         self.catalog
             .live(append.run, &append.summary, append.labels.as_deref());
         Ok(())
+    }
+
+    /// Erases those of the runs that have ended.
+    pub(super) fn erase(&mut self, runs: Vec<RunId>) {
+        let erasure = Erasure::of(&self.catalog, runs, Timestamp(0));
+        self.rows.apply(&erasure.marks());
+        self.remove(&erasure.runs);
+    }
+
+    /// Removes every ended run, and the marks of erased ones.
+    pub(super) fn retire_ended(&mut self) {
+        let all = self.runs.keys().copied().collect();
+        self.remove(&Erasure::of(&self.catalog, all, Timestamp(0)).runs);
+        let marks = erasure::marks(|query| self.rows.rows(query));
+        let marked: Vec<RunId> = marks.into_iter().map(|(run, _)| run).collect();
+        self.rows.apply(&erasure::unmark(&marked));
+    }
+
+    fn remove(&mut self, runs: &[RunId]) {
+        for run in runs {
+            self.runs.remove(run);
+            self.catalog.remove(*run);
+            self.rows.forget_run(*run);
+        }
+        self.payloads.retain(|_, (_, named_by)| {
+            named_by.retain(|run| self.runs.contains_key(run));
+            !named_by.is_empty()
+        });
     }
 
     /// Changes rows of a table.

@@ -1,5 +1,6 @@
 //! The chunks of files in memory.
 
+use crane_core::RunId;
 use crane_core::file::FileId;
 use futures_core::future::BoxFuture;
 use futures_util::{FutureExt, future};
@@ -24,6 +25,10 @@ impl FileStore for MemoryStore {
         let data = self.lock();
         ids.retain(|id| files::named_in(&data.rows, &data.catalog, *id));
         future::ready(Ok(ids)).boxed()
+    }
+
+    fn named_by(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
+        future::ready(Ok(files::named_by(&self.lock().rows, &runs))).boxed()
     }
 
     fn release_chunks(&self, only: Option<FileId>) -> BoxFuture<'_, Result<(), Error>> {

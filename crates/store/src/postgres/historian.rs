@@ -224,6 +224,7 @@ async fn retire(shared: &Shared) -> Result<(), Problem> {
             .await?;
         if removed == 0 {
             drop(loan);
+            super::erasure::remove_marks(shared, &before).await?;
             return payloads::release(shared).await;
         }
         tracing::debug!(removed, "removed old runs");

@@ -40,6 +40,7 @@ const LEASE_POLL: Duration = Duration::from_millis(250);
 const ADDITIONS: &[(&str, &str)] = &[
     ("runs_in_doubt", include_str!("migrations/doubts.sql")),
     ("file_chunks", include_str!("migrations/files.sql")),
+    ("erased_runs", include_str!("migrations/erasure.sql")),
 ];
 
 /// Key of the advisory lock: `crane` as a number.

@@ -217,6 +217,9 @@ impl Writer {
                 return Ok(Ok(()));
             }
             if verdict.stored == append.expected {
+                if append.expected == Seq(0) && self.is_erased(append).await? {
+                    return Ok(Err(Error::Erased(append.run)));
+                }
                 tokio::time::sleep(limits::LAZY_DELAY).await;
                 continue;
             }
@@ -295,6 +298,17 @@ impl Writer {
             group.settle(job, Ok(()));
         }
         Ok(())
+    }
+
+    /// Whether the run has the mark of an erased one.
+    async fn is_erased(&mut self, append: &Append) -> Result<bool, Stop> {
+        let mut delays = Delays::new(self.shared.lease.ttl());
+        loop {
+            let answer = self.query(super::erasure::MARK, &[&Uuid(append.run)]).await;
+            if let Some(rows) = self.endure(answer, &mut delays).await? {
+                return Ok(!rows.is_empty());
+            }
+        }
     }
 
     /// The run's last stored event.

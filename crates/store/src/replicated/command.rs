@@ -83,6 +83,8 @@ pub(super) enum Change {
     Retire { before: i64 },
     /// Begins a new cluster: ends all lives and sessions, and raises all epochs to this one at least.
     Reset { epoch: u64 },
+    /// Erases those of the runs that have ended, at this time in microseconds since the Unix epoch.
+    Erase { runs: Vec<RunId>, at: i64 },
 }
 
 /// The bytes of a command.

@@ -228,7 +228,7 @@ impl Driver {
     fn flush(&mut self) -> Result<(), Error> {
         self.follow_leader();
         let machine = self.replica.machine_mut();
-        machine.session.seal(&*machine.local, self.now);
+        machine.session.seal(&machine.local, self.now);
         while let Some(command) = self
             .view
             .1

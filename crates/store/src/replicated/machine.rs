@@ -151,6 +151,9 @@ impl Machine {
                     self.mark.horizon = Some(horizon.0);
                     applier.retire(horizon, expiring);
                 }
+                (Some(Change::Erase { runs, at }), None) => {
+                    applier.erase(runs.clone(), Timestamp(*at))
+                }
                 (Some(change), None) => outcome = self.change(applier, change, origin, term)?,
                 (None, None) if kind == Kind::Fragment => {}
                 (None, None) => verdicts = self.write(applier, whole.as_deref().unwrap_or(body))?,

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
 
 use crane_consensus::{Error as LogError, LogInfo, Replica, segment_file_name};
 use crane_core::NodeName;
@@ -11,8 +10,8 @@ use super::LOG_BYTES;
 use super::directory::{self, NodeFile, name_and_address};
 use super::machine::Machine;
 use crate::embedded::layout::Layout;
-use crate::embedded::{self, EmbeddedStore, Finding, is_replicated};
-use crate::engine::Engine;
+use crate::embedded::{self, EmbeddedStore, Finding, Scrubbed, is_replicated};
+use crate::engine::block_on;
 use crate::{Backup, Error, RunStore as _};
 
 /// How far the log of a member reaches. The best one to recover has the highest term, and then the highest index.
@@ -124,6 +123,39 @@ pub fn backup(local: embedded::Options, to: PathBuf) -> Result<Backup, Error> {
     })
 }
 
+/// Rewrites the directory of a stopped member, its log included, as [`embedded::scrub`] does for a node alone. The
+/// member can serve no old entries afterwards, so one that lags behind copies its files.
+///
+/// # Errors
+/// As [`inspect`] and [`embedded::scrub`].
+pub fn scrub(local: embedded::Options) -> Result<Scrubbed, Error> {
+    let local = embedded::for_scrub(local);
+    read_log(&local)?;
+    let machine = open_machine(&local)?;
+    let file = NodeFile::read(&local.dir)?;
+    if file.is_recovering {
+        let problem = "the recovery of this node was interrupted; run crane store recover again";
+        return Err(Error::Unsuitable(problem.into()));
+    }
+    // After a copy, the store may have other commands than the log has at the same places.
+    let committed = if file.is_caught_up {
+        machine.index()
+    } else {
+        0
+    };
+    let (machine, undecided) = Replica::scrub(
+        directory::open_disk(&local.dir)?,
+        machine,
+        directory::log_options(LOG_BYTES)?,
+        committed,
+    )?;
+    machine.check()?;
+    Ok(Scrubbed {
+        undecided,
+        ..machine.local.scrub()?
+    })
+}
+
 fn open_machine(local: &embedded::Options) -> Result<Machine, Error> {
     Machine::new(
         Arc::new(EmbeddedStore::open_replica(local)?),
@@ -166,11 +198,4 @@ fn position(local: &embedded::Options, log: &LogInfo) -> Result<LogPosition, Err
         last_index: log.last_index,
         members,
     })
-}
-
-/// Waits on a thread of its own, since that of the caller may belong to a runtime.
-fn block_on<T: Send>(work: impl Future<Output = Result<T, Error>> + Send) -> Result<T, Error> {
-    let engine = Engine::start("crane-offline", 1)?;
-    let joined = thread::scope(|scope| scope.spawn(|| engine.handle().block_on(work)).join());
-    joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }

@@ -94,7 +94,8 @@ impl Ownership {
             Change::Acquire { .. }
             | Change::Hand { .. }
             | Change::DeclareDead { .. }
-            | Change::Retire { .. } => {}
+            | Change::Retire { .. }
+            | Change::Erase { .. } => {}
         }
         outcome
     }

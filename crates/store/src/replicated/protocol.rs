@@ -51,6 +51,8 @@ pub(super) struct Hello {
     pub(super) now: Option<i64>,
     /// Whether its version applies the chunks of files.
     pub(super) keeps_files: bool,
+    /// Whether its version applies the erasure of runs.
+    pub(super) erases_runs: bool,
 }
 
 /// A request to the leader or its response, with an id that the asking node has chosen.

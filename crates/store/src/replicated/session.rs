@@ -13,10 +13,11 @@ use tokio::sync::oneshot;
 
 use super::command::{self, Change, FRAGMENT_BYTES, Kind, Origin};
 use super::ownership::Outcome;
+use crate::embedded::EmbeddedStore;
 use crate::files::Chunk;
 use crate::metrics::Metrics;
 use crate::waiter::Waiter;
-use crate::{Error, RunStore, Write, rows};
+use crate::{Error, RunStore as _, Write, rows};
 
 /// Fragments in progress.
 const FRAGMENT_WINDOW: usize = 8;
@@ -89,7 +90,7 @@ impl Session {
     }
 
     /// Makes a command of the queued jobs, unless one is in progress. `local` may refuse new runs.
-    pub(super) fn seal(&mut self, local: &dyn RunStore, now: Duration) {
+    pub(super) fn seal(&mut self, local: &EmbeddedStore, now: Duration) {
         if self.proposals.is_empty() {
             (self.progress_at, self.retries) = (now, 0);
         }
@@ -240,10 +241,12 @@ pub(super) fn respond(responder: Option<Responder>, outcome: Result<Outcome, Err
 
 /// The checks that depend on this node, and so cannot be made when a command is applied. Returns whether the write
 /// has a fence.
-fn admit(write: &Write, local: &dyn RunStore) -> Result<bool, Error> {
+fn admit(write: &Write, local: &EmbeddedStore) -> Result<bool, Error> {
     match write {
         Write::Append(append) if append.expected == Seq(0) => {
-            local.refusing().map_or(Ok(()), Err)?
+            // It would be refused later, but the log would have its data again.
+            local.check_unmarked(append.run)?;
+            local.refusing().map_or(Ok(()), Err)?;
         }
         Write::Append(_) => {}
         Write::Rows(write) => rows::check_size(write)?,

@@ -50,6 +50,7 @@ impl Shared {
             has_runs: local.has_runs(),
             has_rows: local.has_rows(),
             keeps_files: true,
+            erases_runs: true,
             ..Hello::default()
         };
         Self {

@@ -1,5 +1,6 @@
 //! `ReplicatedStore`: opening, the members, and the ways to its driver.
 
+mod erasure;
 mod files;
 mod leases;
 mod runs;

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 mod copies;
+mod erasure;
 mod files;
 mod founding;
 mod kit;

@@ -184,6 +184,13 @@ impl RowData {
         self.tables.values().all(|table| table.rows.is_empty())
     }
 
+    /// Whether a table has a row.
+    pub(crate) fn has_rows(&self, table: &Table) -> bool {
+        self.tables
+            .get(table)
+            .is_some_and(|table| !table.rows.is_empty())
+    }
+
     /// One row.
     pub fn row(&self, table: &Table, key: &str) -> Option<Json> {
         self.tables.get(table)?.rows.get(key).cloned()

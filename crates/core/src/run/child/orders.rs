@@ -41,7 +41,8 @@ impl Run {
 
     /// Sends the orders that are due at the end of a turn.
     pub(in crate::run) fn order_children(&mut self, now: Timestamp, turn: &mut Turn) {
-        if !self.facts.children.are_open() {
+        // Only an aborted run is cancelled before its children.
+        if !self.facts.children.are_open() || self.phase == crate::run::Phase::Cancelled {
             self.live.check_children_at = None;
             return;
         }

@@ -68,6 +68,7 @@ impl Run {
             (_, Input::Planning(call)) => self.planner_call(call, limits, decision)?,
             (_, Input::Control(control)) => self.control(control, decision)?,
             (_, Input::TryNow(step)) => self.try_now(&step, now, decision)?,
+            (_, Input::Abort) => self.abort(decision)?,
             (_, Input::TryAllNow) => self.try_all_now(now, decision)?,
             (_, Input::SkipTimer) => self.skip_timer(now, limits, decision)?,
             (_, Input::Order(order, retry)) => self.ordered(order, retry, limits, decision),

@@ -75,7 +75,7 @@ impl Run {
     }
 
     /// Asks for every running attempt to be aborted, but for that of `except`.
-    pub(super) fn abort_running(&self, except: Option<StepIndex>, decision: &mut Decision) {
+    pub(in crate::run) fn abort_running(&self, except: Option<StepIndex>, decision: &mut Decision) {
         if self.facts.calls.running == 0 {
             return;
         }

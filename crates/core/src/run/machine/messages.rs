@@ -116,6 +116,8 @@ pub enum Input {
     TimerFired,
     /// Somebody wants the run cancelled.
     Cancel,
+    /// The run is about to be erased, and ends at once without undos.
+    Abort,
     /// Somebody wants it paused, resumed or undone.
     Control(Control),
     /// Somebody wants the next attempt of this step now.

@@ -29,6 +29,8 @@ struct Aside {
     plan: Option<Arc<Plan>>,
     /// The run has a slot.
     slot: bool,
+    /// The end of the run must not wait for undos and children.
+    is_abort: bool,
 }
 
 impl Run {
@@ -153,7 +155,10 @@ impl Run {
             self.live.attached = aside.plan;
         }
         self.live.slot |= aside.slot;
-        if !self.commit(decision, now, limits, turn) {
+        self.live.is_aborting = aside.is_abort;
+        let is_committed = self.commit(decision, now, limits, turn);
+        self.live.is_aborting = false;
+        if !is_committed {
             return Err(Rejected::NotLoaded);
         }
         if let Some(step) = proxied {
@@ -173,6 +178,7 @@ impl Run {
             }
             Input::Planned(Ok(plan)) => aside.plan = Some(Arc::clone(plan)),
             Input::Start | Input::Retry(_) => aside.slot = true,
+            Input::Abort => aside.is_abort = true,
             Input::Submit(_)
             | Input::Admit(..)
             | Input::Planned(Err(_))

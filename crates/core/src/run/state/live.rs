@@ -21,6 +21,8 @@ use crate::tool::{ToolCatalog, ToolError};
 pub(in crate::run) struct Live {
     /// Whether the run was given a slot before it had a plan. A run that is loaded again gets a slot again.
     pub(in crate::run) slot: bool,
+    /// Whether the events of an abort are being recorded.
+    pub(in crate::run) is_aborting: bool,
     /// The last event that may not be durable yet and that steps with effects must wait for; 0 without one.
     pub(in crate::run) unsaved: Seq,
     /// The compiled form of the plan or form that the next event brings, if the caller has it at hand.

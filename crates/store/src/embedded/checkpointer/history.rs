@@ -140,11 +140,14 @@ impl Checkpointer {
             .pass("history.retire")
             .at("cannot retire", &shared.history_dir)?;
         match &shared.behind {
-            Some(behind) => self.follow_horizon(behind)?,
+            Some(behind) => self.follow_horizon(behind, asked)?,
             // A segment at a time: only its removal shows how many bytes of payloads go with it.
             None => {
                 while self.retire_oldest()? {
                     self.release_payloads()?;
+                }
+                if asked {
+                    self.remove_old_marks()?;
                 }
             }
         }
@@ -153,7 +156,7 @@ impl Checkpointer {
     }
 
     /// Removes the segments of a replica whose runs are gone, and asks for a later horizon if more is due.
-    fn follow_horizon(&mut self, behind: &Behind) -> Result<(), Error> {
+    fn follow_horizon(&mut self, behind: &Behind, with_marks: bool) -> Result<(), Error> {
         let shared = Arc::clone(&self.shared);
         let (now, bytes) = (shared.now(), self.ended_payload_bytes());
         let due = self.history.due_before(now, bytes)?;
@@ -173,7 +176,8 @@ impl Checkpointer {
         } else {
             due
         };
-        behind.ask_for(due, now);
+        let for_marks = with_marks.then(|| self.horizon_for_marks()).flatten();
+        behind.ask_for(due.max(for_marks), now);
         Ok(())
     }
 

@@ -15,14 +15,19 @@ use crate::{Error, RowWrite};
 #[derive(Default)]
 pub(super) struct KnownFiles(BTreeMap<FileId, FileRecord>);
 
+/// The rows in the snapshots. The check of those reports what cannot be read.
+pub(super) fn rows_of(snapshots: &Snapshots) -> RowData {
+    let mut rows = RowData::default();
+    for (key, value) in snapshots.contents().unwrap_or_default().rows {
+        let _ = rows.load(&key, &value);
+    }
+    rows
+}
+
 impl KnownFiles {
-    /// The files in the snapshots. The check of their rows reports what cannot be read.
-    pub(super) fn of(snapshots: &Snapshots) -> Self {
-        let mut rows = RowData::default();
-        for (key, value) in snapshots.contents().unwrap_or_default().rows {
-            let _ = rows.load(&key, &value);
-        }
-        let records = files::records_in(&rows).filter_map(|row| FileRecord::parse(&row).ok());
+    /// The files in these rows.
+    pub(super) fn of(rows: &RowData) -> Self {
+        let records = files::records_in(rows).filter_map(|row| FileRecord::parse(&row).ok());
         Self(records.map(|record| (record.id, record)).collect())
     }
 

@@ -8,7 +8,8 @@ ended AS MATERIALIZED (
            (x.shard, x.epoch) IN (SELECT f.shard, f.epoch FROM fence f) AS owned,
            coalesce((SELECT j.seq FROM journal j WHERE j.run_id = x.run_id
                      ORDER BY j.after DESC LIMIT 1), 0) AS stored,
-           x.after = 0 OR r.status < 10
+           x.after = 0 AND (SELECT true FROM erased_runs m WHERE m.run_id = x.run_id) IS NULL
+               OR r.status < 10
                OR x.run_id IN (SELECT e.run_id FROM ended e) AS is_there,
            x.after > 0 AND (x.status >= 10 OR NOT x.is_certain OR r.certain_seq IS DISTINCT FROM r.seq
                OR (r.status, r.round, r.completed_at, r.wake_at, r.waits)

@@ -20,10 +20,10 @@ use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
 
 use crate::files::{Chunk, FileStore};
-use crate::postgres::{counts, files, list, payloads, renewal, shards};
+use crate::postgres::{counts, erasure, files, list, payloads, renewal, shards};
 use crate::{
-    Ack, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary, Table,
-    Unfinished, Write,
+    Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
+    RunStore, Summary, Table, Unfinished, Write,
 };
 
 impl RunStore for PostgresStore {
@@ -62,6 +62,16 @@ impl RunStore for PostgresStore {
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { reads::mark_certain(&shared, &runs).await })
+    }
+
+    fn labeled(&self, query: LabelQuery) -> BoxFuture<'_, Result<Vec<LabeledRun>, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { erasure::labeled(&shared, &query).await })
+    }
+
+    fn erase(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<(), Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { erasure::erase(&shared, &runs).await })
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {
@@ -194,6 +204,11 @@ impl FileStore for PostgresStore {
     fn named(&self, ids: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { files::named(&shared, &ids).await })
+    }
+
+    fn named_by(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { erasure::named_by(&shared, &runs).await })
     }
 
     fn release_chunks(&self, file: Option<FileId>) -> BoxFuture<'_, Result<(), Error>> {

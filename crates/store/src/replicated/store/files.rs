@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crane_core::RunId;
 use crane_core::file::FileId;
 use futures_core::future::BoxFuture;
 use tokio::sync::oneshot;
@@ -49,6 +50,10 @@ impl FileStore for ReplicatedStore {
 
     fn named(&self, files: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
         Box::pin(async move { self.current(None).await?.named(files).await })
+    }
+
+    fn named_by(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
+        Box::pin(async move { self.current(None).await?.named_by(runs).await })
     }
 
     /// Only of the local copy. The other members remove theirs when they apply the removal of the row.

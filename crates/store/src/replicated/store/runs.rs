@@ -22,8 +22,8 @@ use crate::replicated::inbox::Input;
 use crate::replicated::session::Job;
 use crate::waiter::Waiter;
 use crate::{
-    Ack, Backup, Error, Fence, Filter, Listing, Page, Row, RowQuery, RunImage, RunStore, Summary,
-    Table, Unfinished, Write,
+    Ack, Backup, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery,
+    RunImage, RunStore, Summary, Table, Unfinished, Write,
 };
 
 /// How long a list waits for an election, before it comes from the local copy as that is.
@@ -118,6 +118,18 @@ impl RunStore for ReplicatedStore {
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move { self.shared.local()?.mark_certain(runs).await })
+    }
+
+    fn labeled(&self, query: LabelQuery) -> BoxFuture<'_, Result<Vec<LabeledRun>, Error>> {
+        Box::pin(async move { self.current(None).await?.labeled(query).await })
+    }
+
+    fn erase(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.erase_runs(runs))
+    }
+
+    fn needs_scrub(&self) -> bool {
+        true
     }
 
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {

@@ -1,0 +1,51 @@
+//! What precedes the job that erases a run or a tenant.
+
+use crane_core::RunId;
+
+use super::{ReadError, Restore, Runtime};
+use crate::activity::{AuditKind, AuditNote};
+use crate::erasure::Subject;
+
+impl Runtime {
+    /// Refuses the new runs of a tenant from now until `job` has ended, which the caller submits next. Returns that job,
+    /// or an earlier one that is still at work; `None` if the node has no tenants.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn begin_erasure(
+        &self,
+        tenant: &str,
+        job: RunId,
+    ) -> Result<Option<RunId>, ReadError> {
+        if self.services.tenants.label().is_none() {
+            return Ok(None);
+        }
+        let first = self.services.begin_erasure(tenant, job).await?;
+        if first != job && self.restore == Restore::None {
+            // The command that has started it was interrupted.
+            self.resume(first);
+        }
+        Ok(Some(first))
+    }
+
+    /// Takes back [`Runtime::begin_erasure`] for a job that was refused. If that fails, it ends by itself.
+    pub async fn withdraw_erasure(&self, tenant: &str, job: RunId) {
+        if let Err(error) = self.services.erasures.end(tenant, job).await {
+            tracing::debug!(%error, "a tenant's runs stay refused for a moment");
+        }
+    }
+
+    /// Records in the audit log that `job` erases something.
+    pub fn note_erasure(&self, subject: &Subject, job: RunId, by: Option<std::sync::Arc<str>>) {
+        let subject = match subject {
+            Subject::Run(run) => format!("run {run}"),
+            Subject::Tenant(name) => format!("tenant {name}"),
+        };
+        let detail = format!("run {job} erases it");
+        self.activity().audit.record(AuditNote {
+            by,
+            run: Some(job),
+            ..AuditNote::new(AuditKind::Order, "erase", &subject, &detail)
+        });
+    }
+}

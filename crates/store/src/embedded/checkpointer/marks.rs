@@ -1,0 +1,40 @@
+//! Retention of the marks of erased runs.
+
+use std::sync::mpsc;
+
+use crane_core::{RunId, Timestamp, limits};
+
+use super::Checkpointer;
+use crate::embedded::queue::{Job, Task, Waiter};
+use crate::{Error, Write, erasure};
+
+impl Checkpointer {
+    /// Removes the marks that are older than the retention age, unless history may still have their runs.
+    pub(super) fn remove_old_marks(&self) -> Result<(), Error> {
+        let before = self.expiry().min(self.history.earliest_end());
+        let marks = self.shared.marks_before(before);
+        let runs: Vec<RunId> = marks.into_iter().map(|(run, _)| run).collect();
+        for some in runs.chunks(limits::WRITE_ROWS) {
+            let (sender, outcome) = mpsc::sync_channel(1);
+            self.shared.queue.push(Job {
+                task: Task::Write(Write::Rows(erasure::unmark(some))),
+                // The receiver waits below.
+                waiter: Waiter::new(Box::new(move |result| drop(sender.send(result)))),
+            });
+            if !matches!(outcome.recv(), Ok(Ok(()))) {
+                return self.shared.still_open();
+            }
+        }
+        Ok(())
+    }
+
+    /// The horizon that would remove the marks of a replica which are older than the retention age, if it has any.
+    pub(super) fn horizon_for_marks(&self) -> Option<Timestamp> {
+        let marks = self.shared.marks_before(self.expiry());
+        marks.iter().map(|(_, at)| Timestamp(at.0 + 1)).max()
+    }
+
+    fn expiry(&self) -> Timestamp {
+        self.shared.now().before(self.settings.retention_age)
+    }
+}
