@@ -20,6 +20,7 @@ mod schedules;
 mod signal;
 mod submitting;
 mod subscriptions;
+mod tenant_label;
 mod tenants;
 mod tools;
 mod waits;
@@ -80,7 +81,7 @@ impl Runtime {
         let restore = options.restore.clone();
         let shards = Arc::new(Shards::new(options.shards));
         let services = Arc::new(Services::new(options)?);
-        services.tenants.agree_on_label().await?;
+        tenant_label::agree(services.store.as_ref(), services.tenants.label()).await?;
         if services.lease.is_none() {
             let all = (0..SHARD_COUNT).map(ShardId).collect();
             for fence in services.store.acquire(all).await? {

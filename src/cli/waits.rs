@@ -128,6 +128,15 @@ pub(super) fn reason(wait: &Waiting) -> String {
     }
 }
 
+/// The kind of a wait, with the groups that may decide it.
+fn shown_kind(wait: &OpenWait) -> String {
+    let (kind, approvers) = (wait.kind.as_str(), wait.approvers.as_ref());
+    match approvers.filter(|approvers| !approvers.groups.is_empty()) {
+        Some(approvers) => format!("{kind} by {}", approvers.groups.join(" or ")),
+        None => kind.to_owned(),
+    }
+}
+
 /// The waits, a line each, and below them the whole of each question that its line has cut.
 fn table(waits: &[OpenWait]) -> String {
     let columns = ["RUN", "STEP", "KIND", "SINCE", "EXPIRES", "TEXT"];
@@ -138,7 +147,7 @@ fn table(waits: &[OpenWait]) -> String {
         table.row([
             wait.run_id.to_string(),
             wait.step.to_string(),
-            wait.kind.as_str().to_owned(),
+            shown_kind(wait),
             seconds(wait.since),
             wait.expires_at.map_or_else(String::new, seconds),
             wait.text

@@ -100,8 +100,10 @@ impl<'a> Dialog<'a> {
     /// Whether this user may approve. If that is unknown, the node decides when it gets the answer.
     async fn may_approve(&mut self) -> bool {
         if self.may_approve.is_none() {
-            let role = self.connection.client.me().await.map(|me| me.role);
-            self.may_approve = Some(!matches!(role, Ok(Role::Read | Role::Submit)));
+            // Only the run knows whether a group counts.
+            let me = self.connection.client.me().await;
+            let role = me.ok().filter(|me| me.groups.is_empty()).map(|me| me.role);
+            self.may_approve = Some(!matches!(role, Some(Role::Read | Role::Submit)));
         }
         self.may_approve == Some(true)
     }
