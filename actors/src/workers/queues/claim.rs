@@ -262,8 +262,16 @@ impl TaskQueues {
         }
     }
 
+    /// Makes a session the holder of a task that an earlier owner has given to it. The call counts, even above a cap.
+    pub(super) fn leave_with(&mut self, id: TaskId, to: &SessionId, now: Timestamp) -> Option<()> {
+        let task = self.tasks.get(&id)?;
+        let entry = &self.queues.get(&task.tool)?.tool.as_ref()?.entry;
+        let permit = entry.adopt_task(&self.admission, Request::task(&task.tool, &task.share));
+        self.hand_to(id, to, permit, now)
+    }
+
     /// Makes a session the holder of a task.
-    pub(super) fn hand_to(
+    fn hand_to(
         &mut self,
         id: TaskId,
         to: &SessionId,

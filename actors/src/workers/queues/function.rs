@@ -63,7 +63,7 @@ impl TaskQueues {
         task.token.get_or_insert_with(|| (*entry.task).into());
         if task.is_waiting() {
             self.sessions.entry(session.clone()).or_default().seen_at = now;
-            self.hand_to(id, session, None, now);
+            self.leave_with(id, session, now);
         }
         let task = self.tasks.get_mut(&id)?;
         if task.session() != Some(session) {

@@ -33,7 +33,7 @@ impl TaskQueues {
                 Some(task) if task.token.is_none() && seal.open(token).is_some() => {
                     task.token = Some(token.clone());
                     if task.is_waiting() {
-                        self.hand_to(id, &update.session, None, now);
+                        self.leave_with(id, &update.session, now);
                     }
                 }
                 Some(_) => {}
