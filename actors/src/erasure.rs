@@ -9,7 +9,9 @@
 //! Architecture Invariant: its tool is in no catalog and cannot be declared, so only [`submission`] makes a run that
 //! erases others.
 
-mod guard;
+mod breakers;
+pub(crate) mod jobs;
+pub(crate) mod subject;
 mod turn;
 
 use std::sync::LazyLock;
@@ -24,7 +26,8 @@ use serde_json::json;
 
 use crate::services::Services;
 
-pub(crate) use guard::Erasures;
+pub(crate) use breakers::clear_last_errors;
+pub use subject::Subject;
 use turn::Turn;
 
 /// The tool of its step.
@@ -51,16 +54,6 @@ static PLAN: LazyLock<Json> = LazyLock::new(|| {
         "output": { "runs": total("runs"), "stopped": total("stopped"), "files": total("files"), "note": total("note") },
     }))
 });
-
-/// What is erased. Sent to other nodes, and stored in the input of the job, as it stands here.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Subject {
-    /// A run, with all that were made from it.
-    Run(RunId),
-    /// The tenant with this name.
-    Tenant(String),
-}
 
 /// What a job has done so far. A turn that a crash has interrupted is missing.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -120,6 +113,9 @@ pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json,
         Subject::Run(run) => turn.erase_run(*run).await?,
         Subject::Tenant(name) => turn.erase_tenant(name, input.job).await?,
     };
+    if is_done {
+        turn.finish(input.job).await?;
+    }
     let mut output = json!(turn.counts);
     output["done"] = json!(is_done);
     output["note"] = json!(match services.store.needs_scrub() {

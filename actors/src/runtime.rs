@@ -99,6 +99,7 @@ impl Runtime {
             crate::notify::start_sweeping(&services);
         }
         tools::restore_breakers(&services).await?;
+        crate::erasure::clear_last_errors(&services).await?;
         let mut unfinished = unfinished_by_shard(&services, shards.count()).await?;
         let count = unfinished.iter().map(Vec::len).sum();
         let runs = unfinished.iter().flatten();
@@ -159,7 +160,9 @@ impl Runtime {
     /// it is dropped.
     pub async fn keep_shared_rows(&self) {
         loop {
-            if let Err(error) = self.services.refresh_shared_rows().await {
+            let refreshed = self.services.refresh_shared_rows().await;
+            let cleared = crate::erasure::clear_last_errors(&self.services).await;
+            if let Err(error) = refreshed.and(cleared) {
                 tracing::debug!(%error, "shared rows were not read");
             }
             tokio::time::sleep(limits::SHARED_ROWS_SYNC).await;

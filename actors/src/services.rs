@@ -18,7 +18,7 @@ use crate::alarms::Alarms;
 use crate::caps::Caps;
 use crate::clock::Clock;
 use crate::concurrency::local::LocalQueues;
-use crate::erasure::Erasures;
+use crate::erasure::jobs::Erasures;
 use crate::error::{LoadError, ReadError, StartError};
 use crate::hooks::Hooks;
 use crate::hub::{Hub, StepProgress};
@@ -135,7 +135,7 @@ impl Services {
             ),
             activity: Activity::new(options.store.clone(), options.clock.clone()),
             notifier: Notifier::new(options.store.clone(), &options.limits),
-            erasures: Erasures::new(options.store.clone()),
+            erasures: Erasures::new(options.store.clone(), options.clock.clone()),
             quarantine: Quarantine::new(options.store.clone()),
             tenants,
             store: options.store,

@@ -165,6 +165,25 @@ def test_commands_on_a_data_directory(tmp_path: Path) -> None:
         assert parts_with(tmp_path / "crane-data", "private-77") == set()
 
 
+def test_the_last_error_of_a_tool_goes(tmp_path: Path) -> None:
+    with closing(Node(tmp_path)) as node:
+        node.ready().api("PUT", "/tools/charge", {"description": "Charges."})
+        run = send(node, "a", {"id": "a", "tool": "charge", "retry": {"max_attempts": 1}}).json["run_id"]
+        poll = {"session": "s", "tools": ["charge"], "slots": 1, "wait": "30s"}
+        [task] = node.api("POST", "/work", poll)["tasks"]
+        failure = {"task": task["task"], "error": {"kind": "transient", "message": "no card of private-77"}}
+        node.api("POST", "/work", {"session": "s", "results": [failure]})
+        node.until(run, "failed")
+        node.kill(signal.SIGTERM)
+        node.start()
+        assert "private-77" in node.ready().ask("GET", "/tools/charge").text
+        node.crane("runs", "erase", run)
+        assert "private-77" not in node.ask("GET", "/tools/charge").text
+        node.kill()
+        node.start()
+        assert "private-77" not in node.ready().ask("GET", "/tools/charge").text
+
+
 def test_a_kept_store_keeps_its_erased_run_hidden(tmp_path: Path) -> None:
     """`tests/stores/make-erased` has written it."""
     with tarfile.open(Path(__file__).parent.parent / "stores/erased.tar.gz") as archive:

@@ -227,14 +227,13 @@ impl AuditLog {
         Ok(())
     }
 
-    /// Removes the entries about runs that are erased: the reason of a failure may quote their data.
-    pub(crate) async fn forget_runs(&self, runs: &[RunId]) -> Result<(), Error> {
+    /// Removes the entries about something that is erased.
+    pub(crate) async fn forget(&self, is_meant: impl Fn(&AuditNote) -> bool) -> Result<(), Error> {
         self.write_all().await?;
-        let runs = std::collections::HashSet::<_>::from_iter(runs.iter().copied());
         let mut rows = self.store.rows(RowQuery::shared(TABLE)).await?;
         rows.retain(|row| {
             let record = serde_json::from_str::<AuditRecord>(row.value.as_str());
-            record.is_ok_and(|record| record.note.run.is_some_and(|run| runs.contains(&run)))
+            record.is_ok_and(|record| is_meant(&record.note))
         });
         for some in rows.chunks(limits::AUDIT_BATCH) {
             self.write(some.iter().map(|row| (row.key.clone(), None)).collect())

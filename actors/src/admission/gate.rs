@@ -284,6 +284,13 @@ impl Gate {
         }
     }
 
+    /// Replaces the message of the last error, unless it is newer than `until`.
+    pub(super) fn replace_error(&mut self, until: Timestamp, message: &str) {
+        if let Some(error) = self.last_error.as_mut().filter(|error| error.at <= until) {
+            error.message = message.into();
+        }
+    }
+
     /// Puts back a breaker and a throttle that were stored.
     pub(super) fn restore(
         &mut self,

@@ -277,6 +277,13 @@ impl Gates {
         }
     }
 
+    /// Replaces the messages of the last errors, unless they are newer than `until`.
+    pub(crate) fn replace_errors(&self, until: Timestamp, message: &str) {
+        for (_, gate) in self.lock().gates() {
+            gate.replace_error(until, message);
+        }
+    }
+
     /// Puts back a breaker and a throttle that were stored.
     pub(crate) fn restore(
         &self,

@@ -12,6 +12,7 @@ use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::Counts;
+use crate::activity::AuditNote;
 use crate::error::ReadError;
 use crate::runs::Runs;
 use crate::services::Services;
@@ -42,6 +43,14 @@ impl<'a> Turn<'a> {
     pub(super) async fn finish_files(&mut self) -> Result<(), ToolError> {
         let condemned = files::condemned(self.services.store.as_ref()).await;
         self.remove_files(&condemned.map_err(failed)?).await
+    }
+
+    /// Has all nodes forget what they may have kept of the erased runs, and this one at once.
+    pub(super) async fn finish(&self, job: RunId) -> Result<(), ToolError> {
+        self.services.erasures.announce(job).await.map_err(failed)?;
+        super::clear_last_errors(self.services)
+            .await
+            .map_err(failed)
     }
 
     /// Erases a run and all that were made from it. Returns whether none is left.
@@ -93,7 +102,7 @@ impl<'a> Turn<'a> {
         let label = services.tenants.label();
         let label = label.ok_or_else(|| ToolError::permanent("tenants.label is not set"))?;
         // Again, for a job that is retried.
-        services.begin_erasure(name, job).await.map_err(failed)?;
+        services.erasures.begin(name, job).await.map_err(failed)?;
         services
             .remove_subscriptions_with(label, name)
             .await
@@ -133,6 +142,9 @@ impl<'a> Turn<'a> {
             self.empty(&Table::shared(tenant.table(tool))).await?;
         }
         self.services.forget_tenant(&tenant).await?;
+        let subject = format!("tenant {name}");
+        let is_about_it = |note: &AuditNote| note.subject == subject && note.run.is_none();
+        self.services.activity.audit.forget(is_about_it).await?;
         self.services.erasures.end(name, job).await
     }
 
@@ -179,7 +191,10 @@ impl<'a> Turn<'a> {
         named.dedup();
         files::condemn(store, &named).await.map_err(failed)?;
         let audit = &self.services.activity.audit;
-        audit.forget_runs(&runs).await.map_err(failed)?;
+        // The reason of a failure may quote a run's data.
+        let ids: HashSet<RunId> = runs.iter().copied().collect();
+        let is_about_one = |note: &AuditNote| note.run.is_some_and(|run| ids.contains(&run));
+        audit.forget(is_about_one).await.map_err(failed)?;
         store.erase(runs).await.map_err(failed)?;
         self.counts.runs += page.len();
         self.services.metrics.erased.increment(page.len() as u64);

@@ -1,10 +1,12 @@
 //! What precedes the job that erases a run or a tenant.
 
 use crane_core::RunId;
+use crane_core::event::Labels;
 
 use super::{ReadError, Restore, Runtime};
 use crate::activity::{AuditKind, AuditNote};
 use crate::erasure::Subject;
+use crate::submit::SubmitError;
 
 impl Runtime {
     /// Refuses the new runs of a tenant from now until `job` has ended, which the caller submits next. Returns that job,
@@ -17,15 +19,36 @@ impl Runtime {
         tenant: &str,
         job: RunId,
     ) -> Result<Option<RunId>, ReadError> {
-        if self.services.tenants.label().is_none() {
+        if self.services.tenants.label().is_none() || tenant.is_empty() {
             return Ok(None);
         }
-        let first = self.services.begin_erasure(tenant, job).await?;
+        let first = self.services.erasures.begin(tenant, job).await?;
         if first != job && self.restore == Restore::None {
             // The command that has started it was interrupted.
             self.resume(first);
         }
         Ok(Some(first))
+    }
+
+    /// Refuses a new run with these labels if its tenant is being erased.
+    pub(super) async fn check_erasure(
+        &self,
+        run: RunId,
+        labels: &Labels,
+    ) -> Result<(), SubmitError> {
+        let tenant = self.services.tenants.of(labels);
+        let Some(name) = tenant.name() else {
+            return Ok(());
+        };
+        match self.services.erasures.job_of(name).await? {
+            // Any other refusal would be tried again, and bring its data back after the job.
+            Some(_) if run.is_delivery() => Err(crane_store::Error::Erased(run).into()),
+            Some(job) => Err(SubmitError::Erasing {
+                tenant: name.to_owned(),
+                job,
+            }),
+            None => Ok(()),
+        }
     }
 
     /// Takes back [`Runtime::begin_erasure`] for a job that was refused. If that fails, it ends by itself.

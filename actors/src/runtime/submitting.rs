@@ -85,7 +85,7 @@ impl Runtime {
         };
         // The refusal of a child would make its parent undo its steps; the job finds that child anyway.
         if !self.services.erasures.is_empty() && request.order.is_none() {
-            Box::pin(self.services.check_erasure(id, &submission.accepted.labels)).await?;
+            Box::pin(self.check_erasure(id, &submission.accepted.labels)).await?;
         }
         if self.services.spans.is_some() && request.trace.is_none() {
             submission.accepted.trace_id = Some(trace_id(id.to_bytes()).into());

@@ -81,7 +81,7 @@ pub enum Derived {
         first: usize,
     },
     /// The job that erases a run or a tenant.
-    Erase(crate::erasure::Subject),
+    Erase(crate::erasure::subject::Subject),
     /// The child run of a fork; the request is complete.
     Child {
         /// The child runs whose steps it may keep.

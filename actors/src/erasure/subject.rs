@@ -1,0 +1,14 @@
+//! What a job erases.
+
+use crane_core::RunId;
+use serde::{Deserialize, Serialize};
+
+/// What is erased. Sent to other nodes, and stored in the input of the job, as it stands here.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Subject {
+    /// A run, with all that were made from it.
+    Run(RunId),
+    /// The tenant with this name.
+    Tenant(String),
+}
