@@ -26,7 +26,9 @@ CLIENTS = 10
 
 
 def call(connection: http.client.HTTPConnection, method: str, path: str, body: object = None) -> Any:
-    connection.request(method, f"/api/v1{path}", json.dumps(body) if body else None, {"content-type": "application/json"})
+    connection.request(
+        method, f"/api/v1{path}", json.dumps(body) if body else None, {"content-type": "application/json"}
+    )
     response = connection.getresponse()
     if response.status >= 300:
         raise RuntimeError(f"{path}: {response.status} {response.read()!r}")

@@ -189,6 +189,26 @@ impl Work {
         }
     }
 
+    /// The attempt of a tool that is in no catalog: one of Crane's own, or one that is missing.
+    async fn without_tool(&self, services: &Services) -> Report {
+        let output = match self.start.tool.as_str() {
+            crane_core::notify::TOOL => {
+                let outcome = Box::pin(crate::notify::attempt(services, self.run, &self.start));
+                let mut report = Report::not_called(outcome.await);
+                let took = self.scheduled.elapsed().as_micros();
+                report.duration_us = u64::try_from(took).unwrap_or(u64::MAX);
+                return report;
+            }
+            crate::erasure::TOOL => Box::pin(crate::erasure::call(services, &self.start)).await,
+            crate::bulk::TOOL => Box::pin(crate::bulk::call(services.runs(), &self.start)).await,
+            _ => {
+                let (tools, now) = (services.tools.current(), services.clock.now());
+                return Report::not_called(outage::missing(&tools, &self.start, now));
+            }
+        };
+        Report::not_called(output.map_or_else(Outcome::Failed, Outcome::Completed))
+    }
+
     pub(super) async fn attempt(
         &self,
         services: &Services,
@@ -198,23 +218,7 @@ impl Work {
             return Box::pin(self.ask_model(services, call, recorder)).await;
         }
         let Some(tool) = &self.tool else {
-            if self.start.tool.as_str() == crane_core::notify::TOOL {
-                let outcome = Box::pin(crate::notify::attempt(services, self.run, &self.start));
-                let mut report = Report::not_called(outcome.await);
-                let took = self.scheduled.elapsed().as_micros();
-                report.duration_us = u64::try_from(took).unwrap_or(u64::MAX);
-                return report;
-            }
-            if self.start.tool.as_str() == crate::erasure::TOOL {
-                let output = Box::pin(crate::erasure::call(services, &self.start)).await;
-                return Report::not_called(output.map_or_else(Outcome::Failed, Outcome::Completed));
-            }
-            if self.start.tool.as_str() == crate::bulk::TOOL {
-                let output = Box::pin(crate::bulk::call(services.runs(), &self.start)).await;
-                return Report::not_called(output.map_or_else(Outcome::Failed, Outcome::Completed));
-            }
-            let (tools, now) = (services.tools.current(), services.clock.now());
-            return Report::not_called(outage::missing(&tools, &self.start, now));
+            return Box::pin(self.without_tool(services)).await;
         };
         let start = &self.start;
         let filled = match start.secrets.is_empty() && start.links.is_empty() {
