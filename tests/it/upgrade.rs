@@ -6,6 +6,7 @@
 )]
 
 mod applications;
+mod customers;
 pub(crate) mod format1;
 mod workflows;
 
