@@ -140,7 +140,7 @@ def test_a_paused_subscription_is_resumed_and_its_failed_deliveries_are_sent(nod
     assert node.crane("subscriptions", "put", "gone", *options).stdout == ""
     node.crane("runs", "bulk", "retry", "--label", "subscription=gone", "--status", "failed", "--expect", "1")
     data = verified(webhook, server.at("/back", 1)[0])["data"]
-    assert (data["run_id"], data["step"], data["reason"]) == (run, "a", "step")
+    assert (data["run_id"], data["step"], data["reason"]) == (run, "a", "step_failed")
 
 
 def test_a_failing_handler_and_its_children_notify_nobody(node: Node) -> None:
@@ -212,7 +212,7 @@ def test_a_cluster_reports_every_run_although_a_node_is_killed(tmp_path: Path, s
         webhook = subscribe(nodes[0], server, "all", "run.completed")
         for node in nodes:
             eventually(lambda node=node: node.metric('crane_subscriptions{state="active"}') == 1)
-        sleeps = [{"id": "w", "wait": {"duration": f"{10 * (40 - n)}ms"}} for n in range(40)]
+        sleeps = [{"id": "w", "wait": f"{10 * (40 - n)}ms"} for n in range(40)]
         runs = {start(nodes[0], "all", sleep) for sleep in sleeps}
         server.at("/all", 1)
         nodes[2].kill()

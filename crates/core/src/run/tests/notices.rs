@@ -110,7 +110,7 @@ fn a_link_answers_its_own_question_and_no_later_one() {
     let open = |bench: &Bench| link_view(&bench.run, &place(&first[0])).unwrap().open.len();
     assert_eq!(open(&bench), 1);
     let no = || click(&first[0], json!({"approved": false}));
-    let wanted = ["wait.closed w rejected", "run.failed w step"];
+    let wanted = ["wait.closed w rejected", "run.failed w step_failed"];
     assert_eq!(outline(&told(&mut bench, [no()])), wanted);
     assert_eq!(told(&mut bench, [no()]), [], "a second click");
 
