@@ -30,6 +30,12 @@ class Parrot(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(f"data: {json.dumps(chunk)}\n\ndata: [DONE]\n\n".encode())
 
+    def do_GET(self) -> None:
+        self.send_response(500)
+        self.send_header("content-type", "text/plain")
+        self.end_headers()
+        self.wfile.write(f"cannot get {self.path}".encode())
+
     def log_message(self, format: str, *args: Any) -> None:
         pass
 
@@ -39,6 +45,7 @@ class Node(httpx.Client):
 
     process: subprocess.Popen[str]
     url: str
+    model_url: str
 
     def send_run(self, tenant: str | None, plan: Any, key: str | None = None, **fields: Any) -> httpx.Response:
         body = {"plan": plan, "labels": {"customer": tenant} if tenant else {}, **fields}
@@ -82,8 +89,10 @@ def node(folder: Path, settings: str) -> Iterator[Node]:
     model = ThreadingHTTPServer(("127.0.0.1", 0), Parrot)
     threading.Thread(target=model.serve_forever, args=(0.05,), daemon=True).start()
     folder.mkdir(exist_ok=True)
-    place = f'url = "http://127.0.0.1:{model.server_port}"'
-    priced = f'models.m = {{ wire = "openai", {place}, model = "m", price = {{ input = 1, output = 2 }} }}\n'
+    model_url = f"http://127.0.0.1:{model.server_port}"
+    priced = (
+        f'models.m = {{ wire = "openai", url = "{model_url}", model = "m", price = {{ input = 1, output = 2 }} }}\n'
+    )
     (folder / "crane.toml").write_text(priced + settings)
     command = [PROGRAM, "serve", "--listen", "127.0.0.1:0"]
     with (
@@ -95,7 +104,7 @@ def node(folder: Path, settings: str) -> Iterator[Node]:
             url = next(urls, None)
             assert url, (folder / "log").read_text()
             with Node(base_url=f"{url}/api/v1", timeout=60) as client:
-                client.process, client.url = process, url
+                client.process, client.url, client.model_url = process, url, model_url
                 until(lambda: client.get("/health/ready").is_success)
                 yield client
         finally:

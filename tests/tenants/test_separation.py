@@ -15,19 +15,18 @@ import pytest
 from nodes import TENANTS, Node, node, step, until
 
 Way = Callable[[Node, str | None, str], Any]
-# Two failures open the breaker of a tool of a worker, and it stays open.
-FRAGILE = {"description": "fails", "breaker": {"consecutive_failures": 1, "cool_down": "1h"}}
+HTTP = 'tools.http = { allow = ["127.0.0.1"], breaker = { failures_in_a_row = 1, open_for = "1m" } }\n'
 
 
 @pytest.fixture(scope="module")
 def separated(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    with node(tmp_path_factory.mktemp("separated"), TENANTS) as client:
+    with node(tmp_path_factory.mktemp("separated"), TENANTS + HTTP) as client:
         yield client
 
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    with node(tmp_path_factory.mktemp("shared"), "") as client:
+    with node(tmp_path_factory.mktemp("shared"), HTTP) as client:
         yield client
 
 
@@ -63,7 +62,10 @@ def by_key(crane: Node, reader: str | None, marker: str) -> Any:
 def by_todos(crane: Node, reader: str | None, marker: str) -> Any:
     added = crane.finish("a", step("todo_store", action="add", text=marker))
     [todo] = re.findall(r"[0-9a-f-]{36}", json.dumps(added["result"]))[:1]
-    return [crane.finish(reader, step("todo_store", **ask)) for ask in ({"action": "list"}, {"action": "get", "todo_id": todo})]
+    return [
+        crane.finish(reader, step("todo_store", **ask))
+        for ask in ({"action": "list"}, {"action": "get", "todo_id": todo})
+    ]
 
 
 def upload(crane: Node, marker: str) -> Any:
@@ -71,9 +73,9 @@ def upload(crane: Node, marker: str) -> Any:
     return crane.post("/files", params={"name": "note.txt", **tenant}, content=marker).json()
 
 
-def task_of(crane: Node, tenant: str | None, declaration: Any = None, **given: Any) -> Any:
+def task_of(crane: Node, tenant: str | None, **given: Any) -> Any:
     tool = f"t{uuid.uuid4().hex}"
-    assert crane.put(f"/tools/{tool}", json=declaration or {"description": "works"}).is_success
+    assert crane.put(f"/tools/{tool}", json={"description": "works"}).is_success
     crane.start(tenant, step(tool, **given))
     return until(lambda: crane.post("/work", json={"tools": [tool], "wait": "5s"}).json()["tasks"])[0]
 
@@ -100,13 +102,6 @@ def by_a_file_behind_a_link(crane: Node, reader: str | None, marker: str) -> Any
     return crane.get(task["input"]["link"], params={"file": file["$file"]["id"]}).text
 
 
-def by_the_last_error_of_a_breaker(crane: Node, reader: str | None, marker: str) -> Any:
-    task = task_of(crane, "a", FRAGILE)
-    crane.post("/work", json={"results": [{"task": task["task"], "error": {"kind": "transient", "message": marker}}]})
-    until(lambda: crane.get(f"/tools/{task['tool']}").json()["breaker"]["state"] == "open")
-    return crane.finish(reader, {"steps": [{"id": "a", "tool": task["tool"], "start_within": "1ms"}]})
-
-
 WAYS: list[Way] = [
     by_continue,
     by_continuing_a_refused_turn,
@@ -130,6 +125,18 @@ def test_a_marker_stays_with_its_tenant(separated: Node, shared: Node, way: Way)
     assert finds(separated, "a")
     assert not finds(separated, "b")
     assert not finds(separated, None)
+
+
+def test_a_refused_call_does_not_quote_the_error_that_has_opened_the_breaker(separated: Node, shared: Node) -> None:
+    def error_of_b(crane: Node) -> str:
+        def call(path: str) -> Any:
+            return {"id": "a", "tool": "http", "input": {"url": f"{crane.model_url}/{path}"}}
+
+        crane.finish("a", {"steps": [{**call("marker"), "retry": {"max_attempts": 1}}]})
+        return crane.finish("b", {"steps": [{**call("other"), "start_within": "1ms"}]})["error"]
+
+    assert "marker" in error_of_b(shared)
+    assert "marker" not in error_of_b(separated)
 
 
 def test_a_refusal_says_why(separated: Node) -> None:
@@ -189,5 +196,8 @@ def test_a_key_counts_within_its_tenant_also_from_before_there_were_tenants(tmp_
 def test_a_store_keeps_its_label(tmp_path: Path, settings: str, named: str) -> None:
     with node(tmp_path, TENANTS):
         pass
-    with pytest.raises(AssertionError, match=rf"label \W+customer\W+ and this node has \W*{named}"), node(tmp_path, settings):
+    with (
+        pytest.raises(AssertionError, match=rf"label \W+customer\W+ and this node has \W*{named}"),
+        node(tmp_path, settings),
+    ):
         pass
