@@ -1,17 +1,19 @@
 // The client's methods.
 
 import { randomUUID } from 'node:crypto'
+import { Administration } from './administration.js'
 import { ApiError } from './errors.js'
 import { type File, uploadBy } from './files.js'
 import { download, type Source, type UploadOptions } from './files/transfers.js'
 import { type FileValue, isFileValue } from './files/value.js'
-import { type Connection, endpoints, path } from './http.js'
+import { type Connection, endpoints, path, query, type Response } from './http.js'
 import { decode } from './json/decode.js'
 import { encode } from './json/encode.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
 import { type BulkPreview, type ForkPreview, type Schedule, type TextEvent, duration, isPayload } from './values.js'
+import type { FollowLink, Priority } from './values.js'
 import { declarationsFor } from './workers.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
@@ -42,6 +44,8 @@ export interface Submission {
   prompt?: string
   input?: object
   labels?: Record<string, string>
+  /** Default: that of the plan, or 'normal'. */
+  priority?: Priority
   /** The same key again returns the same run. */
   key?: string
   /** Returns when the run has ended or this time (up to 60 s) is over. */
@@ -62,6 +66,16 @@ export interface EventOptions {
 /** How to follow a run with its text. */
 export type StreamOptions = Omit<EventOptions, 'onText'>
 
+/** What a follow link shows, and for how long. */
+export interface FollowOptions {
+  /** Default: 15 minutes; at most 24 hours. */
+  ttl?: Duration
+  /** Whether the browser can answer the run's questions. It can never decide an approval. */
+  answer?: boolean
+  /** The steps whose text is sent. Default: a plan's last step, or all text of a workflow. */
+  steps?: string[]
+}
+
 /** How to resume a run. */
 export interface RetryOptions {
   assume?: Record<string, unknown>
@@ -71,7 +85,7 @@ export interface RetryOptions {
 }
 
 /** What a fork changes. */
-export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'key' | 'wait'> {
+export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'priority' | 'key' | 'wait'> {
   plan?: Plan
   /** Steps that run again, with all behind them. */
   from?: string | string[]
@@ -138,11 +152,14 @@ export interface WaitFilter {
 }
 
 /** Starts, follows and changes runs. Methods throw `ApiError` or `Unreachable`. */
-export class Client {
+export class Client extends Administration {
   readonly #transport: Transport
+  #canSkipTotal = true
 
   constructor(options: ClientOptions = {}) {
-    this.#transport = new Transport(endpoints(options), options.retryForMs ?? 15_000)
+    const transport = new Transport(endpoints(options), options.retryForMs ?? 15_000)
+    super(transport)
+    this.#transport = transport
   }
 
   /** Starts a run. It is on disk when the promise resolves. */
@@ -225,7 +242,7 @@ export class Client {
     let cursor = before && runId(before)
     do {
       const page = query({ ...filter, limit: limit - runs.length, before: cursor }, labels)
-      const { body, headers } = await this.#transport.request('GET', `/runs${page}`)
+      const { body, headers } = await this.#search(page)
       runs.push(...(decode(body) as Run[]))
       // With `paused`, a request reads a bounded number of runs, so a short page may not be the last.
       cursor = headers['x-next']?.toString()
@@ -236,6 +253,15 @@ export class Client {
   /** Cancels a run. Throws `ApiError` (409) if it has ended. */
   cancel(run: RunRef): Promise<Run> {
     return this.#json('DELETE', runPath(run))
+  }
+
+  /**
+   * Erases an ended run for good, with its children, forks, deliveries and files. Needs the role `admin`.
+   *
+   * Returns the run that does it: `wait` for that. Throws `ApiError` (409) if the run has not ended.
+   */
+  erase(run: RunRef): Promise<Run> {
+    return this.#json('POST', runPath(run, 'erase'))
   }
 
   /** Pauses a run and its children: running calls end, and nothing starts. */
@@ -328,6 +354,11 @@ export class Client {
     return waits
   }
 
+  /** Returns a link by which a browser follows the run without a token: its status, text, questions and result. */
+  followLink(run: RunRef, { ttl, ...rest }: FollowOptions = {}): Promise<FollowLink> {
+    return this.#json('POST', runPath(run, 'follow'), { data: { ...rest, ttl: duration(ttl) }, repeat: true })
+  }
+
   /** Returns the conversation of an `agent` or `llm` step so far. */
   messages(run: RunRef, step: string): Promise<Message[]> {
     return this.#json('GET', runPath(run, 'steps', step, 'messages'))
@@ -371,7 +402,10 @@ export class Client {
   }
 
   /** Runs a stored plan now. Throws `ApiError` (409) if the `overlap` of its schedule refuses that. */
-  runPlan(name: string, { key, ...data }: Pick<Submission, 'input' | 'labels' | 'key'> = {}): Promise<Run> {
+  runPlan(
+    name: string,
+    { key, ...data }: Pick<Submission, 'input' | 'labels' | 'priority' | 'key'> = {},
+  ): Promise<Run> {
     return this.#json('POST', path('plans', name, 'run'), { data, key })
   }
 
@@ -400,6 +434,19 @@ export class Client {
   /** Closes the client's connections. Idle ones do not keep the process alive, so this is optional. */
   close(): void {
     for (const node of this.#transport.nodes) node.close()
+  }
+
+  /** Reads a page of runs, and spares the server the count of all matches. An older node refuses that option. */
+  async #search(page: string): Promise<Response> {
+    if (this.#canSkipTotal) {
+      try {
+        return await this.#transport.request('GET', `/runs${page}&total=false`)
+      } catch (error) {
+        if (!(error instanceof ApiError && error.status === 400 && error.details.parameter === 'total')) throw error
+        this.#canSkipTotal = false
+      }
+    }
+    return this.#transport.request('GET', `/runs${page}`)
   }
 
   /** This program may be older than the workers, so it replaces no declaration. */
@@ -446,11 +493,4 @@ function runId(run: RunRef): string {
 
 function runPath(run: RunRef, ...segments: string[]): string {
   return path('runs', runId(run), ...segments)
-}
-
-function query(parameters: Record<string, string | number | undefined>, labels: Record<string, string> = {}): string {
-  const search = new URLSearchParams()
-  for (const [name, value] of Object.entries(parameters)) if (value !== undefined) search.append(name, String(value))
-  for (const [name, value] of Object.entries(labels)) search.append('label', `${name}=${value}`)
-  return search.size ? `?${search}` : ''
 }

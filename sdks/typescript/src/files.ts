@@ -16,7 +16,7 @@ import { checkOptions } from './workflow/requests.js'
 import { currentScope, currentTool } from './workflow/scope.js'
 
 const RETRY_MS = 15_000
-const UPLOAD_OPTIONS = ['name', 'type']
+const UPLOAD_OPTIONS = ['name', 'type', 'tenant']
 
 const ways = new WeakMap<object, Way>()
 let schema: z.ZodType<File, FileValue> | undefined
@@ -55,14 +55,18 @@ export class File implements FileValue {
   static async fromBytes(
     content: Uint8Array | ArrayBuffer,
     name: string,
-    options: { type?: string } = {},
+    options: Omit<UploadOptions, 'name'> = {},
   ): Promise<File> {
-    checkOptions(options, ['type'], 'File.fromBytes')
+    checkOptions(options, ['type', 'tenant'], 'File.fromBytes')
     const bytes = content instanceof ArrayBuffer ? new Uint8Array(content) : content
     if (!(bytes instanceof Uint8Array)) {
       throw new TypeError('invalid content of a file; pass a Buffer, or use File.fromPath for a path')
     }
-    return store(bytes, () => createHash('sha256').update(bytes).digest('hex'), { name, type: options.type })
+    return store(bytes, () => createHash('sha256').update(bytes).digest('hex'), {
+      name,
+      type: options.type,
+      ...options,
+    })
   }
 
   get id(): string {

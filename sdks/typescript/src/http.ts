@@ -162,3 +162,14 @@ export class Endpoint {
     }
   }
 }
+
+/** A query string with the parameters that have a value, and `label` for each label. */
+export function query(
+  parameters: Record<string, string | number | undefined>,
+  labels: Record<string, string> = {},
+): string {
+  const search = new URLSearchParams()
+  for (const [name, value] of Object.entries(parameters)) if (value !== undefined) search.append(name, String(value))
+  for (const [name, value] of Object.entries(labels)) search.append('label', `${name}=${value}`)
+  return search.size ? `?${search}` : ''
+}

@@ -1,5 +1,6 @@
 // Crane for TypeScript: `Worker` serves your functions as workflows and tools, `Client` starts and follows runs.
 
+export type { CapOptions, EventName, SubscriptionOptions, TenantFilter } from './administration.js'
 export * from './client.js'
 export { ApiError, CraneError, OutcomeUnknown, Permanent, Transient, Unreachable } from './errors.js'
 export { CallFailed, Rejected, RunFailed } from './errors.js'
@@ -22,14 +23,14 @@ export type {
   WorkerTool,
 } from './tool.js'
 export type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
-export type { Schedule, TextEvent } from './values.js'
+export type { Approvers, FollowLink, Priority, Schedule, TextEvent } from './values.js'
 export { type Running, Worker, type WorkerOptions } from './worker.js'
-export type { BulkPreview, ForkPreview } from './values.js'
-export type { RunOptions, Workflow, WorkflowOptions, WorkflowSchedule } from './workflow.js'
+export type { BulkPreview, Cap, ForkPreview, HookResponse, RefusedHook, Subscription, Tenant } from './values.js'
+export type { RunOptions, Workflow, WorkflowHook, WorkflowOptions, WorkflowSchedule } from './workflow.js'
 export { current, type Flow, type NamedCallOptions } from './workflow/context.js'
 export type { Logger } from './workflow/logger.js'
 export { agentStep, llmStep } from './workflow/models.js'
 export type { AgentInput, AgentOptions, AgentTool, LlmInput, LlmOptions } from './workflow/models.js'
 export type { Recorded } from './workflow/outputs.js'
 export type { Budget, CallOptions, CommonOptions, Retry, Undo } from './workflow/requests.js'
-export type { Approval, SleepOptions, WaitOptions } from './workflow/waits.js'
+export type { Approval, ApprovalOptions, SleepOptions, WaitOptions } from './workflow/waits.js'

@@ -5,6 +5,13 @@ export interface components {
     schemas: {
         /** @description What a wait is for that somebody can end: a signal, a yes or no, an answer. */
         AnswerableKind: string;
+        /** @description Who may decide an approval. */
+        Approvers: {
+            /** @description Only tokens with one of these groups; if there are none, those with the role `operate`. */
+            groups: string[];
+            /** @description Whether the token that has submitted the run may not. */
+            not_submitter: boolean;
+        };
         /** @description What a run or a step may use; it has only the limits that are set. */
         BudgetLimits: {
             /**
@@ -44,6 +51,56 @@ export interface components {
             waiting_for?: {
                 [key: string]: number;
             };
+        };
+        /** @description A cap, with its present use in the whole cluster. */
+        Cap: {
+            /**
+             * Format: int64
+             * @description How many calls may start at once, if that was set.
+             */
+            burst?: number | null;
+            /**
+             * Format: date-time
+             * @description When it was created.
+             */
+            created_at: string;
+            /** @description Its name. */
+            name: string;
+            /** @description What it applies to. */
+            on: string[];
+            /** @description The node that counts for all caps. It is missing, like the next two members, while that node does not respond. */
+            owner?: string | null;
+            /**
+             * Format: int64
+             * @description How many calls may run at once.
+             */
+            parallel?: number | null;
+            /** @description `cluster` or `tenant`. */
+            per: string;
+            /** @description How many calls may start in a period. */
+            rate?: string | null;
+            /**
+             * Format: int64
+             * @description The calls that run under it, of all tenants together.
+             */
+            running?: number | null;
+            /**
+             * Format: int64
+             * @description How many tokens may be used at once, if that was set.
+             */
+            token_burst?: number | null;
+            /** @description How many tokens models may use in a period. */
+            tokens?: string | null;
+            /**
+             * Format: date-time
+             * @description When it was last changed.
+             */
+            updated_at: string;
+            /**
+             * Format: int64
+             * @description The number of tenants with a call that waits for it. Without tenants, that is 0 or 1.
+             */
+            waiting_tenants?: number | null;
         };
         /** @description Why a workflow is held: its code does not make the calls that it has recorded. */
         Divergence: {
@@ -177,6 +234,16 @@ export interface components {
             usage?: components["schemas"]["StepUsage"] | null;
             waiting_for?: components["schemas"]["Waiting"] | null;
         };
+        /** @description A link under which anybody can follow one run. */
+        FollowLink: {
+            /**
+             * Format: date-time
+             * @description When it stops working.
+             */
+            expires_at: string;
+            /** @description The address of an event stream, for an `EventSource` of any origin. */
+            url: string;
+        };
         /** @description What a fork would do, by the addresses of its steps. */
         ForkPreview: {
             /** @description Called or asked anew. A group or loop that begins later stands for its steps. */
@@ -190,8 +257,20 @@ export interface components {
             /** @description The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source. */
             unknown_outcomes?: string[];
         };
+        /** @description What has come of a webhook that was accepted. */
+        HookResponse: {
+            /** @description The challenge with which Slack checks the address. */
+            challenge?: string | null;
+            /** @description True if an earlier copy of the webhook has started that run. */
+            duplicate?: boolean | null;
+            /** @description True if the hook's `when` is false, so that no run was started. */
+            ignored?: boolean | null;
+            /** @description Its run, which is saved. */
+            run_id?: string | null;
+        };
         /** @description A step that waits for a signal, an approval or an answer. */
         OpenWait: {
+            approvers?: components["schemas"]["Approvers"] | null;
             divergence?: components["schemas"]["Divergence"] | null;
             /**
              * Format: date-time
@@ -262,6 +341,13 @@ export interface components {
              */
             waiting: number;
         };
+        /** @description Who may decide; by default every token with the role operate. */
+        PlanApprovers: {
+            /** @description Only tokens with one of these groups. */
+            groups?: string[];
+            /** @description Not the token that has submitted the run. */
+            not_submitter?: boolean;
+        };
         /** @description What a run or a step may use, with everything inside of it. */
         PlanBudget: {
             /** @description Dollars for models. */
@@ -282,7 +368,7 @@ export interface components {
         } | null;
         /** @description Limits the active runs that have the same key. */
         PlanConcurrency: {
-            /** @description The key, with ${input...}. */
+            /** @description The key, with ${input...} and ${run.tenant}. */
             key: string;
             /** @description 1 by default. */
             limit?: number | null;
@@ -315,11 +401,30 @@ export interface components {
             budget?: components["schemas"]["PlanBudget"];
             schedule?: components["schemas"]["PlanSchedule"];
             concurrency?: components["schemas"]["PlanConcurrency"];
+            hook?: components["schemas"]["PlanHook"];
+            priority?: components["schemas"]["PlanPriority"];
             /** @description The result of the run, with ${...}; by default the output of the last step. */
             output?: unknown;
         };
         /** @description Numbers with the units ms, s, m, h and d: 200ms, 1.5s, 1m30s. */
         PlanDuration: string | null;
+        /** @description Starts the plan for each signed request to POST /hooks/NAME, once it is stored. Expressions see body and headers. */
+        PlanHook: {
+            /** @description How the sender signs. */
+            verify: ("standard" | "stripe" | "github" | "slack") | {
+                /** @description The header with the signature. */
+                hmac: string;
+            };
+            /** @description Names of the node's secrets; a signature with any of them counts. */
+            secrets: string[];
+            /** @description Other requests are ignored. */
+            when?: string | boolean | null;
+            /** @description Requests with the same key start one run. */
+            key?: string | null;
+            /** @description The input of the run; the body by default. */
+            input?: unknown;
+            labels?: components["schemas"]["PlanLabels"];
+        } | null;
         PlanId: string;
         /** @description Labels of runs. */
         PlanLabels: {
@@ -337,9 +442,16 @@ export interface components {
             budget?: components["schemas"]["PlanBudget"];
             schedule?: components["schemas"]["PlanSchedule"];
             concurrency?: components["schemas"]["PlanConcurrency"];
+            hook?: components["schemas"]["PlanHook"];
+            priority?: components["schemas"]["PlanPriority"];
             /** @description Its result; by default the output of the last step. */
             output?: unknown;
         };
+        /**
+         * @description The turns of a run while others of its tenant wait too; normal by default.
+         * @enum {unknown}
+         */
+        PlanPriority: "high" | "normal" | "low" | null;
         /** @description When and how often a failed attempt is repeated. */
         PlanRetry: {
             /** @description Attempts in all; 1 with delivery at_most_once. */
@@ -486,6 +598,7 @@ export interface components {
             signal?: components["schemas"]["PlanId"];
             /** @description A question that a person answers with yes or no. */
             approval?: string;
+            approvers?: components["schemas"]["PlanApprovers"];
             /** @description A question that a person answers. */
             ask?: string;
             /** @description JSON Schema of the data of a signal or an answer. */
@@ -562,6 +675,30 @@ export interface components {
             /** @description The name of the workflow that it carries out. */
             workflow?: string;
         };
+        /**
+         * @description The turns of a run while others of its tenant wait too: 16, 4 and 1.
+         * @enum {string}
+         */
+        Priority: "high" | "normal" | "low";
+        /** @description A webhook that was refused. */
+        RefusedHook: {
+            /**
+             * Format: date-time
+             * @description When it was refused.
+             */
+            at: string;
+            /** @description The reason in words. */
+            detail: string;
+            /** @description The name in its path. */
+            hook: string;
+            /** @description The node that has received it. */
+            node: string;
+            /**
+             * @description `unknown_hook`, `no_secret`, `too_large`, `no_signature`, `bad_signature`, `old_timestamp`, `bad_body`,
+             *     `invalid` or `not_accepted`.
+             */
+            reason: string;
+        };
         /** @description A run. */
         Run: {
             budget?: components["schemas"]["BudgetLimits"] | null;
@@ -597,6 +734,7 @@ export interface components {
             /** @description The run that has started it, if it is a child run. */
             parent?: string | null;
             plan?: components["schemas"]["RunPlan"] | null;
+            priority?: components["schemas"]["Priority"] | null;
             /** @description The goal in words; null for a plan. */
             prompt?: string | null;
             /** @description The kind of its failure, such as `step_failed` or `budget_exhausted`. */
@@ -646,6 +784,10 @@ export interface components {
             };
             /** @description The goal in the plan. */
             final_goal?: string | null;
+            /** @description Which webhooks start it, once it is stored. */
+            hook?: {
+                [key: string]: unknown;
+            };
             /** @description Defaults of the run's input, where the plan has any. */
             input?: {
                 [key: string]: unknown;
@@ -658,6 +800,7 @@ export interface components {
             plans?: {
                 [key: string]: unknown;
             };
+            priority?: components["schemas"]["Priority"] | null;
             /** @description When it starts, once it is stored. */
             schedule?: {
                 [key: string]: unknown;
@@ -699,6 +842,7 @@ export interface components {
             node: string;
             /** @description The run that has started it, if it is a child run. */
             parent?: string | null;
+            priority?: components["schemas"]["Priority"] | null;
             /** @description The kind of its failure, such as `step_failed` or `budget_exhausted`. */
             reason?: string | null;
             /** @description Steps that have had a failed attempt and have not ended. */
@@ -848,6 +992,77 @@ export interface components {
              */
             reasoning: number;
         };
+        /** @description A subscription. Its deliveries are runs with its name as the label `subscription`. */
+        Subscription: {
+            /**
+             * Format: date-time
+             * @description When it was created.
+             */
+            created_at: string;
+            /** @description The types of its messages. */
+            events: string[];
+            /** @description Only runs with all of these labels are reported. */
+            labels: {
+                [key: string]: string;
+            };
+            /** @description Whether `wait.opened` has the link that answers the question. */
+            links: boolean;
+            /** @description Its name. */
+            name: string;
+            /**
+             * Format: date-time
+             * @description Until when the secret from before a rotation signs as well.
+             */
+            old_secret_expires_at?: string | null;
+            /** @description Whether it gets no messages until it is put again. */
+            paused: boolean;
+            /** @description Why it is paused. */
+            paused_reason?: string | null;
+            /** @description The stored plan or the workflow that they start, unless it has a URL. */
+            plan?: string | null;
+            /** @description The secret that signs its messages, `whsec_...`. Only the response that creates a secret has it. */
+            secret?: string | null;
+            /**
+             * Format: date-time
+             * @description When it was last changed.
+             */
+            updated_at: string;
+            /** @description Where its messages are posted, unless it has a plan. */
+            url?: string | null;
+        };
+        /** @description The runs that have one value of the tenant label, over all nodes. */
+        Tenant: {
+            /** @description Its runs that have a slot. */
+            active_runs: number;
+            /**
+             * Format: double
+             * @description The known price of its calls of models since 00:00 UTC.
+             */
+            cost_today_usd: number;
+            /** @description The value of the label; null for the runs without it. */
+            name?: string | null;
+            /**
+             * Format: int64
+             * @description For how long the oldest of its pending runs and waiting calls has waited; null if none waits.
+             */
+            oldest_wait_ms?: number | null;
+            /** @description Its runs that wait for a slot. */
+            pending_runs: number;
+            /** @description Its calls and tasks in progress. */
+            running_calls: number;
+            /**
+             * Format: int64
+             * @description Their input and output.
+             */
+            tokens_today: number;
+            /** @description Its calls and tasks that wait for their turn. */
+            waiting_calls: number;
+            /**
+             * Format: int32
+             * @description Its share beside other tenants while they all wait.
+             */
+            weight: number;
+        };
         /** @description How far a run has taken its steps back. */
         UndoCounts: {
             /**
@@ -870,6 +1085,7 @@ export interface components {
         WaitKind: string;
         /** @description What a step or a run waits for. */
         Waiting: {
+            approvers?: components["schemas"]["Approvers"] | null;
             /**
              * Format: date-time
              * @description When a step that waits for its tool fails if the tool still refuses it.

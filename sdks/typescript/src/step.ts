@@ -8,6 +8,7 @@ import type { Request } from './workflow/call.js'
 import { canonical, type Ignored, inputOf, refuseInstance } from './workflow/identity.js'
 import { reader, type Recorded, writeOutput } from './workflow/outputs.js'
 import {
+  checkApprovers,
   checkOptions,
   COMMON_OPTIONS,
   type CommonOptions,
@@ -40,7 +41,18 @@ export interface StepFunction<A extends unknown[], R, This = unknown> {
 type AnyFunction = (...args: unknown[]) => unknown
 type Settings = StepSettings<unknown[]> & CommonOptions<unknown[]> & { output?: z.ZodType }
 
-const SETTINGS = ['idempotent', 'pure', 'approve', 'retry', 'timeout', 'undo', 'ifChanged', 'ignore', 'output']
+const SETTINGS = [
+  'idempotent',
+  'pure',
+  'approve',
+  'approvers',
+  'retry',
+  'timeout',
+  'undo',
+  'ifChanged',
+  'ignore',
+  'output',
+]
 const ARGUMENTS = {
   refuse: refuseInstance,
   remedy: "pass plain data, or leave it out of the record with the step's option `ignore`, such as [0] or ['db']",
@@ -76,6 +88,8 @@ export function step(name: string, fn: AnyFunction, settings: Settings = {}): St
 function define(name: string, fn: AnyFunction, settings: Settings): StepFunction<unknown[], unknown> {
   const { output, ignore, undo } = settings
   const place = `step "${name}"`
+  checkApprovers(settings, place)
+  const needsApproval = settings.approve || !!settings.approvers
   const timeoutMs = milliseconds(settings.timeout, `timeout of ${place}`)
   const isIdempotent = settings.idempotent !== false
   const read = reader(output, place)
@@ -88,7 +102,7 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
   function request(self: unknown, args: unknown[]): Request {
     const input = inputOf(fn, args, ignore, isStable)
     // To the person who approves a call, the id from a framework's context would look like an argument.
-    const json = encodeArguments(settings.approve ? inputOf(fn, args, ignore, () => false) : input, place)
+    const json = encodeArguments(needsApproval ? inputOf(fn, args, ignore, () => false) : input, place)
     if (self !== undefined) usesThis ??= /\bthis\b/.test(String(fn))
     return {
       kind: 'step',
@@ -107,9 +121,9 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
   }
 
   async function plain(self: unknown, args: unknown[]): Promise<unknown> {
-    if (serving.count && (settings.approve || !isIdempotent)) {
+    if (serving.count && (needsApproval || !isIdempotent)) {
       throw new CraneError(
-        `${place} ${settings.approve ? 'needs an approval' : 'is not idempotent'}, and is called without the context ` +
+        `${place} ${needsApproval ? 'needs an approval' : 'is not idempotent'}, and is called without the context ` +
           'of a workflow; if a callback has lost it, wrap that in AsyncResource.bind, or call .function on purpose',
       )
     }

@@ -32,6 +32,8 @@ export interface Context {
 export interface ToolContext extends Context {
   /** The labels of the run. Whoever has started it has set them, and no model can. */
   labels: Readonly<Record<string, string>>
+  /** The value of the run's label that `[tenants]` names, if it has one. */
+  tenant?: string
   /** Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends. */
   text: (piece: string) => void
   /** Logs like `console`. A failed attempt keeps the last lines. */

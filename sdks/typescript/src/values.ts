@@ -19,6 +19,17 @@ export type Plan = Schemas['PlanDocument']
 /** A step of a plan, with the same fields as in YAML. */
 export type Step = Schemas['PlanStep']
 
+/** When places are short, the runs of one tenant get turns of 16, 4 and 1. */
+export type Priority = 'high' | 'normal' | 'low'
+
+/** Who may decide an approval, with the fields that plans have. Everybody else gets 403, even with the role `admin`. */
+export interface Approvers {
+  /** The token must be in one of these groups. */
+  groups?: string[]
+  /** Whether the token that has started the run is excluded. */
+  not_submitter?: boolean
+}
+
 /** What a running step reported with `progress`. */
 export interface Progress {
   step: string
@@ -86,3 +97,15 @@ export function isPayload(value: unknown): boolean {
 export type ForkPreview = Schemas['ForkPreview']
 /** The runs that a bulk action would change. */
 export type BulkPreview = Schemas['BulkPreview']
+/** A link by which a browser follows a run. */
+export type FollowLink = Schemas['FollowLink']
+/** A tenant with its load, its oldest wait and today's cost. */
+export type Tenant = Schemas['Tenant']
+/** A limit over all nodes. */
+export type Cap = Schemas['Cap']
+/** A receiver of notifications. */
+export type Subscription = Schemas['Subscription']
+/** What a hook has made of a request. */
+export type HookResponse = Schemas['HookResponse']
+/** A request that a hook has refused. */
+export type RefusedHook = Schemas['RefusedHook']

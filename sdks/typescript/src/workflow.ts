@@ -4,7 +4,7 @@ import { z } from 'zod'
 import type { RunRef } from './client.js'
 import { CraneError, Permanent } from './errors.js'
 import type { Handle } from './link/handle.js'
-import { type Duration, duration } from './values.js'
+import { type Duration, duration, type Priority } from './values.js'
 import type { Code } from './workflow/call.js'
 import { Flow } from './workflow/context.js'
 import { rebuild, writeOutput } from './workflow/outputs.js'
@@ -25,6 +25,21 @@ export interface WorkflowSchedule {
   labels?: Record<string, string>
 }
 
+/** A webhook at `POST /hooks/NAME`, with the fields that stored plans have. Its expressions see `body` and `headers`. */
+export interface WorkflowHook {
+  /** How requests are signed: one of the named schemes, or an HMAC in a header. */
+  verify: 'standard' | 'stripe' | 'github' | 'slack' | { hmac: string }
+  /** Names from `[secrets]` in crane.toml. Each must have the workflow's name in its `hooks`. */
+  secrets: string[]
+  /** A request for which this expression is false starts no run. */
+  when?: string
+  /** Requests with the same key start one run. Default: the sender's id of the event, or the hash of the body. */
+  key?: string
+  /** The workflow's input. Default: the body. */
+  input?: Record<string, unknown> | string
+  labels?: Record<string, string>
+}
+
 /** The function and the settings of a workflow. `R` is what the function returns. */
 export interface WorkflowOptions<S extends z.ZodType, R> {
   /** What people and planners read. */
@@ -39,6 +54,8 @@ export interface WorkflowOptions<S extends z.ZodType, R> {
    */
   match?: 'clock' | 'exact'
   schedule?: WorkflowSchedule
+  /** Lets a signed webhook start runs. */
+  hook?: WorkflowHook
   /** How many runs may be active for one key, such as '${input.customer}'. */
   concurrency?: { key: string; limit?: number; overflow?: 'queue' | 'cancel_running' | 'refuse' }
   budget?: Budget
@@ -54,6 +71,7 @@ export interface RunOptions {
   /** The same key again returns the same run. With another input, it throws `ApiError` (409). */
   key?: string
   labels?: Record<string, string>
+  priority?: Priority
   budget?: Budget
   timeout?: Duration
 }
@@ -95,8 +113,8 @@ export interface Starter {
 
 type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
 
-const SETTINGS = 'run input output description strict match schedule concurrency budget timeout lease'.split(' ')
-const RUN_OPTIONS = ['key', 'labels', 'budget', 'timeout']
+const SETTINGS = 'run input output description strict match schedule hook concurrency budget timeout lease'.split(' ')
+const RUN_OPTIONS = ['key', 'labels', 'priority', 'budget', 'timeout']
 
 /** Checks the settings of a workflow. */
 export function defineWorkflow(name: string, settings: Settings): Definition {
@@ -143,6 +161,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
           catch_up_window: duration(schedule.catch_up_window),
           jitter: duration(schedule.jitter),
         },
+        hook: settings.hook,
         concurrency,
         budget: budgetOf(settings.budget),
         timeout: duration(settings.timeout),

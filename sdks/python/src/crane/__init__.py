@@ -10,18 +10,21 @@ from ._instrument import instrument, model_env, model_url
 from ._streams import Progress
 from ._text import Delta, Message
 from ._tool import Step, Tool
+from ._values import Approvers, Priority
 from ._worker import Worker
 from ._workflows.flow import Flow, current
 from ._workflows.handles import RunHandle
 from ._workflows.steps import StepFunction, step
 from ._workflows.waits import Approval
-from ._workflows.workflow import Workflow
-from .models import Event, OpenWait, Run, RunSummary, Schedule
+from ._workflows.workflow import Hook, Workflow
+from .models import Cap, Event, FollowLink, OpenWait, Run, RunSummary, Schedule, Subscription, Tenant
 
 __all__ = [
     "ApiError",
     "Approval",
+    "Approvers",
     "CallFailed",
+    "Cap",
     "Client",
     "Context",
     "Delta",
@@ -29,10 +32,13 @@ __all__ = [
     "Event",
     "File",
     "Flow",
+    "FollowLink",
+    "Hook",
     "Message",
     "OpenWait",
     "OutcomeUnknown",
     "Permanent",
+    "Priority",
     "Progress",
     "Rejected",
     "Run",
@@ -41,6 +47,8 @@ __all__ = [
     "Schedule",
     "Step",
     "StepFunction",
+    "Subscription",
+    "Tenant",
     "Tool",
     "Transient",
     "Unreachable",

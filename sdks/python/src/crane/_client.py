@@ -15,18 +15,20 @@ from urllib.parse import urlencode
 from pydantic import BaseModel
 
 from . import _transfers
+from ._administration import Administration
 from ._channel import AsyncChannel, Channel
 from ._errors import ApiError
 from ._files import File
 from ._http import Embedded, Endpoint, endpoints, path
+from ._links import follow_link
 from ._place import Place
 from ._plans import YAML, Plan, YamlPlan, document, read_yaml
 from ._streams import Progress, stream
 from ._text import Delta, Message
 from ._transport import Transport
-from ._values import Duration, duration, encode, present
+from ._values import Duration, Priority, duration, encode, present
 from ._workers import declarations_for
-from .models import BulkPreview, Event, ForkPreview, OpenWait, Run, RunSummary, Schedule
+from .models import BulkPreview, Event, FollowLink, ForkPreview, OpenWait, Run, RunSummary, Schedule
 
 
 @runtime_checkable
@@ -41,7 +43,7 @@ RunRef = str | uuid.UUID | Run | RunSummary | OpenWait | Event | _HasRun
 BulkAction = Literal["cancel", "retry", "pause", "resume"]
 
 
-class Client:
+class Client(Administration):
     """Starts, follows and changes runs. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN.
 
     `server` may name several nodes, separated by commas. The client stays with one until that fails.
@@ -60,6 +62,7 @@ class Client:
         self._nodes = endpoints(server, token, proxy)
         self._connections = Transport(self._channel, self._nodes, retry_for)
         self._awaits_embedded = not (self._place.server or Embedded.node)
+        self._can_skip_total = True
 
     @property
     def _transport(self) -> Transport:
@@ -93,6 +96,7 @@ class Client:
         timeout: Duration | None = None,
         key: str | None = None,
         wait: Duration | None = None,
+        priority: Priority | None = None,
     ) -> Run:
         """Starts a run of a list of steps, a whole plan, a stored plan, a prompt or a workflow, and saves it.
 
@@ -101,7 +105,7 @@ class Client:
         `labels`: for those, use `put_plan` and `plan_name`. `budget` and `timeout` are for a workflow.
         """
         target = "/runs" + _query(None, wait=duration(wait) if wait else None)
-        others = present(plan_name=plan_name, prompt=prompt, input=input, labels=labels)
+        others = present(plan_name=plan_name, prompt=prompt, input=input, labels=labels, priority=priority)
         others |= present(workflow=workflow, budget=budget, timeout=None if timeout is None else duration(timeout))
         if not isinstance(plan, str | os.PathLike):
             body = encode(present(plan=document(plan), **others))
@@ -199,8 +203,7 @@ class Client:
         runs: builtins.list[Run] = []
         cursor = _id(before) if before else None
         while True:
-            query = _query(labels, limit=limit - len(runs), before=cursor, **filter)
-            body, headers = await self._transport.request("GET", "/runs" + query)
+            body, headers = await self._search(_query(labels, limit=limit - len(runs), before=cursor, **filter))
             runs += map(Run.model_validate, json.loads(body))
             # With `paused`, a request reads a bounded number of runs, so a short page may not be the last.
             if len(runs) >= limit or not (cursor := headers.get("x-next")):
@@ -209,6 +212,13 @@ class Client:
     async def cancel(self, run: RunRef) -> Run:
         """Cancels a run. Raises `ApiError` (409) if it has ended."""
         return Run.model_validate(await self._json("DELETE", _path(run)))
+
+    async def erase(self, run: RunRef) -> Run:
+        """Erases an ended run for good, with its children, forks, deliveries and files. Needs the role `admin`.
+
+        Returns the run that does it: `wait` for that. Raises `ApiError` (409) if the run has not ended.
+        """
+        return Run.model_validate(await self._json("POST", _path(run, "erase")))
 
     async def pause(self, run: RunRef) -> Run:
         """Pauses a run and its children: running calls end, and nothing starts."""
@@ -258,6 +268,7 @@ class Client:
         wait: Duration | None = None,
         refuse_unknown_outcomes: bool = False,
         repeat: Sequence[str] | None = None,
+        priority: Priority | None = None,
     ) -> Run:
         """Starts a new run that keeps each step which `run` has completed with the same input.
 
@@ -268,7 +279,7 @@ class Client:
         """
         query = _query(None, wait=duration(wait) if wait else None)
         guard = present(refuse_unknown_outcomes=refuse_unknown_outcomes or None, repeat=repeat or None)
-        body = _edits(plan, from_, input=input, labels=labels, **guard)
+        body = _edits(plan, from_, input=input, labels=labels, **guard, **present(priority=priority))
         return Run.model_validate(await self._json("POST", _path(run, "fork") + query, body, key))
 
     async def preview_fork(
@@ -347,6 +358,16 @@ class Client:
                 break
         return waits
 
+    async def follow_link(
+        self, run: RunRef, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
+    ) -> FollowLink:
+        """Returns a link by which a browser follows the run without a token, for `ttl` (15 minutes; at most 24 h).
+
+        It shows the status, open questions, the result, and the text of `steps`: by default that of a plan's last
+        step, or all text of a workflow. With `answer`, the browser can also answer questions, but no approvals.
+        """
+        return await follow_link(self._transport, _id(run), ttl, answer, steps)
+
     async def messages(self, run: RunRef, step: str) -> builtins.list[Message]:
         """Returns the conversation of an `agent` or `llm` step so far."""
         messages = await self._json("GET", _path(run, "steps", step, "messages"))
@@ -364,9 +385,14 @@ class Client:
         """Returns the whole input of a step, however large."""
         return await self._json("GET", _path(run, "steps", step, "input"))
 
-    async def upload(self, source: _transfers.Source, *, name: str | None = None, type: str | None = None) -> File:
-        """Stores a file from a path, bytes or an open binary file, piece by piece. Its type follows from its name."""
-        return File(await _transfers.upload(self._transport, None, source, name, type), self._place)
+    async def upload(
+        self, source: _transfers.Source, *, name: str | None = None, type: str | None = None, tenant: str | None = None
+    ) -> File:
+        """Stores a file from a path, bytes or an open binary file, piece by piece. Its type follows from its name.
+
+        On a server with tenants, only the runs of `tenant` can use the file.
+        """
+        return File(await _transfers.upload(self._transport, None, source, name, type, tenant), self._place)
 
     def download(self, file: File | Mapping[str, Any]) -> AsyncGenerator[bytes, None]:
         """Yields the content of a file piece by piece. It also takes the `{"$file": ...}` of a result."""
@@ -392,9 +418,10 @@ class Client:
         input: Mapping[str, Any] | BaseModel | None = None,
         labels: Mapping[str, str] | None = None,
         key: str | None = None,
+        priority: Priority | None = None,
     ) -> Run:
         """Runs a stored plan now. Raises `ApiError` (409) if the `overlap` of its schedule refuses that."""
-        body = encode(present(input=input, labels=labels))
+        body = encode(present(input=input, labels=labels, priority=priority))
         return Run.model_validate(await self._json("POST", path("plans", name, "run"), body, key))
 
     async def schedules(self) -> builtins.list[Schedule]:
@@ -414,6 +441,17 @@ class Client:
     async def resume_schedule(self, name: str) -> Schedule:
         """Resumes a schedule with its next tick."""
         return Schedule.model_validate(await self._json("POST", path("plans", name, "resume")))
+
+    async def _search(self, query: str) -> tuple[bytes, dict[str, str]]:
+        """Reads a page of runs, and spares the server the count of all matches. An older node refuses that option."""
+        if self._can_skip_total:
+            try:
+                return await self._transport.request("GET", f"/runs{query}&total=false")
+            except ApiError as error:
+                if (error.status, error.details.get("parameter")) != (400, "total"):
+                    raise
+                self._can_skip_total = False
+        return await self._transport.request("GET", f"/runs{query}")
 
     async def _declare_own_tools(self, plan: bytes) -> None:
         """This program may be older than the workers, so it replaces no declaration."""

@@ -34,6 +34,8 @@ class Context:
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     """The labels of the run. Whoever has started it has set them, and no model can."""
     on_text: Callable[[str], object] | None = None
+    tenant: str | None = None
+    """The value of the run's label that `[tenants]` names, if it has one."""
     logged: deque[str] | None = field(default=None, init=False, repr=False, compare=False)
     """The last lines of `logger`."""
 

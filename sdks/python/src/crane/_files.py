@@ -17,6 +17,7 @@ from ._place import Place, place_of
 from ._service import service_of
 from ._transfers import Source
 from ._transport import Transport
+from ._values import present
 from ._workers import workers
 from ._workflows.scope import current
 from ._workflows.steps import step
@@ -46,35 +47,40 @@ class File:
         self._place = _place
 
     @staticmethod
-    def from_path(path: str | os.PathLike[str], *, name: str | None = None, type: str | None = None) -> "File":
+    def from_path(
+        path: str | os.PathLike[str], *, name: str | None = None, type: str | None = None, tenant: str | None = None
+    ) -> "File":
         """Uploads a file. By default it has the name of the path, and the type that goes with its name.
 
-        Directly in a workflow, the upload is a step, so a replay gets the same file.
+        Directly in a workflow, the upload is a step, so a replay gets the same file. Only the runs of `tenant` can
+        use the file. In a tool or a workflow it is the tenant of the run, so leave it out there.
         """
         if _is_in_function():
-            return _recorded(path, os.fsdecode(path), name, type)
-        return _upload(path, name, type)
+            return _recorded(path, os.fsdecode(path), name, type, **present(tenant=tenant))
+        return _upload(path, name, type, tenant)
 
     @staticmethod
-    def from_bytes(content: builtins.bytes, name: str, *, type: str | None = None) -> "File":
+    def from_bytes(content: builtins.bytes, name: str, *, type: str | None = None, tenant: str | None = None) -> "File":
         """Like `from_path`, for content in memory."""
         if isinstance(cast(object, content), str):
             raise TypeError("invalid content of a file; encode the string, or use File.from_path for a path")
         if _is_in_function():
-            return _recorded(content, hashlib.sha256(content).hexdigest(), name, type)
-        return _upload(content, name, type)
+            return _recorded(content, hashlib.sha256(content).hexdigest(), name, type, **present(tenant=tenant))
+        return _upload(content, name, type, tenant)
 
     @staticmethod
     async def from_path_async(
-        path: str | os.PathLike[str], *, name: str | None = None, type: str | None = None
+        path: str | os.PathLike[str], *, name: str | None = None, type: str | None = None, tenant: str | None = None
     ) -> "File":
         """Like `from_path`, without blocking the event loop."""
-        return await asyncio.to_thread(File.from_path, path, name=name, type=type)
+        return await asyncio.to_thread(File.from_path, path, name=name, type=type, tenant=tenant)
 
     @staticmethod
-    async def from_bytes_async(content: builtins.bytes, name: str, *, type: str | None = None) -> "File":
+    async def from_bytes_async(
+        content: builtins.bytes, name: str, *, type: str | None = None, tenant: str | None = None
+    ) -> "File":
         """Like `from_bytes`, without blocking the event loop."""
-        return await asyncio.to_thread(File.from_bytes, content, name, type=type)
+        return await asyncio.to_thread(File.from_bytes, content, name, type=type, tenant=tenant)
 
     def read(self) -> builtins.bytes:
         """Returns the whole content. Raises `ApiError` (404) if the node does not have the file."""
@@ -161,13 +167,13 @@ def _is_in_function() -> bool:
     return (scope := current.get()) is not None and scope.call is None
 
 
-def _upload(source: Source, name: str | None, type: str | None) -> File:
-    return File(finish(_transfers.upload(*_way(None, is_blocking=True), source, name, type)))
+def _upload(source: Source, name: str | None, type: str | None, tenant: str | None) -> File:
+    return File(finish(_transfers.upload(*_way(None, is_blocking=True), source, name, type, tenant)))
 
 
 @step(name="upload", pure=True, ignore=["source"])
-def _recorded(source: Source, content: str, name: str | None, type: str | None) -> File:
-    return _upload(source, name, type)
+def _recorded(source: Source, content: str, name: str | None, type: str | None, tenant: Any = None) -> File:
+    return _upload(source, name, type, tenant)
 
 
 def _way(place: Place | None, is_blocking: bool) -> tuple[Transport, str | None]:

@@ -159,6 +159,7 @@ class Runner:
                 traceparent=task.get("traceparent"),
                 on_progress=functools.partial(self._session.progress, task["task"]),
                 labels=task.get("labels") or {},
+                tenant=task.get("tenant"),
                 on_text=functools.partial(self._add_text, task["task"]),
             )
             job = self._jobs[task["task"]] = _Job(task["task"], task, context)

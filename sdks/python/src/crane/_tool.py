@@ -18,7 +18,7 @@ from ._errors import Permanent
 from ._inputs import InputSchema, Misnamed, masks, with_accepted_names
 from ._outputs import Output
 from ._shapes import Layout, dotted
-from ._values import Duration, duration, encode, present
+from ._values import Approvers, Duration, duration, encode, present
 from ._workflows.identity import Parameters
 from ._workflows.options import CallOptions, Kind, check
 from ._workflows.remote import Remote
@@ -116,6 +116,7 @@ class Tool(Generic[P, R]):
         input: Mapping[str, object] | None = None,
         approve: bool | Literal["always", "never", "destructive"] | None = None,
         approve_timeout: Duration | None = None,
+        approvers: Approvers | None = None,
         timeout: Duration | None = None,
         delivery: Literal["at_least_once", "at_most_once"] | None = None,
         description: str | None = None,
@@ -123,7 +124,7 @@ class Tool(Generic[P, R]):
         """Returns an entry for the `tools` of an agent.
 
         The arguments in `input` are fixed: the model neither sees nor sets them. After `approve_timeout`, the model
-        reads that nobody has approved the call.
+        reads that nobody has approved the call. With `approvers`, every call waits for one of them.
         """
         if not self.parameters.rest and (unknown := sorted(set(input or ()) - self.parameters.names)):
             known = ", ".join(sorted(self.parameters.names)) or "none"
@@ -133,6 +134,7 @@ class Tool(Generic[P, R]):
             input=input,
             approve=("always" if approve else "never") if isinstance(approve, bool) else approve,
             approve_timeout=None if approve_timeout is None else duration(approve_timeout),
+            approvers=approvers,
             timeout=None if timeout is None else duration(timeout),
             delivery=delivery,
             description=description,

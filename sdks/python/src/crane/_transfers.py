@@ -37,9 +37,11 @@ _REMEMBERED = 10_000
 _contents = OrderedDict[bytes, bytes]()
 
 
-async def upload(transport: Transport, task: str | None, source: Source, name: str | None, type: str | None) -> Any:
+async def upload(
+    transport: Transport, task: str | None, source: Source, name: str | None, type: str | None, tenant: str | None
+) -> Any:
     """Stores a file, and returns its JSON value. A repeat is harmless: the node removes a copy that no run names."""
-    target = "/files" + _query(name=name or _name_of(source), task=task)
+    target = "/files" + _query(name=name or _name_of(source), task=task, tenant=tenant)
     tries = _Tries(transport)
     with _opened(source) as content:
         start = content.tell()

@@ -5,16 +5,29 @@ import dataclasses
 import math
 import re
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta
 from pathlib import PurePath
-from typing import Any, cast
+from typing import Any, Literal, TypedDict, cast
 
 from pydantic import BaseModel
 from pydantic_core import to_json
 
 Duration = float | timedelta | str
 """Seconds, a `timedelta`, or a string as in plans, such as "10m"."""
+
+Priority = Literal["high", "normal", "low"]
+"""When places are short, the runs of one tenant get turns of 16, 4 and 1."""
+
+
+class Approvers(TypedDict, total=False):
+    """Who may decide an approval. Everybody else gets 403, even with the role `admin`."""
+
+    groups: Sequence[str]
+    """The token must be in one of these groups."""
+    not_submitter: bool
+    """Whether the token that has started the run is excluded."""
+
 
 MASK = "**********"
 """What pydantic writes in place of a secret."""

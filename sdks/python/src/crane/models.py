@@ -7,6 +7,22 @@ from pydantic import AwareDatetime, BaseModel, ConfigDict, Field
 from typing_extensions import TypeAliasType
 
 
+class Approvers(BaseModel):
+    """
+    Who may decide an approval.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    groups: Annotated[
+        list[str],
+        Field(description="Only tokens with one of these groups; if there are none, those with the role `operate`."),
+    ]
+    not_submitter: Annotated[bool, Field(description="Whether the token that has submitted the run may not.")]
+
+
 class BudgetLimits(BaseModel):
     """
     What a run or a step may use; it has only the limits that are set.
@@ -51,6 +67,44 @@ class BulkPreview(BaseModel):
     ] = None
 
 
+class Cap(BaseModel):
+    """
+    A cap, with its present use in the whole cluster.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    burst: Annotated[int | None, Field(description="How many calls may start at once, if that was set.", ge=0)] = None
+    created_at: Annotated[AwareDatetime, Field(description="When it was created.")]
+    name: Annotated[str, Field(description="Its name.")]
+    on: Annotated[list[str], Field(description="What it applies to.")]
+    owner: Annotated[
+        str | None,
+        Field(
+            description="The node that counts for all caps. It is missing, like the next two members, while that node does not respond."
+        ),
+    ] = None
+    parallel: Annotated[int | None, Field(description="How many calls may run at once.", ge=0)] = None
+    per: Annotated[str, Field(description="`cluster` or `tenant`.")]
+    rate: Annotated[str | None, Field(description="How many calls may start in a period.")] = None
+    running: Annotated[int | None, Field(description="The calls that run under it, of all tenants together.", ge=0)] = (
+        None
+    )
+    token_burst: Annotated[
+        int | None, Field(description="How many tokens may be used at once, if that was set.", ge=0)
+    ] = None
+    tokens: Annotated[str | None, Field(description="How many tokens models may use in a period.")] = None
+    updated_at: Annotated[AwareDatetime, Field(description="When it was last changed.")]
+    waiting_tenants: Annotated[
+        int | None,
+        Field(
+            description="The number of tenants with a call that waits for it. Without tenants, that is 0 or 1.", ge=0
+        ),
+    ] = None
+
+
 class DivergentCall(BaseModel):
     """
     One side of a divergence.
@@ -64,6 +118,19 @@ class DivergentCall(BaseModel):
     name: Annotated[str | None, Field(description="Its label.")] = None
     step: Annotated[str | None, Field(description="The address of a recorded call.")] = None
     target: Annotated[str, Field(description="What it calls.")]
+
+
+class FollowLink(BaseModel):
+    """
+    A link under which anybody can follow one run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    expires_at: Annotated[AwareDatetime, Field(description="When it stops working.")]
+    url: Annotated[str, Field(description="The address of an event stream, for an `EventSource` of any origin.")]
 
 
 class ForkPreview(BaseModel):
@@ -92,6 +159,25 @@ class ForkPreview(BaseModel):
             description="The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source."
         ),
     ] = None
+
+
+class HookResponse(BaseModel):
+    """
+    What has come of a webhook that was accepted.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    challenge: Annotated[str | None, Field(description="The challenge with which Slack checks the address.")] = None
+    duplicate: Annotated[
+        bool | None, Field(description="True if an earlier copy of the webhook has started that run.")
+    ] = None
+    ignored: Annotated[
+        bool | None, Field(description="True if the hook's `when` is false, so that no run was started.")
+    ] = None
+    run_id: Annotated[str | None, Field(description="Its run, which is saved.")] = None
 
 
 class OutcomeCheck(BaseModel):
@@ -125,6 +211,27 @@ class PartCounts(BaseModel):
     running: Annotated[int, Field(description="At least one of its steps is running, or could.", ge=0)]
     total: Annotated[int, Field(description="All; of a `for_each` also those that have not begun.", ge=0)]
     waiting: Annotated[int, Field(description="Everything in it that has begun waits.", ge=0)]
+
+
+class RefusedHook(BaseModel):
+    """
+    A webhook that was refused.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    at: Annotated[AwareDatetime, Field(description="When it was refused.")]
+    detail: Annotated[str, Field(description="The reason in words.")]
+    hook: Annotated[str, Field(description="The name in its path.")]
+    node: Annotated[str, Field(description="The node that has received it.")]
+    reason: Annotated[
+        str,
+        Field(
+            description="`unknown_hook`, `no_secret`, `too_large`, `no_signature`, `bad_signature`, `old_timestamp`, `bad_body`,\n`invalid` or `not_accepted`."
+        ),
+    ]
 
 
 UnusedSignalsAdditionalProperty = TypeAliasType("UnusedSignalsAdditionalProperty", Annotated[int, Field(ge=0)])
@@ -201,6 +308,64 @@ class StepUsage(BaseModel):
     reasoning: Annotated[int, Field(description="The part of the output that is reasoning.", ge=0)]
 
 
+class Subscription(BaseModel):
+    """
+    A subscription. Its deliveries are runs with its name as the label `subscription`.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    created_at: Annotated[AwareDatetime, Field(description="When it was created.")]
+    events: Annotated[list[str], Field(description="The types of its messages.")]
+    labels: Annotated[dict[str, str], Field(description="Only runs with all of these labels are reported.")]
+    links: Annotated[bool, Field(description="Whether `wait.opened` has the link that answers the question.")]
+    name: Annotated[str, Field(description="Its name.")]
+    old_secret_expires_at: Annotated[
+        AwareDatetime | None, Field(description="Until when the secret from before a rotation signs as well.")
+    ] = None
+    paused: Annotated[bool, Field(description="Whether it gets no messages until it is put again.")]
+    paused_reason: Annotated[str | None, Field(description="Why it is paused.")] = None
+    plan: Annotated[
+        str | None, Field(description="The stored plan or the workflow that they start, unless it has a URL.")
+    ] = None
+    secret: Annotated[
+        str | None,
+        Field(
+            description="The secret that signs its messages, `whsec_...`. Only the response that creates a secret has it."
+        ),
+    ] = None
+    updated_at: Annotated[AwareDatetime, Field(description="When it was last changed.")]
+    url: Annotated[str | None, Field(description="Where its messages are posted, unless it has a plan.")] = None
+
+
+class Tenant(BaseModel):
+    """
+    The runs that have one value of the tenant label, over all nodes.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    active_runs: Annotated[int, Field(description="Its runs that have a slot.", ge=0)]
+    cost_today_usd: Annotated[float, Field(description="The known price of its calls of models since 00:00 UTC.")]
+    name: Annotated[str | None, Field(description="The value of the label; null for the runs without it.")] = None
+    oldest_wait_ms: Annotated[
+        int | None,
+        Field(
+            description="For how long the oldest of its pending runs and waiting calls has waited; null if none waits.",
+            ge=0,
+        ),
+    ] = None
+    pending_runs: Annotated[int, Field(description="Its runs that wait for a slot.", ge=0)]
+    running_calls: Annotated[int, Field(description="Its calls and tasks in progress.", ge=0)]
+    tokens_today: Annotated[int, Field(description="Their input and output.", ge=0)]
+    waiting_calls: Annotated[int, Field(description="Its calls and tasks that wait for their turn.", ge=0)]
+    weight: Annotated[int, Field(description="Its share beside other tenants while they all wait.", ge=0)]
+
+
 class UndoCounts(BaseModel):
     """
     How far a run has taken its steps back.
@@ -226,6 +391,7 @@ class Waiting(BaseModel):
         extra="allow",
         protected_namespaces=(),
     )
+    approvers: Approvers | None = None
     gives_up_at: Annotated[
         AwareDatetime | None,
         Field(description="When a step that waits for its tool fails if the tool still refuses it."),
@@ -346,6 +512,7 @@ class OpenWait(BaseModel):
         extra="allow",
         protected_namespaces=(),
     )
+    approvers: Approvers | None = None
     divergence: Divergence | None = None
     expires_at: Annotated[
         AwareDatetime | None, Field(description="When the time for it is over, if it is limited.")
@@ -419,6 +586,7 @@ class RunPlan(BaseModel):
         dict[str, Any] | None, Field(description="How many of its runs may be active for one key.")
     ] = None
     final_goal: Annotated[str | None, Field(description="The goal in the plan.")] = None
+    hook: Annotated[dict[str, Any] | None, Field(description="Which webhooks start it, once it is stored.")] = None
     input: Annotated[
         dict[str, Any] | None, Field(description="Defaults of the run's input, where the plan has any.")
     ] = None
@@ -429,6 +597,7 @@ class RunPlan(BaseModel):
     plans: Annotated[dict[str, Any] | None, Field(description="The plans that its steps may carry out, by name.")] = (
         None
     )
+    priority: Literal["high", "normal", "low"] | None = None
     schedule: Annotated[dict[str, Any] | None, Field(description="When it starts, once it is stored.")] = None
     slice: Annotated[
         Any | None, Field(description="Which items of a loop it carries out, in the plan of a child run.")
@@ -456,6 +625,7 @@ class RunSummary(BaseModel):
     labels: Annotated[dict[str, str], Field(description="Its labels.")]
     node: Annotated[str, Field(description="The node that owns it.")]
     parent: Annotated[str | None, Field(description="The run that has started it, if it is a child run.")] = None
+    priority: Literal["high", "normal", "low"] | None = None
     reason: Annotated[
         str | None, Field(description="The kind of its failure, such as `step_failed` or `budget_exhausted`.")
     ] = None
@@ -539,6 +709,7 @@ class Run(BaseModel):
     outcomes_checked: OutcomeCheck | None = None
     parent: Annotated[str | None, Field(description="The run that has started it, if it is a child run.")] = None
     plan: RunPlan | None = None
+    priority: Literal["high", "normal", "low"] | None = None
     prompt: Annotated[str | None, Field(description="The goal in words; null for a plan.")] = None
     reason: Annotated[
         str | None, Field(description="The kind of its failure, such as `step_failed` or `budget_exhausted`.")

@@ -24,6 +24,8 @@ export interface UploadOptions {
   name?: string
   /** The media type. By default it is that of a `Blob`, or follows from the name. */
   type?: string
+  /** Only the runs of this tenant can use the file. In a tool or a workflow it is that of the run, so leave it out. */
+  tenant?: string
 }
 
 /** The nodes that have the files, and the task for which a worker asks. */
@@ -33,7 +35,8 @@ export interface Way {
 }
 
 /** Stores a file. A repeat is harmless, since the node removes a copy that no run names, but a stream has none. */
-export async function upload({ nodes, task }: Way, source: Source, { name, type }: UploadOptions): Promise<FileValue> {
+export async function upload({ nodes, task }: Way, source: Source, options: UploadOptions): Promise<FileValue> {
+  let { name, type } = options
   if (source instanceof ArrayBuffer) source = new Uint8Array(source)
   if (source instanceof Blob) {
     name ??= (source as { name?: string }).name
@@ -44,7 +47,7 @@ export async function upload({ nodes, task }: Way, source: Source, { name, type 
   if (file === undefined && size === undefined && !(Symbol.asyncIterator in Object(source))) {
     throw new TypeError('invalid content of a file; pass a path, a Buffer, a Blob or a stream')
   }
-  const target = `/files${query({ name: name ?? (file && basename(file)), task })}`
+  const target = `/files${query({ name: name ?? (file && basename(file)), task, tenant: options.tenant })}`
   const failed = retries(nodes)
   for (;;) {
     const [node, digest] = [nodes.current, createHash('sha256')]

@@ -1,7 +1,7 @@
 // A run of a workflow, as the program that has started it sees it.
 
-import type { Client, StreamOptions } from '../client.js'
-import type { Event, Run, RunSummary, TextEvent } from '../values.js'
+import type { Client, FollowOptions, StreamOptions } from '../client.js'
+import type { Event, FollowLink, Run, RunSummary, TextEvent } from '../values.js'
 
 /** A run that has been started. Every method of `Client` takes it in place of an id. */
 export class Handle<O> {
@@ -35,6 +35,11 @@ export class Handle<O> {
   /** Sends the signal that `ctx.signal(name)` waits for. Signals with the same `key` count once. */
   signal(name: string, data?: unknown, options?: { key?: string }): Promise<RunSummary> {
     return this.#client.signal(this, name, data, options)
+  }
+
+  /** Returns a link by which a browser follows the run without a token. */
+  followLink(options?: FollowOptions): Promise<FollowLink> {
+    return this.#client.followLink(this, options)
   }
 
   /** Cancels the run, whose undos then run. */

@@ -14,8 +14,9 @@ import type { Embedded } from './embedded.js'
 import { word } from './questions.js'
 
 /** What starts a run, but for its key. */
-export function submission({ name }: Definition, input: unknown, { labels, budget, timeout }: RunOptions): Submission {
-  return { workflow: name, input: input as object, labels, budget: budgetOf(budget), timeout }
+export function submission({ name }: Definition, input: unknown, options: RunOptions): Submission {
+  const { labels, priority, budget, timeout } = options
+  return { workflow: name, input: input as object, labels, priority, budget: budgetOf(budget), timeout }
 }
 
 /** The idempotency key by which the script's next process finds the run of this call. */

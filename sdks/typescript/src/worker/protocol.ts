@@ -25,6 +25,7 @@ export interface Task {
   /** The address of the workflow that has called the tool. */
   called_by?: string
   labels?: Record<string, string>
+  tenant?: string
   /** What the node takes for it: 'details' of errors, and 'text'. */
   accepts?: string[]
 }

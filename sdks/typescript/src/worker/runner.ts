@@ -140,6 +140,7 @@ export class Runner {
       },
       progress: (data) => this.#progress(task.task, data),
       labels: task.labels ?? {},
+      tenant: task.tenant,
       text: (piece) => void (job.isCancelled || texts.add((job.text ??= new Text(task)), piece)),
       get logger() {
         return keeping(logger, () => (job.logged ??= []))

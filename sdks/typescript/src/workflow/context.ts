@@ -15,7 +15,7 @@ import type { Recorded } from './outputs.js'
 import type { Pass } from './pass.js'
 import { type CallOptions, make, remote, type Target, targetOf } from './requests.js'
 import { currentScope, type Scope } from './scope.js'
-import { type Approval, question, sleep, type SleepOptions, type WaitOptions } from './waits.js'
+import { type Approval, type ApprovalOptions, question, sleep, type SleepOptions, type WaitOptions } from './waits.js'
 
 /** The options of a call by name. `output` parses the result, and gives it a type. */
 export interface NamedCallOptions<O> extends CallOptions<object> {
@@ -43,6 +43,11 @@ export class Flow {
   /** The labels of the run. */
   get labels(): Readonly<Record<string, string>> {
     return this.#pass.task.workflow?.labels ?? {}
+  }
+
+  /** The value of the run's label that `[tenants]` names, if it has one. */
+  get tenant(): string | undefined {
+    return this.#pass.task.tenant
   }
 
   /** Inside a step: the same for all its attempts. Pass it to other services as an idempotency key. */
@@ -133,7 +138,7 @@ export class Flow {
   }
 
   /** Waits for a person's yes. A no throws `Rejected`. A replay asks again if the text differs. */
-  approve<const D = never>(text: string, options: WaitOptions<D> = {}): Promise<Approval | NoInfer<D>> {
+  approve<const D = never>(text: string, options: ApprovalOptions<D> = {}): Promise<Approval | NoInfer<D>> {
     return this.#make(() => question('approval', text, undefined, options))
   }
 

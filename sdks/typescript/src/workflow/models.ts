@@ -3,7 +3,7 @@
 import type { z } from 'zod'
 import type { FileValue } from '../files/value.js'
 import type { StepOptions } from '../tool.js'
-import { type Duration, duration, type Step } from '../values.js'
+import { type Approvers, type Duration, duration, type Step } from '../values.js'
 import type { Request } from './call.js'
 import { reader } from './outputs.js'
 import { type AnyTool, CALL_OPTIONS, type CallOptions, checkOptions, remote, targetOf } from './requests.js'
@@ -42,6 +42,8 @@ export interface AgentTool {
   approve?: 'destructive' | 'always' | 'never'
   /** After this time, the model reads that nobody has approved the call. */
   approveTimeout?: Duration
+  /** Who may decide. With them, every call waits for an approval. */
+  approvers?: Approvers
   /** Fixed arguments, which the model neither sees nor sets. */
   input?: Record<string, unknown>
   description?: string

@@ -2,7 +2,7 @@
 
 import type { z } from 'zod'
 import { encode, type Rules } from '../json/encode.js'
-import { type Duration, duration } from '../values.js'
+import { type Approvers, type Duration, duration } from '../values.js'
 import type { Request } from './call.js'
 import { canonical, identityOf } from './identity.js'
 import { reader } from './outputs.js'
@@ -53,6 +53,8 @@ export interface CommonOptions<A extends unknown[]> {
   ifChanged?: 'hold' | 'repeat' | 'keep'
   /** Whether the call first waits for a person, who sees its input. A no throws `Rejected`. */
   approve?: boolean
+  /** Who may decide that approval, such as `{ groups: ['finance'] }`. It implies `approve`. */
+  approvers?: Approvers
   /** How long an attempt may take. */
   timeout?: Duration
   /** A policy, or just the most attempts. */
@@ -73,7 +75,7 @@ export interface CallOptions<I = never> extends CommonOptions<[input: I]> {
 }
 
 /** The names in `CommonOptions` and in `CallOptions`. */
-export const COMMON_OPTIONS = ['name', 'ifChanged', 'approve', 'timeout', 'retry', 'undo', 'signal']
+export const COMMON_OPTIONS = ['name', 'ifChanged', 'approve', 'approvers', 'timeout', 'retry', 'undo', 'signal']
 export const CALL_OPTIONS = [...COMMON_OPTIONS, 'startWithin', 'delivery', 'budget', 'child']
 
 /** A tool, a workflow or a plan, as far as this process knows it. */
@@ -111,6 +113,20 @@ export function checkOptions(options: object, known: string[], place: string): v
   }
 }
 
+/** Refuses approvers that would not restrict anything. A mistake must not leave an approval open to everybody. */
+export function checkApprovers(
+  { approve, approvers }: { approve?: boolean; approvers?: Approvers },
+  place: string,
+): void {
+  if (approvers === undefined) return
+  if (approve === false) throw new TypeError(`${place} has approvers but needs no approval; leave out one of the two`)
+  const isObject = typeof approvers === 'object' && approvers !== null && !Array.isArray(approvers)
+  if (isObject) checkOptions(approvers, ['groups', 'not_submitter'], `the approvers of ${place}`)
+  if (!isObject || !Array.isArray(approvers.groups ?? []) || !(approvers.groups?.length || approvers.not_submitter)) {
+    throw new TypeError(`invalid approvers of ${place}; use { groups: ['NAME'] }, { not_submitter: true } or both`)
+  }
+}
+
 /** Makes a call. A request that cannot be built rejects the promise, as in an async function. */
 export function make<T>(scope: Scope, build: () => Request): Promise<T> {
   try {
@@ -125,6 +141,7 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
   const { kind, name } = target
   const place = `${kind} "${name}"`
   checkOptions(options, CALL_OPTIONS, `a call of ${place}`)
+  checkApprovers(options, place)
   const json = encodeInput(input, place)
   return {
     kind,
@@ -155,7 +172,8 @@ export function members(
   const sent = {
     pure,
     idempotent,
-    approve: approve || undefined,
+    approve: approve || (options.approvers && true),
+    approvers: options.approvers,
     if_changed: ifChanged,
     timeout: duration(timeout),
     start_within: duration(startWithin),

@@ -3,11 +3,11 @@
 import { z } from 'zod'
 import type { FileValue } from '../files/value.js'
 import { encode } from '../json/encode.js'
-import { type Duration, duration, milliseconds } from '../values.js'
+import { type Approvers, type Duration, duration, milliseconds } from '../values.js'
 import type { Request } from './call.js'
 import { canonical } from './identity.js'
 import { reader } from './outputs.js'
-import { checkOptions, members } from './requests.js'
+import { checkApprovers, checkOptions, members } from './requests.js'
 
 /** The options of `ctx.sleep`. */
 export interface SleepOptions {
@@ -29,6 +29,12 @@ export interface WaitOptions<D = never> extends SleepOptions {
   files?: FileValue[]
 }
 
+/** The options of `ctx.approve`. */
+export interface ApprovalOptions<D = never> extends WaitOptions<D> {
+  /** Who may decide, such as `{ groups: ['finance'] }`. */
+  approvers?: Approvers
+}
+
 /** A person's yes. */
 export interface Approval {
   approved: true
@@ -40,6 +46,7 @@ export interface Approval {
 
 const SLEEP_OPTIONS = ['name', 'signal', 'background']
 const WAIT_OPTIONS = [...SLEEP_OPTIONS, 'timeout', 'default']
+const MORE_OPTIONS = { approval: ['files', 'approvers'], ask: ['files'], signal: [] }
 const METHODS = { approval: 'ctx.approve', ask: 'ctx.ask', signal: 'ctx.signal' }
 
 /** The request for a timer. It keeps its recorded end when its time is edited. */
@@ -58,10 +65,11 @@ export function question(
   kind: keyof typeof METHODS,
   text: string,
   schema: z.ZodType | undefined,
-  options: WaitOptions<unknown>,
+  options: ApprovalOptions<unknown>,
 ): Request {
   const method = METHODS[kind]
-  checkOptions(options, kind === 'signal' ? WAIT_OPTIONS : [...WAIT_OPTIONS, 'files'], method)
+  checkOptions(options, [...WAIT_OPTIONS, ...MORE_OPTIONS[kind]], method)
+  checkApprovers(options, method)
   if (typeof text !== 'string') throw new TypeError(`invalid first argument of ${method}; use a string`)
   // The console and the page of a link show the files whose values stand in a question.
   for (const file of options.files ?? []) text += ` ${encode(file, 'files')}`
@@ -70,7 +78,12 @@ export function question(
   if (fallback && options.timeout === undefined) {
     throw new TypeError(`${method} has a default but no timeout, so it would never be used; add timeout`)
   }
-  const wait = { [kind]: text, schema: schema && jsonSchema(schema), default: fallback && (options.default ?? null) }
+  const wait = {
+    [kind]: text,
+    schema: schema && jsonSchema(schema),
+    default: fallback && (options.default ?? null),
+    approvers: options.approvers,
+  }
   const read = reader(schema, method)
   return {
     ...request(kind === 'signal' ? `signal:${text}` : kind, wait, text, options),

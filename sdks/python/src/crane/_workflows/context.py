@@ -39,6 +39,11 @@ class Basics(Unlisted):
         return self._attempt.task["workflow"].get("labels", {})
 
     @property
+    def tenant(self) -> str | None:
+        """The value of the run's label that `[tenants]` names, if it has one."""
+        return self._attempt.task.get("tenant")
+
+    @property
     def key(self) -> str:
         """The same in all attempts of the current step. Pass it to other services as an idempotency key."""
         return self._scope.key

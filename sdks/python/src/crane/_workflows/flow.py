@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
 from pydantic import BaseModel
 
-from .._values import Duration
+from .._values import Approvers, Duration
 from . import waits
 from .calls import perform
 from .context import Basics, running_attempt
@@ -99,12 +99,14 @@ class Flow(Basics):
         default: bool | None = None,
         name: str | None = None,
         files: Files = (),
+        approvers: Approvers | None = None,
     ) -> Later[Approval]:
         """Waits until a person approves. A no raises `Rejected`. The person is also shown the `files`.
 
         After `timeout` it returns the `default` as an `Approval`, or raises `CallFailed` if there is none.
+        `approvers` says who may decide, such as `{"groups": ["finance"]}`.
         """
-        return perform(waits.approval(self._scope, waits.with_files(text, files), timeout, default, name))
+        return perform(waits.approval(self._scope, waits.with_files(text, files), timeout, default, name, approvers))
 
     @overload
     def ask(

@@ -1,20 +1,21 @@
 """Handles of runs, with and without `await`. The coroutines behind them serve both kinds of connection."""
 
 import uuid
-from collections.abc import AsyncGenerator, Generator
+from collections.abc import AsyncGenerator, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing, nullcontext
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .._channel import finish, iterate
 from .._exceptions import hide_frames
 from .._http import path
+from .._links import follow_link
 from .._place import Place
 from .._service import Service, service_of
 from .._streams import stream
 from .._text import Delta
 from .._transport import Transport
-from .._values import encode
-from ..models import Event, Run
+from .._values import Duration, encode
+from ..models import Event, FollowLink, Run
 from .outcomes import Outcome
 from .serving import serving, serving_async
 
@@ -64,6 +65,12 @@ class RunHandle(Generic[R]):
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         await _signal((await self._launch.place_async()).asynchronous, self.run_id, name, data, key)
 
+    async def follow_link(
+        self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
+    ) -> FollowLink:
+        """Returns a link by which a browser follows the run without a token, as `Client.follow_link` does."""
+        return await follow_link((await self._launch.place_async()).asynchronous, self.run_id, ttl, answer, steps)
+
     async def cancel(self) -> None:
         """Cancels the run. Raises `ApiError` (409) if it has ended."""
         await (await self._launch.place_async()).asynchronous.request("DELETE", path("runs", self.run_id))
@@ -103,6 +110,12 @@ class SyncRunHandle(Generic[R]):
     def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         finish(_signal(self._launch.place().blocking, self.run_id, name, data, key))
+
+    def follow_link(
+        self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
+    ) -> FollowLink:
+        """Returns a link by which a browser follows the run without a token, as `Client.follow_link` does."""
+        return finish(follow_link(self._launch.place().blocking, self.run_id, ttl, answer, steps))
 
     def cancel(self) -> None:
         """Cancels the run. Raises `ApiError` (409) if it has ended."""

@@ -94,9 +94,9 @@ def _entry(tool: object) -> object:
         name = getattr(tool, "__name__", tool)
         raise TypeError(f'invalid tool "{name}" of an agent; decorate it with @worker.tool, since the node calls it')
     options = tool.remote.options
-    if unknown := options.keys() - {"approve", "timeout", "delivery"}:
+    if unknown := options.keys() - {"approve", "approvers", "timeout", "delivery"}:
         raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use {tool.name}.for_agent(...)')
     entry = dict(tool.remote.form.written)
-    if "approve" in options:
-        entry["approve"] = "always" if options["approve"] else "never"
+    if "approve" in options or "approve" in entry:
+        entry["approve"] = "always" if "approve" in entry else "never"
     return {"name": tool.name, **entry} if entry else tool.name

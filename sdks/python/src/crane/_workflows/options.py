@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
 
-from .._values import Duration, duration, encode, present, seconds
+from .._values import Approvers, Duration, duration, encode, present, seconds
 
 if TYPE_CHECKING:
     from .._tool import Tool
@@ -29,6 +29,8 @@ class SharedOptions(TypedDict, total=False):
 
     approve: bool
     """Whether the call first waits for an approval that shows its arguments. A no raises `Rejected`."""
+    approvers: Approvers
+    """Who may decide that approval, such as `{"groups": ["finance"]}`. It implies `approve`."""
     if_changed: IfChanged
     """What happens if a replay makes this call with other arguments: `hold` the run for a person, `repeat` the call,
     or `keep` the recorded result."""
@@ -99,6 +101,8 @@ class Form:
         self.is_once = given.get("idempotent") is False
         self.is_pure = bool(given.get("pure"))
         self.keeps = given.get("if_changed") == "keep"
+        if "approvers" in given:
+            given["approvers"] = checked_approvers(given["approvers"], self.what, given.setdefault("approve", True))
         self.needs_approval = bool(given.get("approve"))
         self.timeout = seconds(given["timeout"]) if self.is_local and "timeout" in given else None
         if self.name is not None and not isinstance(cast(object, self.name), str):
@@ -129,6 +133,19 @@ class Form:
                 f'gets the arguments of the same names ({", ".join(arguments) or "none"}), "output" and "key"'
             )
         return {"tool": tool.name, "input": input, "with": added}
+
+
+def checked_approvers(approvers: Any, what: str, approve: object = True) -> dict[str, Any]:
+    """Returns `Approvers` in the form of the API. A mistake must not leave an approval open to everybody."""
+    if not approve or approve == "never":
+        raise ValueError(f"{what} has approvers but needs no approval; remove one of the two options")
+    written: dict[str, Any] = dict(cast(Any, approvers)) if isinstance(approvers, Mapping) else {}
+    check(written, Approvers, f"the approvers of {what}")
+    if isinstance(written.get("groups"), str) or not any(written.values()):
+        raise TypeError(
+            f'invalid approvers {approvers!r} of {what}; use {{"groups": ["NAME"]}}, {{"not_submitter": True}} or both'
+        )
+    return written
 
 
 def _checked_undo(undo: Any, what: str) -> Any:

@@ -94,8 +94,8 @@ class Launch:
         name = self.definition.name
         if waits and (scope := current.get()) and not scope.call:
             raise RuntimeError(f"a workflow cannot wait for a run; call {name}(...) like a function, which records it")
-        if unused := self.options.keys() - {"key", "labels", "budget", "timeout"}:
-            raise TypeError(f'"{min(unused)}" is not an option of a run; use key, labels, budget or timeout')
+        if unused := self.options.keys() - {"key", "labels", "priority", "budget", "timeout"}:
+            raise TypeError(f'"{min(unused)}" is not an option of a run; use key, labels, priority, budget or timeout')
         parameters = self.definition.parameters
         input, hashed = parameters.encode(parameters.bind(args, kwargs), _ADVICE)
         return input, digest("", name.encode(), by_content(hashed))
@@ -105,6 +105,7 @@ class Launch:
         members = present(
             workflow=self.definition.name,
             labels=self.options.get("labels"),
+            priority=self.options.get("priority"),
             budget=budget and with_durations(budget, "time"),
             timeout=timeout and duration(timeout),
             worker_group=group,

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
 
-from .._values import Duration
+from .._values import Approvers, Duration
 from . import calls, flow
 from .context import Basics, running_attempt
 from .flow import Files, Input, Later
@@ -137,6 +137,7 @@ class Flow(Basics):
             default: bool | None = None,
             name: str | None = None,
             files: Files = (),
+            approvers: Approvers | None = None,
         ) -> Approval:
             """Waits until a person approves. A no raises `Rejected`."""
             ...

@@ -7,9 +7,9 @@ from typing import Any, cast
 from pydantic import BaseModel
 from pydantic_core import from_json
 
-from .._values import Duration, encode, present, seconds
+from .._values import Approvers, Duration, encode, present, seconds
 from .identity import canonical, digest
-from .options import Form
+from .options import Form, checked_approvers
 from .returns import Returns, output_of, typed
 from .scope import Call, Scope
 
@@ -57,12 +57,16 @@ def with_files(text: str, files: Iterable[object]) -> str:
     return " ".join([text, *shown]) if shown else text
 
 
-def approval(scope: Scope, text: str, timeout: Duration | None, default: bool | None, name: str | None) -> Call:
+def approval(
+    scope: Scope, text: str, timeout: Duration | None, default: bool | None, name: str | None, by: Approvers | None
+) -> Call:
     """A question for yes or no."""
     if default is not None and not isinstance(cast(object, default), bool):
         raise TypeError(f"invalid default {default!r} of an approval; use True or False")
     _check(text, "approval", timeout, default is not None)
     wait = present(approval=text, default=None if default is None else {"approved": default})
+    if by is not None:
+        wait["approvers"] = checked_approvers(by, f'the approval "{text}"')
     return _call(scope, "approval", wait, text, typed("an approval", Approval), {"name": name, "timeout": timeout})
 
 

@@ -2,12 +2,12 @@
 
 import functools
 import inspect
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypedDict, TypeVar, overload
 
 from .._exceptions import hide_frames
 from .._tool import Tool
-from .._values import Duration, present
+from .._values import Duration, Priority, present
 from . import flow, sync_flow
 from .attempt import Attempt
 from .handles import RunHandle, SyncRunHandle
@@ -28,6 +28,26 @@ T = TypeVar("T")
 
 _Async = Coroutine[Any, Any, T]
 _FLOWS = (flow.Flow, sync_flow.Flow)
+_ONLY_FOR_RUNS = {"key", "labels", "priority"}
+
+
+class _HookChecks(TypedDict):
+    verify: Literal["standard", "stripe", "github", "slack"] | Mapping[str, str]
+    """How requests are signed: one of the named schemes, or `{"hmac": HEADER}`."""
+    secrets: Sequence[str]
+    """Names from `[secrets]` in crane.toml. Each must have the workflow's name in its `hooks`."""
+
+
+class Hook(_HookChecks, total=False):
+    """A webhook at `POST /hooks/NAME`, as in plans. Its expressions see `body` and `headers`."""
+
+    when: str
+    """A request for which this expression is false starts no run."""
+    key: str
+    """Requests with the same key start one run. Default: the sender's id of the event, or the hash of the body."""
+    input: Mapping[str, Any] | str
+    """The workflow's arguments. Default: the body."""
+    labels: Mapping[str, str]
 
 
 class WorkflowSettings(TypedDict, total=False):
@@ -44,6 +64,8 @@ class WorkflowSettings(TypedDict, total=False):
     (the default), or only if it is the same."""
     schedule: str | Mapping[str, Any]
     """When runs start: a cron pattern, or a schedule as in plans, such as `{"every": "15m"}`."""
+    hook: Hook
+    """Lets a signed webhook start runs: `{"verify": "stripe", "secrets": ["STRIPE"]}`."""
     concurrency: Mapping[str, Any]
     """How many runs with one key may be active, as in plans: `{"key": "${input.customer}", "limit": 1}`."""
     budget: Mapping[str, float | str]
@@ -55,11 +77,12 @@ class WorkflowSettings(TypedDict, total=False):
 
 
 class RunOptions(CallOptions, total=False):
-    """`key` and `labels` are for runs, `budget` and `timeout` for runs and calls, and the others for calls."""
+    """`key`, `labels` and `priority` are for runs, `budget` and `timeout` for runs and calls, the others for calls."""
 
     key: str
     """An idempotency key: the same key gives the same run."""
     labels: Mapping[str, str]
+    priority: Priority
 
 
 class Definition(Tool[..., Any]):
@@ -117,7 +140,7 @@ class Workflow(Generic[P, R]):
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         if scope := current.get():
-            if unused := self._launch.options.keys() & {"key", "labels"}:
+            if unused := self._launch.options.keys() & _ONLY_FOR_RUNS:
                 raise TypeError(f'"{min(unused)}" is an option of a run; to start one, use {self.name}.start(...)')
             return self.remote.call(scope, args, kwargs)
         raise RuntimeError(
@@ -129,7 +152,7 @@ class Workflow(Generic[P, R]):
         """Returns the same workflow with options for its runs or its calls."""
         check(options, RunOptions, f'workflow "{self.name}"')
         launch = self._launch
-        remote = self.remote.with_options({key: one for key, one in options.items() if key not in ("key", "labels")})
+        remote = self.remote.with_options({key: one for key, one in options.items() if key not in _ONLY_FOR_RUNS})
         return Workflow(launch.worker, remote, launch.definition, {**launch.options, **options})
 
     @overload
