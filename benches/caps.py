@@ -232,7 +232,9 @@ def main() -> None:
             show("added to a call", milliseconds=added_milliseconds(other))
             for where, some in (("one node", [other]), ("three nodes", [owner, other, third])):
                 rate = steady(some, {"rate": f"{RATE}/1s", "burst": BURST})
-                show(f"share of the cap, with calls on {where}", rate=rate, parallel=steady(some, {"parallel": PARALLEL}))
+                show(
+                    f"share of the cap, with calls on {where}", rate=rate, parallel=steady(some, {"parallel": PARALLEL})
+                )
         figures = disturbed(nodes, not arguments.without_caps)
     show(f"under faults, with burst {BURST} and parallel {PARALLEL}", **figures)
     if figures["above_the_rate"] > 0 or figures["most_at_once"] > PARALLEL:
