@@ -105,9 +105,11 @@ def owners(node: Node) -> list[str | None]:
     return [shard.get("owner") for shard in call(node, "GET", "/cluster")["shards"]]
 
 
-def is_balanced(node: Node) -> bool:
+def is_settled(node: Node) -> bool:
+    """Whether each node has shards, and none is moving."""
     shards = owners(node)
-    return all(shards.count(f"n{number}") >= len(shards) // 3 - 1 for number in range(3))
+    time.sleep(1.5)
+    return set(shards) == {"n0", "n1", "n2"} and owners(node) == shards
 
 
 @contextmanager
@@ -123,7 +125,7 @@ def cluster(url: str) -> Generator[dict[str, Node]]:
                 tools.http = {{ allow = ["127.0.0.1/32"] }}
             """
             nodes[f"n{number}"] = stack.enter_context(crane.testing.server(config=config))
-        wait_until("the shards are not balanced", lambda: all(map(is_balanced, nodes.values())))
+        wait_until("the shards keep moving", lambda: is_settled(nodes["n0"]))
         yield nodes
 
 

@@ -128,7 +128,7 @@ def waits(node: Node, run: str, cap: str) -> dict[str, Any]:
 
     def named(found: Any) -> list[dict[str, Any]]:
         assert not found["completed_at"], found
-        steps = found["execution_history"] + get(node, f"{run}/steps")["steps"]
+        steps = found["execution_log"] + get(node, f"{run}/steps")
         reasons: list[dict[str, Any]] = [step.get("waiting_for") or {} for step in steps]
         return [reason for reason in reasons if f'"{cap}"' in (reason.get("text") or "")]
 
