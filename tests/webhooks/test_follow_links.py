@@ -184,7 +184,7 @@ def test_a_link_answers_one_question_and_no_approval_of_its_name(node: Node) -> 
     for data in [4, {"approved": True}]:
         refused = answer(node, url, data)
         assert refused.status in (409, 422) and "hidden" not in refused.text
-        assert refused.headers["access-control-allow-origin"] == "*"
+        assert refused.headers["access-control-allow-origin"] == "https://shop.example"
     assert node.api("GET", f"/runs/{run}")["status"] == "waiting"
     assert "This was answered" in node.send("GET", url.removeprefix(node.url)).text
 

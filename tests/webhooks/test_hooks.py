@@ -23,6 +23,7 @@ HOOKS = json.dumps([*SENDERS, "own", "flood", "flow.v1"])
 SETTINGS = f"""
 api.tokens = ["{TOKEN}"]
 limits.request_bytes = 100000
+tenants.label = "customer"
 secrets.S = {{ env = "S", hooks = {HOOKS} }}
 secrets.NEXT = {{ file = "next", hooks = {HOOKS} }}
 secrets.OF_TOOLS = {{ env = "S", tools = ["echo"] }}
@@ -139,6 +140,8 @@ def test_expressions_choose_and_shape_the_run(node: Node) -> None:
     assert run["input"]["headers"]["region"] == "eu"
     assert not {"cookie", "stripe-signature"} & set(run["input"]["headers"])
     assert send(node, {**paid, "id": "evt_5"}).json["run_id"] == run["run_id"]
+    of_another = {**paid, "invoice": {"id": "in_1", "customer": "other"}}
+    assert send(node, of_another).json == {"run_id": run["run_id"], "duplicate": True}
     before = runs(node)
     ignored = send(node, {"type": "customer.created"})
     assert (ignored.status, ignored.json) == (200, {"ignored": True})

@@ -58,6 +58,12 @@ impl RefusalReason {
         }
     }
 
+    /// Logs a refusal. The default filter hides the warnings of `runtime`, whose path begins like that of `run`.
+    pub(crate) fn log(self, hook: &str, detail: &str) {
+        let reason = self.as_str();
+        tracing::warn!(hook, reason, detail, "a webhook was refused");
+    }
+
     fn count(self, more: u64) {
         counter!("crane_hooks_refused_total", "reason" => self.as_str()).increment(more);
     }

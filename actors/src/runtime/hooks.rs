@@ -207,8 +207,7 @@ impl Runtime {
         let hook = if is_name(name) { name } else { "(not a name)" };
         let detail = self.services.secrets.mask_text(detail.to_owned());
         let note = AuditNote::new(AuditKind::Hook, reason.as_str(), hook, &detail);
-        let (reason, detail) = (reason.as_str(), note.detail.as_str());
-        tracing::warn!(hook, reason, detail, "a webhook was refused");
+        reason.log(hook, &note.detail);
         self.activity().audit.record(note);
     }
 }
