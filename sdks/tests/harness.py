@@ -15,6 +15,8 @@ import crane
 from proxy import Proxy
 
 SDKS = Path(__file__).parent.parent
+IS_FULL = os.environ.get("CRANE_SDK_TESTS") == "all"
+"""Whether every case runs in both languages, and the large tests at their full size."""
 COMMANDS = {
     "python": [sys.executable, str(SDKS / "tests/tools.py")],
     "typescript": ["node", str(SDKS / "typescript/build/tools.js")],

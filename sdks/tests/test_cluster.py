@@ -14,10 +14,9 @@ import pytest
 
 import crane
 from cluster import Cluster
-from harness import Harness, eventually
+from harness import IS_FULL, Harness, eventually
 
-RUNS = 50
-STEPS = 20
+RUNS, STEPS = (50, 20) if IS_FULL else (30, 2)
 TASKS = RUNS * STEPS
 LEASE_SECONDS = 12
 PLAN = [
@@ -56,6 +55,7 @@ def outlast_lease(cluster: Cluster, runs: list[crane.Run]) -> None:
 
 @pytest.mark.server_rule
 @pytest.mark.timeout(300)
+@pytest.mark.only_in("typescript")
 def test_runs_each_task_once_when_nodes_and_database_die(language: str, stack: ExitStack):
     """The same tasks go through all failures, since each failure costs a lease."""
     reader = stack.enter_context(ThreadPoolExecutor(1))

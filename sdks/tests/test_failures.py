@@ -16,6 +16,7 @@ def test_keeps_lease_when_event_loop_is_blocked(system: Harness):
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("typescript")
 def test_repeats_step_with_same_key_when_worker_is_killed(system: Harness):
     first = system.worker()
     run = system.submit("hold")
@@ -31,6 +32,7 @@ def test_repeats_step_with_same_key_when_worker_is_killed(system: Harness):
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("python")
 def test_poisons_step_when_it_kills_three_workers(system: Harness):
     workers = [system.worker(lease=3) for _ in range(3)]
     run = system.submit("misbehave", {"how": "crash"})
@@ -39,6 +41,7 @@ def test_poisons_step_when_it_kills_three_workers(system: Harness):
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("typescript")
 def test_reports_unknown_outcome_when_worker_is_killed(system: Harness):
     first = system.worker(lease=3)
     run = system.submit("once")
@@ -69,6 +72,7 @@ def test_runs_step_once_when_paused_beyond_lease(system: Harness):
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("python")
 def test_counts_current_result_when_two_workers_send_one(system: Harness):
     """Also the control of the test above: without at-most-once, the same pause runs the step twice."""
     first = system.worker(lease=4)
@@ -102,6 +106,7 @@ def test_finishes_task_and_takes_no_other_when_deployed(system: Harness):
 
 
 @pytest.mark.parametrize(("tool", "result"), [("hold", "second"), ("partial", "whole")])
+@pytest.mark.interpreter
 def test_releases_task_when_grace_is_over(system: Harness, tool: str, result: str):
     first = system.worker(grace=0.1)
     run = system.submit(tool, retry={"max_attempts": 1})
@@ -124,6 +129,7 @@ def test_runs_at_most_once_step_once_when_released(system: Harness):
     second.expect_nothing_more()
 
 
+@pytest.mark.interpreter
 def test_exits_despite_hung_tool_when_signalled_twice(system: Harness):
     worker = system.worker(grace=1000)
     system.submit("stubborn")
@@ -135,6 +141,7 @@ def test_exits_despite_hung_tool_when_signalled_twice(system: Harness):
     assert worker.wait() == 0
 
 
+@pytest.mark.interpreter
 def test_keeps_slot_taken_when_tool_hangs(system: Harness):
     worker = system.worker(slots=1)
     hung = system.submit("stubborn", timeout="2s", retry={"max_attempts": 1})
@@ -150,6 +157,7 @@ def test_keeps_slot_taken_when_tool_hangs(system: Harness):
 
 
 @pytest.mark.parametrize("tool", ["hold", "stubborn"])
+@pytest.mark.interpreter
 def test_stops_function_when_run_is_cancelled(system: Harness, tool: str):
     worker = system.worker(slots=1)
     run = system.submit(tool)
@@ -173,6 +181,10 @@ def test_gets_only_fitting_input_when_schema_changed(system: Harness):
 
 @pytest.mark.parametrize("tool", ["hold", "once"])
 @pytest.mark.parametrize("ends", ["during", "after"])
+@pytest.mark.only_in("python", tool="hold", ends="during")
+@pytest.mark.only_in("python", tool="once", ends="after")
+@pytest.mark.only_in("typescript", tool="hold", ends="after")
+@pytest.mark.only_in("typescript", tool="once", ends="during")
 def test_continues_task_when_node_restarts(system: Harness, tool: str, ends: str):
     worker = system.worker()
     run = system.submit(tool)

@@ -58,6 +58,7 @@ def test_runs_each_step_once_when_many_requests_fail(system: Harness):
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("typescript")
 def test_repeats_step_when_worker_dies_between_questions(system: Harness):
     proxy = system.proxy()
     proxy.refuses = lambda request: bool(request["holding"])
@@ -106,6 +107,7 @@ def test_stops_at_deadline_when_network_is_cut(system: Harness):
 
 
 @pytest.mark.parametrize("failure", ["closes", "hangs"])
+@pytest.mark.interpreter
 def test_moves_to_other_node_when_its_own_fails(system: Harness, failure: str):
     own, other = system.proxy(), system.proxy()
     own.nodes = other.nodes = [own.url, other.url]
@@ -149,6 +151,7 @@ def test_works_when_behind_nginx(system: Harness, tmp_path: Path):
     assert "413 http_error" in str(error)
 
 
+@pytest.mark.interpreter
 def test_connects_by_tls_only_when_certificate_is_trusted(system: Harness, monkeypatch: pytest.MonkeyPatch):
     directory, url = system.server.directory, system.server.url.replace("http:", "https:")
     make = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem"

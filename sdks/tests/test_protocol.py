@@ -23,6 +23,7 @@ def test_retries_only_when_error_is_transient(system: Harness):
         assert run.execution_log[0].attempts == attempts
 
 
+@pytest.mark.interpreter
 def test_reports_unknown_outcome_when_tool_got_no_answer(system: Harness):
     system.worker()
     for how in ("unknown", "timeout", "reset"):
@@ -65,6 +66,7 @@ def test_keeps_requests_small_when_values_are_large(system: Harness):
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("python")
 def test_returns_whole_value_when_it_is_a_payload(system: Harness):
     system.worker()
     make = {"id": "make", "tool": "repeat", "input": {"text": "x", "times": 5_000_000}}
@@ -74,6 +76,7 @@ def test_returns_whole_value_when_it_is_a_payload(system: Harness):
     assert len(system.client.output(run, "make")) == len(system.client.input(run, "copy")["text"]) == 5_000_000
 
 
+@pytest.mark.only_in("typescript")
 def test_refuses_plan_when_tool_is_not_declared(system: Harness):
     with pytest.raises(crane.ApiError, match="repeat"):
         system.submit("repeat", {"text": "x"})

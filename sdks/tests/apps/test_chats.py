@@ -11,7 +11,7 @@ import pytest
 
 import crane
 from apps.model import Answer, Model, Request, agent
-from harness import eventually
+from harness import IS_FULL, eventually
 
 pytestmark = pytest.mark.server_rule
 worker = crane.Worker()
@@ -171,13 +171,13 @@ def chat() -> Iterator[Chat]:
 
 
 @pytest.mark.timeout(300)
-def test_two_hundred_turns_lose_nothing_silently(chat: Chat) -> None:
-    for until in (30, 60):
+def test_many_turns_lose_nothing_silently(chat: Chat) -> None:
+    for until in (30, 60) if IS_FULL else (15, 30):
         chat.talk(1, until)
         chat.crash()
     assert chat.losses == 0
     (chat.server.directory / "crane.toml").write_text(chat.model.config + '[store]\nretention_age = "2s"\n')
-    for until in (130, 200):
+    for until in (130, 200) if IS_FULL else (45, 60):
         chat.crash()
         chat.talk(2, until)
         chat.stay_away()

@@ -16,7 +16,7 @@ import pytest
 import crane
 from files import nodes
 from files.api import Api, path_of
-from harness import eventually
+from harness import IS_FULL, eventually
 
 pytestmark = pytest.mark.server_rule
 
@@ -92,7 +92,11 @@ def test_50_mb_pass_through_a_tool_in_little_memory_and_outlive_a_crash(store: s
     # The program's own pages are read from its file as they are needed, and would count as memory.
     through_a_tool(apis, 1)
     memories = [nodes.Memory(server) for server in servers]
-    scan, negative = through_a_tool(apis, 50)
+    scan, negative = through_a_tool(apis, megabytes := 50 if IS_FULL else 3)
+    if not IS_FULL:
+        # One upload and one download show how much of a file a node holds.
+        large = repeated(lambda: apis[0].store(content(50)))
+        assert repeated(lambda: digest(read(apis[-1], large))) == digest(content(50))
     added = [memory.added() / MB for memory in memories]
     print("additional memory in MB:", added)
     assert max(added) < 100
@@ -103,8 +107,8 @@ def test_50_mb_pass_through_a_tool_in_little_memory_and_outlive_a_crash(store: s
     nodes.start(servers[:2])
     api = apis[:2][-1]
     assert api.download(last).body == b"acknowledged"
-    assert repeated(lambda: digest(read(api, scan))) == digest(content(50))
-    assert repeated(lambda: digest(read(api, negative))) == digest(inverted(content(50)))
+    assert repeated(lambda: digest(read(api, scan))) == digest(content(megabytes))
+    assert repeated(lambda: digest(read(api, negative))) == digest(inverted(content(megabytes)))
 
 
 @pytest.mark.parametrize("end", ["client", "node"])

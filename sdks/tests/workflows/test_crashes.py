@@ -92,6 +92,7 @@ def test_adds_each_call_once_when_responses_are_lost(site: Site):
     assert (sorted(case.effects()), case.steps().keys()) == (EFFECTS, STEPS)
 
 
+@pytest.mark.only_in("python")
 def test_adds_each_call_once_when_shards_move(language: str, tmp_path: Path):
     with ExitStack() as stack:
         cluster = Cluster(stack)

@@ -40,6 +40,7 @@ def test_keeps_plan_and_agent_when_replayed(site: Site, provider: Provider):
     assert (case.effects(), provider.prompts.count(prompt)) == (["hire:Ada", "book:by agent"], 1)
 
 
+@pytest.mark.only_in("typescript")
 def test_gives_old_worker_tools_of_workflow_but_no_workflow(site: Site):
     """A worker of an earlier release is one whose polls have no `workflow_slots`."""
     site.api("PUT", "/tools/legacy", {"description": "Served without an SDK."})
@@ -104,6 +105,7 @@ def test_starts_workflow_wherever_stored_plan_can_be_started(site: Site):
     assert response["result"]["structuredContent"]["result"] == ["mail:a"]
 
 
+@pytest.mark.only_in("python")
 def test_needs_role_operate_to_answer_for_held_run(language: str, tmp_path: Path):
     tokens = {role: f"the-token-of-the-role-{role}" for role in ("admin", "submit", "operate")}
     command = [crane.testing.binary(), "config", "token", "--stdin"]

@@ -138,6 +138,7 @@ def has_ended(url: str) -> bool:
 
 
 @pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGINT], ids=["kill", "ctrl-c"])
+@pytest.mark.only_in("python")
 def test_continues_when_same_command_follows_signal(folder: Folder, end: signal.Signals):
     items = ["tea", "tea", "slow"]
     first = folder.run(*items)

@@ -117,6 +117,7 @@ def nested(levels: int) -> Program:
     return workflow(nested(levels - 1)) if levels else call("mail")
 
 
+@pytest.mark.only_in("typescript")
 def test_fails_when_limit_of_steps_is_passed(language: str, tmp_path: Path):
     with (
         crane.testing.server(config="[limits]\nsteps = 20") as server,

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from harness import IS_FULL
 from proxy import Proxy
 from workflows.checker import impossible_result, repeated_effects
 from workflows.generator import Generator
@@ -18,10 +19,11 @@ from workflows.programs import call, race, wait
 from workflows.sites import Case, Site, ask, is_held, until
 
 SEED = int(os.environ.get("CRANE_SEED", 1))
-PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 36))
+PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 36 if IS_FULL else 18))
 KINDS = [("kills", False), ("suspensions", False), ("kills", True)]
 BATCH = min(max(PROGRAMS // len(KINDS), 1), 100)
 FLOW = "chance"
+MARKS = [pytest.mark.server_rule, pytest.mark.interpreter]
 
 
 def send_signals(case: Case, generator: Generator) -> None:
@@ -60,9 +62,7 @@ def disturbances(site: Site, kind: str, random: Random) -> list[Callable[[], obj
     return random.sample([kill_worker, site.restart_node, stop_worker], 3)
 
 
-@pytest.mark.parametrize(
-    "batch", [pytest.param(n, marks=[pytest.mark.server_rule] * (n != 1)) for n in range(PROGRAMS // BATCH)]
-)
+@pytest.mark.parametrize("batch", [pytest.param(n, marks=MARKS[n == 1]) for n in range(PROGRAMS // BATCH)])
 def test_ends_as_undisturbed_run_could_and_repeats_no_effect(site: Site, batch: int):
     kind, fresh = KINDS[batch % len(KINDS)]
     first = SEED * 1_000_000 + (site.language == "python") * 500_000 + batch * BATCH
@@ -136,6 +136,7 @@ def containing(text: str, count: int, **settings: Any) -> list[Generator]:
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("typescript")
 def test_checker_turns_red_without_guard(site: Site):
     assert findings(site, "replayed", containing("{uuid4}", 2, fresh=True), may_hold=True) == []
     unguarded = containing("{uuid4}", 2, fresh=True, if_changed="repeat")
@@ -143,6 +144,7 @@ def test_checker_turns_red_without_guard(site: Site):
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("python")
 def test_checker_turns_red_without_recorded_order(site: Site):
     def reverse_ends(entries: list[dict[str, Any]], answers: list[dict[str, Any]]) -> None:
         for entry, answer in zip(entries, answers, strict=True):

@@ -4,6 +4,8 @@ import pytest
 
 from workflows.sites import Site
 
+pytestmark = pytest.mark.interpreter
+
 
 def test_identifies_call_without_self_ignored_arguments_and_order_of_members(site: Site):
     case = site.submit("written_identity", {})

@@ -25,6 +25,7 @@ from workflows.sites import Site
 
 @pytest.mark.parametrize("winner", [0, 1])
 @pytest.mark.parametrize("target", ["mail", "book"])
+@pytest.mark.interpreter
 def test_has_same_winner_when_race_is_replayed(site: Site, target: str, winner: int):
     # The other worker has a slot for the second tool.
     site.serve("program")
@@ -41,6 +42,7 @@ def test_has_same_winner_when_race_is_replayed(site: Site, target: str, winner: 
     assert len(case.effects()) == 3
 
 
+@pytest.mark.interpreter
 def test_gives_no_signal_to_cancelled_wait(site: Site):
     paid = wait("signal", "paid")
     case = site.start(race(paid, wait("sleep", "3d")), GO, paid, flow="replayed")
@@ -90,6 +92,7 @@ def test_starts_next_attempt_when_end_crosses_suspension(site: Site):
     assert case.notes() == ["attempt"] * 2
 
 
+@pytest.mark.interpreter
 def test_makes_no_call_in_finally_when_suspended(site: Site):
     cleanup = [note("finally"), attempt(call("mail"), note("refused"), everything=True)]
     case = site.start(always(GO, cleanup), flow="replayed")
@@ -104,6 +107,7 @@ def test_makes_no_call_in_finally_when_suspended(site: Site):
 
 
 @pytest.mark.parametrize("is_nested", [False, True])
+@pytest.mark.interpreter
 def test_records_no_result_when_suspension_is_swallowed(site: Site, is_nested: bool):
     swallows = attempt(GO, note("swallowed"), everything=True)
     case = site.start(step(swallows) if is_nested else swallows, flow="replayed")
@@ -114,6 +118,7 @@ def test_records_no_result_when_suspension_is_swallowed(site: Site, is_nested: b
     assert case.result() == ([["go"]] if is_nested else ["go"])
 
 
+@pytest.mark.interpreter
 def test_repeats_timers_and_io_without_warning_when_replayed(site: Site):
     case = site.start(pause(20), note("outside"), call("charge"), GO, flow="replayed")
     case.replay()
@@ -122,6 +127,7 @@ def test_repeats_timers_and_io_without_warning_when_replayed(site: Site):
     assert "warn" not in site.log().lower()
 
 
+@pytest.mark.interpreter
 def test_stays_in_memory_while_own_step_works(site: Site):
     case = site.start(gather(call("mail", how={"gate": "sent"}), GO), flow="replayed")
     case.reach("mail:a")
