@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """The bytes that a worker's task costs, by the number of nodes.
 
-    python3 benches/worker_traffic.py target/debug/crane [--nodes 3 10] [--tenants]
+    python3 benches/worker_traffic.py target/dist/crane [--nodes 3 10] [--tenants]
 
 It counts all traffic on the loopback interface, with the headers of TCP and IP: the workers' requests and the messages
-between nodes. What the idle cluster sends in the same time is subtracted. The nodes reach their PostgreSQL through a
-Unix socket, since its bytes would flatter the ratio. It needs PostgreSQL's programs, pydantic and Linux, and nothing
-else may use the interface meanwhile; `unshare --net` with `ip link set lo up` makes sure of that. One line of JSON a
-figure.
+between nodes. What the cluster sends while its workers poll without getting tasks is subtracted, and shown apart. The
+nodes reach their PostgreSQL through a Unix socket, since its bytes would flatter the ratio.
+
+It needs PostgreSQL's programs, pydantic and Linux. Nothing else may use the interface meanwhile; `unshare --net` with
+`ip link set lo up` makes sure of that. One line of JSON a figure.
 """
 
 import argparse
@@ -107,15 +108,16 @@ def complete(node: crane.testing.Server, number: int) -> None:
         raise RuntimeError(f"a run is {run['status']}")
 
 
-def bytes_a_task(nodes: list[crane.testing.Server], load: str) -> float:
+def bytes_a_task(nodes: list[crane.testing.Server], load: str) -> tuple[float, float]:
+    """Returns these, and the bytes a second without tasks."""
     (at_once, workers, slots), done = LOADS[load], Event()
-    before = loopback_bytes()
-    time.sleep(IDLE_SECONDS)
-    idle_rate = (loopback_bytes() - before) / IDLE_SECONDS
     with ThreadPoolExecutor(workers) as serving, ThreadPoolExecutor(at_once) as clients:
         sessions = [serving.submit(work, nodes[n % len(nodes)], f"{load} {n}", slots, done) for n in range(workers)]
         try:
             complete(nodes[0], 0)
+            before, began = loopback_bytes(), time.monotonic()
+            time.sleep(IDLE_SECONDS)
+            idle_rate = (loopback_bytes() - before) / (time.monotonic() - began)
             before, began = loopback_bytes(), time.monotonic()
             list(clients.map(complete, (nodes[n % len(nodes)] for n in range(RUNS)), range(RUNS)))
             used = loopback_bytes() - before - idle_rate * (time.monotonic() - began)
@@ -123,7 +125,7 @@ def bytes_a_task(nodes: list[crane.testing.Server], load: str) -> float:
             done.set()
     for session in sessions:
         session.result()
-    return used / (RUNS * STEPS)
+    return used / (RUNS * STEPS), idle_rate
 
 
 def main() -> None:
@@ -134,13 +136,14 @@ def main() -> None:
     arguments = parser.parse_args()
     os.environ["CRANE_BIN"] = os.path.abspath(arguments.program)
     costs: dict[str, dict[int, int]] = {load: {} for load in LOADS}
+    idle: dict[str, dict[int, int]] = {load: {} for load in LOADS}
     for size in arguments.nodes:
         with database(on_socket=True) as url, cluster(url, size, arguments.tenants) as nodes:
             for load in LOADS:
-                costs[load][size] = round(bytes_a_task(nodes, load))
+                costs[load][size], idle[load][size] = map(round, bytes_a_task(nodes, load))
     for load, by_size in costs.items():
         ratio = round(by_size[arguments.nodes[-1]] / by_size[arguments.nodes[0]], 2)
-        print(json.dumps({"load": load, "bytes_a_task": by_size, "ratio": ratio}), flush=True)
+        print(json.dumps({"load": load, "bytes_a_task": by_size, "ratio": ratio, "idle_bytes_a_second": idle[load]}))
 
 
 if __name__ == "__main__":
