@@ -39,6 +39,7 @@ fn a_submission_arrives_as_it_was_sent() {
     let submission = submit::Request {
         workflow: Some(Box::default()),
         worker_group: Some("red".into()),
+        priority: Some(crane_core::tenant::Priority::High),
         order: None,
         derived: None,
         parsed_plan: None,
