@@ -171,8 +171,8 @@ def added_milliseconds(node: Node) -> float:
     """The difference between the median times of a call in a chain with a cap that is never reached, and without."""
     free, capped = Provider(0), Provider(0)
     call(node, "PUT", "/caps/wide", {"on": [f"http:{capped.host}"], "rate": "100000/1s", "parallel": 1000})
-    for provider in [free, capped] * (1 if IS_QUICK else 5):
-        call(node, "POST", "/runs?wait=60s", loop(provider, 20 if IS_QUICK else 200, 1))
+    for provider in [free, capped] * (1 if IS_QUICK else 3):
+        call(node, "POST", "/runs?wait=60s", loop(provider, 20 if IS_QUICK else 100, 1))
     without, under = (statistics.median(b - a for a, b in pairwise(one.starts())) for one in (free, capped))
     return 1000 * (under - without)
 

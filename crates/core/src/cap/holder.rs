@@ -179,7 +179,7 @@ impl Holder {
         let (at, count) = claim.granted;
         // Estimates differ from call to call, so grants with tokens are fetched one by one.
         let has_backlog =
-            demand.is_remote && demand.tokens == 0 && now.since(at) <= limits::CAP_BATCH_WINDOW;
+            demand.is_remote && demand.tokens == 0 && now.since(at) <= limits::CAP_GRANT_LIFE;
         let count = if has_backlog { 2 * count } else { 1 };
         let old = claim.want;
         claim.want = Some(Want {

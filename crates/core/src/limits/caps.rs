@@ -16,8 +16,6 @@ pub const CAP_GRANT_LIFE: Duration = Duration::from_millis(100);
 pub const CAP_SETTLE: Duration = Duration::from_millis(250);
 /// Most grants that a node asks for at once, for one resource and tenant.
 pub const CAP_BATCH: u32 = 256;
-/// A node that runs out of grants this soon after they arrived asks for twice as many.
-pub const CAP_BATCH_WINDOW: Duration = Duration::from_millis(5);
 /// How often a node reports while it has calls under caps, and how long it waits for the owner's reply.
 pub const CAP_HEARTBEAT: Duration = Duration::from_secs(1);
 /// The pause after a report that has not reached the owner.
