@@ -265,7 +265,7 @@ fn keeps_no_child_as_a_whole_in_which_approvers_have_decided() {
         assert_eq!(family.parent().run.status(), RunStatus::Waiting);
         let child = family.child("sub").id;
         family.turn(child, [super::super::approvers::yes_of_finance("w")]);
-        result(family.finish(echo));
+        assert_eq!(family.finish(echo).run.phase, Phase::Completed);
         assert_eq!(family.called, calls);
         family.fork(&plan, &[]);
     }
