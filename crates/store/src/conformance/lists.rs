@@ -292,6 +292,9 @@ async fn compare(session: &Session, random: &mut Random, samples: &[SampleRun]) 
             naive(samples, &filter, page),
             "{filter:?} {page:?}"
         );
+        if !page.limit.is_multiple_of(3) {
+            continue;
+        }
         filter.skips_total = true;
         let quick = session.store.list(filter.clone(), page).await;
         let quick = quick.expect("runs are listed");

@@ -1,6 +1,6 @@
 //! What keeps a database with many runs cheap: the index of tenants, kept counts, and doing without the views.
 
-use crane_core::{RunStatus, limits};
+use crane_core::{Attempt, Event, RunStatus, StepIndex, limits};
 
 use super::kit::{self, Database, TestClock, Told, all_shards, tell, until};
 use crate::postgres::list::{Values, statement};
@@ -97,7 +97,10 @@ async fn the_views_catch_up_when_they_are_switched_on() {
         let store = kit::open(options).await.unwrap();
         let fences = store.acquire(all_shards()).await.unwrap();
         if !sql_views {
-            tell(&store, Told::new(1, &fences).end()).await;
+            let mut told = Told::new(1, &fences);
+            told.step("1")
+                .add(Event::StepSkipped.of(StepIndex(1), Attempt(0)));
+            tell(&store, told.end()).await;
         }
         store.checkpoint().await.unwrap();
         assert_eq!(
