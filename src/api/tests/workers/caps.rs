@@ -25,7 +25,7 @@ async fn a_task_waits_for_its_cap_and_names_it() {
     let id = shop.start(json!({})).await;
     let none = shop.question(json!({ "wait": "6s" })).await;
     assert_eq!(count(&none), 0);
-    let waiting = shop.run(&id).await["steps"][0]["waiting_for"].take();
+    let waiting = shop.run(&id).await["waiting_for"].take();
     assert_eq!(waiting["kind"], "all_busy", "{waiting}");
     assert!(waiting["text"].as_str().unwrap().contains("narrow"));
     let (second, _) = tokio::join!(shop.take("s"), later(shop.complete(&first)));

@@ -61,6 +61,8 @@ async fn the_next_poll_gets_the_tasks_of_a_lost_answer() {
     fleet.task_at(1, "x").await;
     let task = fleet.take(0, json!({})).await;
     for node in [0, 0, 2, 0] {
+        // Polls are numbered by the clock, which stands still otherwise.
+        sleep(SECOND / 100).await;
         assert_eq!(fleet.take(node, json!({ "wait": "0s" })).await, task);
     }
     let named = fleet.poll(0, json!({ "holding": [task] })).await;
