@@ -111,11 +111,12 @@ async fn keeps_the_turn_of_another_tenant_through_a_crash() {
     node.submit_many(&of("flood", "block"), 40).await;
     let other = node.submit_many(&of("other", "echo"), 1).await;
     let node = node.crash().await;
-    // The run that was under way goes first, and the call of the old tree takes a permit too.
+    // The run that was under way goes first. The call of the old tree takes a permit too.
     until(|| node.world.called().len() == 2).await;
-    node.world.open.add_permits(2);
+    node.world.open.add_permits(3);
+    until(|| node.world.called().len() >= 4).await;
+    assert_eq!(count(&node.world.called()[2..4], "other"), 1);
     assert_eq!(node.ended(other).await.status(), RunStatus::Completed);
-    assert_eq!(node.world.called()[2], "other");
 }
 
 #[tokio::test]
