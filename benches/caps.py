@@ -18,7 +18,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Generator, Iterable
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import accumulate, pairwise
@@ -146,11 +146,12 @@ def load(nodes: list[Node], provider: Provider, limits: dict[str, object] | None
     path = f"/caps/p{provider.server_port}"
     if limits:
         call(nodes[0], "PUT", path, {"on": [f"http:{provider.host}"]} | limits)
-    runs = [call(node, "POST", "/runs", loop(provider, 3000, 16))["run_id"] for node in nodes]
+    runs = [call(node, "POST", "/runs", loop(provider, 1000 if IS_QUICK else 3000, 16))["run_id"] for node in nodes]
     wait_until("no call has arrived", lambda: len(provider.calls) > BURST)
     yield
     for run in runs:
-        if call(nodes[0], "GET", f"/runs/{run}")["completed_at"] is None:
+        # It may have ended, or be moving to a node that has just returned.
+        with suppress(RuntimeError):
             call(nodes[0], "DELETE", f"/runs/{run}")
 
 
