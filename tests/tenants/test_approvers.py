@@ -71,3 +71,20 @@ def test_the_submitter_decides_neither_in_the_run_nor_in_its_children(crane: Nod
         assert post(crane, "finn", f"/runs/{run}/steps/w/approve").is_success
     crane.when(parent, "completed")
     assert crane.get("/me").json()["groups"] == ["finance"]
+
+
+@pytest.mark.parametrize(("approvers", "status"), [(None, "completed"), ({"groups": ["finance"]}, "waiting")])
+def test_a_fork_asks_the_approvers_of_a_child_run_again(crane: Node, approvers: Any, status: str) -> None:
+    def approve_child(parent: str) -> None:
+        [wait] = until(lambda: crane.get("/waits", params={"label": f"case={case}"}).json())
+        assert post(crane, "finn", f"/runs/{wait['run_id']}/steps/w/approve").is_success
+        crane.when(parent, "completed")
+
+    case = f"fork-{status}"
+    plan = {"plans": {"ask": asking(approvers)}, "steps": [{"id": "a", "plan": "ask", "child_runs": True}]}
+    source = crane.start(None, plan, labels={"case": case})
+    approve_child(source)
+    fork = crane.post(f"/runs/{source}/fork").json()["run_id"]
+    assert crane.when(fork, "waiting", "completed")["status"] == status
+    if approvers:
+        approve_child(fork)
