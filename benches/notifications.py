@@ -42,7 +42,7 @@ class Receiver:
                     at = datetime.fromisoformat(message["timestamp"])
                     self.delays.put_nowait(time.time() - at.timestamp())
                     writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except (asyncio.IncompleteReadError, asyncio.CancelledError, ConnectionError):
             writer.close()
 
 

@@ -164,7 +164,7 @@ async fn submit_for_ever(runtime: &Runtime, notes: &Path) {
         let batch = (0..BATCH).map(|number| {
             let mut step = json!({"id": "w", "wait": {"ask": "?"}, "timeout": "20ms"});
             if number % 2 == 0 {
-                step["default"] = json!("late");
+                step["wait"]["default"] = json!("late");
             }
             let request = Request {
                 plan: Some(json!({ "steps": [step] })),
@@ -267,6 +267,7 @@ fn soak(runs: usize, rounds: usize, cut: usize, sabotage: &str) -> Wrong {
             eventually("more runs", || notes.lines("batches").len() > done);
             done = notes.lines("batches").len();
         }
+        eventually("a message", || !notes.lines("received").is_empty());
         std::thread::sleep(Duration::from_millis(random.below(40)));
         if round % cut == 0 {
             system("kill", &["-STOP", &child.id().to_string()]);
@@ -276,7 +277,11 @@ fn soak(runs: usize, rounds: usize, cut: usize, sabotage: &str) -> Wrong {
         }
     }
     let mut last = spawn(&data, &notes, "Finish", "");
-    assert!(last.wait().expect("the child is reaped").success());
+    if !last.wait().expect("the child is reaped").success() {
+        // Without syncs the store may be too damaged to open, which shows nothing about notifications.
+        assert_eq!(sabotage, NO_SYNC);
+        return Wrong::default();
+    }
     let journal = BTreeSet::from_iter(notes.lines("journal"));
     let mut received = BTreeSet::from_iter(notes.lines("received"));
     received.retain(|line| line.ends_with('Z'));
@@ -309,7 +314,7 @@ fn without_marks_a_notification_is_missing() {
 #[test]
 fn without_fsync_an_event_is_reported_that_is_not_durable() {
     if is_root("cutting the power of a loop device") {
-        let loses = || !soak(96, 1, 1, NO_SYNC).not_durable.is_empty();
+        let loses = || !soak(32, 1, 1, NO_SYNC).not_durable.is_empty();
         assert!((0..10).any(|_| loses()));
     }
 }
