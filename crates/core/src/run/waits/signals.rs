@@ -78,7 +78,7 @@ pub(in crate::run) struct Signals {
     /// Keys of the requests, so that a repeated one counts once.
     keys: BTreeSet<u128>,
     /// Who was asked by each step, or in its child run, where that was not left to every operator.
-    pub(super) approvers: BTreeMap<StepIndex, Arc<Approvers>>,
+    pub(in crate::run) approvers: BTreeMap<StepIndex, Arc<Approvers>>,
 }
 
 impl Unused for Signals {
