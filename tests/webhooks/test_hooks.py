@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 import senders
-from nodes import Node, Response
+from nodes import Node, Response, eventually
 from senders import OTHER_SECRET, SECRET
 
 SENDERS: dict[str, tuple[object, Any]] = {
@@ -255,3 +255,11 @@ def test_a_flood_is_counted_and_displaces_nothing(node: Node) -> None:
     first = node.ask("GET", "/refused-hooks?hook=flood&limit=3")
     second = node.api("GET", f"/refused-hooks?hook=flood&limit=3&before={first.headers['x-next']}")
     assert first.json + second == node.api("GET", "/refused-hooks?hook=flood&limit=6")
+
+
+def test_a_copy_does_not_bring_back_an_erased_run(node: Node) -> None:
+    run = started(node, send(node, {"id": "evt_12"}, "stripe"))["run_id"]
+    node.until(run, "completed")
+    node.api("POST", f"/runs/{run}/erase")
+    eventually(lambda: node.ask("GET", f"/runs/{run}").status != 200)
+    assert (send(node, {"id": "evt_12"}, "stripe").status, refused(node, "stripe")[0]) == (410, "not_accepted")
