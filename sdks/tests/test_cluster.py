@@ -14,9 +14,10 @@ import pytest
 
 import crane
 from cluster import Cluster
-from harness import IS_FULL, Harness, eventually
+from harness import Harness, eventually
 
-RUNS, STEPS = (50, 20) if IS_FULL else (30, 2)
+RUNS = 50
+STEPS = 20
 TASKS = RUNS * STEPS
 LEASE_SECONDS = 12
 PLAN = [
