@@ -99,7 +99,7 @@ def work(node: crane.testing.Server, session: str, slots: int, done: Event) -> N
 
 
 def complete(node: crane.testing.Server, number: int) -> None:
-    """Runs a chain. It stays with the node that gets it, so that only its tasks go between nodes."""
+    """Runs a chain. The request and its response add a share to each of its tasks."""
     steps = [{"id": f"s{n}", "tool": "noop", "depends_on": [f"s{n - 1}"] if n else []} for n in range(STEPS)]
     request = {"plan": {"steps": steps}, "labels": {"customer": f"c{number % 4}"}}
     with connect(node) as connection:
