@@ -25,6 +25,7 @@ from itertools import accumulate, pairwise
 from pathlib import Path
 from typing import Any
 
+import tomllib
 from compare.postgres import database  # pyright: ignore[reportUnknownVariableType]
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
@@ -32,6 +33,7 @@ import crane.testing
 
 IS_QUICK = os.environ.get("CRANE_BENCH_QUICK") == "1"
 STEADY_SECONDS = 1 if IS_QUICK else 15
+CHAIN = 20 if IS_QUICK else 100
 LEASE_SECONDS = 3
 RATE, BURST, PARALLEL = 30, 10, 6
 CALL_SECONDS = 0.3
@@ -135,9 +137,15 @@ def by_role(nodes: dict[str, Node], asked: Node) -> list[Node]:
     return [nodes[name] for name in sorted(nodes, key=lambda name: name != owner)]
 
 
-def loop(provider: Provider, calls: int, at_once: int) -> dict[str, object]:
-    step = {"id": "call", "tool": "http", "input": {"url": f"http://{provider.host}/"}}
-    return {"plan": {"steps": [step | {"for_each": list(range(calls)), "max_parallel": at_once}]}}
+def start_loop(node: Node, provider: Provider, calls: int, at_once: int) -> str:
+    """Starts calls on this very node. A run's id decides where it is, so runs that land elsewhere are never let go."""
+    name = tomllib.loads((node.directory / "crane.toml").read_text())["node"]["name"]
+    step = {"id": "call", "tool": "http", "input": {"url": f"http://{provider.host}/"}, "depends_on": ["go"]}
+    steps = [{"id": "go", "wait": {"signal": "go"}}, step | {"for_each": list(range(calls)), "max_parallel": at_once}]
+    runs = (call(node, "POST", "/runs", {"plan": {"steps": steps}}) for _ in range(100))
+    run: str = next(run["run_id"] for run in runs if run["node"] == name)
+    call(node, "POST", f"/runs/{run}/signals/go", {})
+    return run
 
 
 @contextmanager
@@ -146,7 +154,7 @@ def load(nodes: list[Node], provider: Provider, limits: dict[str, object] | None
     path = f"/caps/p{provider.server_port}"
     if limits:
         call(nodes[0], "PUT", path, {"on": [f"http:{provider.host}"]} | limits)
-    runs = [call(node, "POST", "/runs", loop(provider, 1000 if IS_QUICK else 3000, 16))["run_id"] for node in nodes]
+    runs = [start_loop(node, provider, 1000 if IS_QUICK else 3000, 16) for node in nodes]
     wait_until("no call has arrived", lambda: len(provider.calls) > BURST)
     yield
     for run in runs:
@@ -173,7 +181,9 @@ def added_milliseconds(node: Node) -> float:
     free, capped = Provider(0), Provider(0)
     call(node, "PUT", "/caps/wide", {"on": [f"http:{capped.host}"], "rate": "100000/1s", "parallel": 1000})
     for provider in [free, capped] * (1 if IS_QUICK else 3):
-        call(node, "POST", "/runs?wait=60s", loop(provider, 20 if IS_QUICK else 100, 1))
+        expected = len(provider.calls) + CHAIN
+        start_loop(node, provider, CHAIN, 1)
+        wait_until("the chain has not ended", lambda one=provider, count=expected: len(one.calls) >= count)
     without, under = (statistics.median(b - a for a, b in pairwise(one.starts())) for one in (free, capped))
     return 1000 * (under - without)
 
