@@ -57,6 +57,7 @@ impl InProcess {
             plans::routes(),
             schedules::routes(),
             language_models::routes(),
+            super::caps::routes(),
             tools::routes(),
             work::routes(),
             cluster::routes(),

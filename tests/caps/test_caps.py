@@ -8,6 +8,7 @@ from collections.abc import Callable, Generator
 from contextlib import closing
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import Any
 
 import crane
@@ -227,3 +228,9 @@ def test_the_command_line_puts_lists_and_deletes(node: Node) -> None:
     wrong = caps("put crm --on echo --rate 5")
     assert (wrong.returncode, "500/1m" in wrong.stderr) == (2, True)
     assert [caps("delete crm").returncode for _ in range(2)] == [0, 1]
+
+
+def test_the_command_line_keeps_caps_in_a_data_directory(tmp_path: Path) -> None:
+    for arguments in ("put crm --on echo --parallel 2", "list -o ids", "delete crm"):
+        command = [crane.testing.binary(), "caps", *arguments.split(), "--data", str(tmp_path)]
+        assert "crm" in subprocess.run(command, capture_output=True, text=True, check=True).stdout
