@@ -56,6 +56,7 @@ impl InProcess {
             files::routes(),
             plans::routes(),
             schedules::routes(),
+            super::subscriptions::routes(),
             language_models::routes(),
             super::caps::routes(),
             tools::routes(),

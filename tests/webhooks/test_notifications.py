@@ -222,3 +222,14 @@ def test_a_cluster_reports_every_run_although_a_node_is_killed(tmp_path: Path, s
 
         eventually(lambda: set(reported().values()) == runs, lambda: runs - set(reported().values()))
         assert len(reported()) == len(runs)
+
+
+def test_a_node_sends_what_commands_on_its_directory_have_left(tmp_path: Path, server: Receivers) -> None:
+    def crane(*arguments: str) -> str:
+        return subprocess.check_output([os.environ["CRANE_BIN"], *arguments], cwd=tmp_path, text=True)
+
+    (tmp_path / "crane.toml").write_text(ALLOW)
+    secret = crane("subscriptions", "put", "local", "--url", f"{server.url}/local", "--event", "run.completed")
+    crane("run", "--prompt", "calculate 1 + 1")
+    with closing(Node(tmp_path, ALLOW)):
+        assert verified(Webhook(secret.strip()), server.at("/local", 1)[0])["type"] == "run.completed"
