@@ -24,11 +24,12 @@ impl Fleet {
         let run = json!({ "plan": plan, "labels": { "customer": customer }, "priority": priority });
         self.nodes[node].submit(&run).await;
         loop {
+            // Even if they are queued already: tasks of the same millisecond are in the order of their runs' ids.
+            sleep(SECOND / 100).await;
             let mut counts = self.nodes.iter().map(waiting).zip(&before);
             if let Some(node) = counts.position(|(now, before)| now == before + tasks) {
                 return node;
             }
-            sleep(SECOND / 100).await;
         }
     }
 
