@@ -169,8 +169,8 @@ async fn owner(api: &Api, named: Option<String>, run: Option<RunId>) -> Result<T
     let refuse = |detail: &str| Err(ApiError::parameter("tenant", detail));
     let named = named.as_deref().map(Tenant::new);
     let name = named.as_ref().and_then(Tenant::name);
-    if name.is_some_and(|name| name.len() > limits::LABEL_BYTES) {
-        return refuse("is longer than the value of a label can be");
+    if let Some(Err(rule)) = name.map(Tenant::named) {
+        return refuse(&rule);
     }
     match (runtime.tenant_label(), run) {
         (None, _) if name.is_some() => {

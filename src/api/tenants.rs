@@ -151,13 +151,8 @@ pub(super) fn find(api: &Api, name: &str) -> Result<Tenant, ApiError> {
         let detail = "this node has no tenants; set [tenants] label in its configuration";
         return Err(ApiError::new(ErrorType::Conflict, detail));
     }
-    let most = limits::LABEL_BYTES;
-    if !(1..=most).contains(&name.len()) || name.contains(char::is_control) {
-        let detail =
-            format!("no such tenant; a name has 1 to {most} bytes, without control characters");
-        return Err(ApiError::new(ErrorType::NotFound, detail));
-    }
-    Ok(Tenant::new(name))
+    Tenant::named(name)
+        .map_err(|rule| ApiError::new(ErrorType::NotFound, format!("no such tenant; {rule}")))
 }
 
 async fn respond(api: &Api, tenant: &Tenant) -> Result<Response, ApiError> {

@@ -36,7 +36,7 @@ pub(super) struct EraseRun {
 )]
 pub(super) struct EraseTenant {
     /// The value of the tenant's label
-    #[arg(value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(value_name = "NAME", value_parser = super::tenants::tenant_name)]
     name: String,
 
     #[command(flatten)]

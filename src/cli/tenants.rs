@@ -60,7 +60,7 @@ struct List {
 #[derive(Debug, Args)]
 struct One {
     /// The value of the tenant label
-    #[arg(value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(value_name = "NAME", value_parser = tenant_name)]
     name: String,
 
     /// How to print it
@@ -79,6 +79,11 @@ struct Set {
 
     #[command(flatten)]
     one: One,
+}
+
+/// Reads an argument that names a tenant.
+pub(super) fn tenant_name(text: &str) -> Result<String, String> {
+    crane_core::tenant::Tenant::named(text).map(|_| text.to_owned())
 }
 
 /// Executes one of the commands.

@@ -165,6 +165,14 @@ def test_commands_on_a_data_directory(tmp_path: Path) -> None:
         assert parts_with(tmp_path / "crane-data", "private-77") == set()
 
 
+@pytest.mark.parametrize("name", ["kept\n", "ke\tpt", ".", ".."])
+def test_a_name_that_no_path_can_hold_is_refused(node: Node, name: str) -> None:
+    kept = start(node, "kept", "completed", echo(1))
+    assert send(node, name, echo(1)).status == 400
+    assert "a tenant's name has" in command(node, "tenants", "erase", name, code=2)
+    assert kept in runs_of(node, "label=customer=kept")
+
+
 def test_the_last_error_of_a_tool_goes(tmp_path: Path) -> None:
     with closing(Node(tmp_path)) as node:
         node.ready().api("PUT", "/tools/charge", {"description": "Charges."})

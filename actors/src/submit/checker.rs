@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crane_core::event::{Accepted, Labels};
 use crane_core::plan::{Finding, with_plans};
 use crane_core::run::Submission;
+use crane_core::tenant::Tenant;
 use crane_core::trace::trace_id;
 use crane_core::{Json, Plan, limits};
 use serde_json::{Map, Value};
@@ -191,6 +192,11 @@ impl<'a> Checker<'a> {
                     &format!("labels.{key:.32}"),
                     format!("key or value is longer than {limit} bytes"),
                 );
+            } else if self.services.tenants.label() == Some(key.as_str())
+                && !value.is_empty()
+                && let Err(rule) = Tenant::named(value)
+            {
+                self.add(&format!("labels.{key}"), rule);
             }
         }
         for label in self.services.ledger.missing(labels) {

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use reqwest::header::HeaderMap;
 use reqwest::{RequestBuilder, Response, StatusCode, Url};
 use serde::de::DeserializeOwned;
@@ -14,6 +15,9 @@ use super::{Client, Error, Refusal};
 /// A response is given up when no byte of it arrives for so long. Event streams send a comment every
 /// 15 s.
 pub(crate) const SILENCE: Duration = Duration::from_secs(45);
+/// What is escaped in a segment before `Url` escapes the rest. It would drop tabs and line breaks, and so name
+/// something else.
+const IN_SEGMENT: &AsciiSet = &CONTROLS.add(b'%').add(b'/').add(b'\\');
 /// How long a request is repeated.
 const REPEAT: Duration = Duration::from_secs(30);
 
@@ -34,16 +38,16 @@ impl Client {
     /// A path below the first address. `send` moves it to the address that is in use.
     pub(crate) fn url(&self, segments: &[&str]) -> Url {
         let mut url = self.0.servers[0].clone();
-        if let Ok(mut path) = url.path_segments_mut() {
-            path.pop_if_empty();
-            for segment in segments {
+        let mut path = url.path().trim_end_matches('/').to_owned();
+        for segment in segments {
+            path.push('/');
+            match *segment {
                 // Dots alone would lead to another route. Escaped twice, they name nothing.
-                match *segment {
-                    "." | ".." => path.push(&segment.replace('.', "%2E")),
-                    other => path.push(other),
-                };
+                "." | ".." => path.push_str(&segment.replace('.', "%252E")),
+                other => path.extend(utf8_percent_encode(other, IN_SEGMENT)),
             }
         }
+        url.set_path(&path);
         url
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::RunId;
+use crate::limits;
 use crate::names::named;
 use crate::payload::PayloadHash;
 use crate::run::Run;
@@ -20,6 +21,21 @@ impl Tenant {
     /// The tenant with this value of the label. An empty value counts as none, as it does for budgets.
     pub fn new(name: &str) -> Self {
         Self((!name.is_empty()).then(|| name.into()))
+    }
+
+    /// The tenant with this name, which has to fit into the path of a URL: otherwise it could not be erased.
+    ///
+    /// # Errors
+    /// The rule for names.
+    pub fn named(name: &str) -> Result<Self, String> {
+        let most = limits::LABEL_BYTES;
+        let fits = (1..=most).contains(&name.len()) && !name.contains(char::is_control);
+        match fits && !matches!(name, "." | "..") {
+            true => Ok(Self::new(name)),
+            false => Err(format!(
+                "a tenant's name has 1 to {most} bytes without control characters, and is not \".\" or \"..\""
+            )),
+        }
     }
 
     /// The value of the label; `None` for the runs without it.

@@ -23,6 +23,13 @@ async fn sends_any_request_to_the_next_address_when_refused() {
     assert_eq!(client.server(), proxy);
 }
 
+#[test]
+fn a_name_stays_one_whole_segment() {
+    let route = client(&[DEAD]).route(&["a\n", "\t..", "b/c\\d", "%41?#", "..", "ü "]);
+    let path = "/api/v1/a%0A/%09../b%2Fc%5Cd/%2541%3F%23/%252E%252E/%C3%BC%20";
+    assert_eq!(route.path(), path);
+}
+
 #[tokio::test]
 async fn repeats_at_the_next_address_and_stays_there() {
     let lost = Server::start([Act::SayAndClose(String::new())]).await;
