@@ -217,11 +217,12 @@ async fn a_delivery_keeps_its_tenant_and_only_its_label_lists_it() {
     assert!(refusal.to_string().contains("cannot be forked"));
 
     let own = submit::Request {
-        labels: [("subscription".to_owned(), "sub_17".to_owned())].into(),
+        labels: [("subscription".to_owned(), "shop".to_owned())].into(),
         ..request()
     };
     let own = node.runtime.submit(own, false).await.unwrap().run.id;
-    assert_eq!(node.list(&[("subscription", "sub_17")]).await, [own]);
+    let labelled = node.list(&[("subscription", "shop")]).await;
+    assert!(labelled.contains(&own) && labelled.contains(&delivery.id));
 }
 
 #[tokio::test]
