@@ -164,7 +164,7 @@ pub(super) fn schema() -> Value {
     });
     json!({
         "description": "Starts the plan for each signed request to POST /hooks/NAME, once it is stored. Expressions see body and headers.",
-        "type": ["object", "null"],
+        "type": "object",
         "additionalProperties": false,
         "required": ["verify", "secrets"],
         "properties": {

@@ -69,7 +69,9 @@ pub fn schema(limits: &Limits) -> Value {
             // Client generators fail on an inline object inside one that may be null.
             "labels": { "description": "Labels of runs.", "type": ["object", "null"], "additionalProperties": { "type": "string" } },
             "concurrency": concurrency_schema(),
-            "hook": super::hook::schema(),
+            // The object has a name of its own, or openapi-python-client leaves it out of the client that it generates.
+            "hook": { "anyOf": [{ "$ref": "#/$defs/webhook" }, { "type": "null" }] },
+            "webhook": super::hook::schema(),
             "retry": retry(limits),
             "plan": inner_plan()
         }
