@@ -20,9 +20,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from quick import scaled
+from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
-PLAN = {"steps": [{"id": "a", "tool": "echo", "input": {}}]}
+PLAN: dict[str, Any] = {"steps": [{"id": "a", "tool": "echo", "input": {}}]}
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
