@@ -20,8 +20,8 @@ use tower::ServiceExt;
 use super::error::{ApiError, Failure};
 use super::state::{Api, Parts};
 use super::{
-    cluster, events, fallback, files, identity, language_models, plans, runs, schedules, tools,
-    waits, work,
+    caps, cluster, erasure, events, fallback, files, identity, language_models, plans, runs,
+    schedules, subscriptions, tenants, tools, waits, work,
 };
 use crate::config::Config;
 use crate::life::Life;
@@ -56,9 +56,11 @@ impl InProcess {
             files::routes(),
             plans::routes(),
             schedules::routes(),
-            super::subscriptions::routes(),
+            subscriptions::routes(),
+            tenants::routes(),
+            erasure::routes(),
             language_models::routes(),
-            super::caps::routes(),
+            caps::routes(),
             tools::routes(),
             work::routes(),
             cluster::routes(),

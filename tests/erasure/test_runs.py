@@ -173,6 +173,15 @@ def test_a_name_that_no_path_can_hold_is_refused(node: Node, name: str) -> None:
     assert kept in runs_of(node, "label=customer=kept")
 
 
+def test_commands_for_tenants_on_a_data_directory(tmp_path: Path) -> None:
+    with closing(Node(tmp_path, SETTINGS)) as node:
+        start(node.ready(), "acme", "completed", echo(1))
+        node.kill(signal.SIGTERM)
+        command(node, "tenants", "set", "globex", "--weight", "3")
+        assert "globex" in command(node, "tenants", "list")
+        assert "erased 1 run" in command(node, "tenants", "erase", "acme")
+
+
 def test_the_last_error_of_a_tool_goes(tmp_path: Path) -> None:
     with closing(Node(tmp_path)) as node:
         node.ready().api("PUT", "/tools/charge", {"description": "Charges."})
