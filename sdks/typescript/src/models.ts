@@ -408,23 +408,7 @@ export interface components {
         };
         /** @description Numbers with the units ms, s, m, h and d: 200ms, 1.5s, 1m30s. */
         PlanDuration: string | null;
-        /** @description Starts the plan for each signed request to POST /hooks/NAME, once it is stored. Expressions see body and headers. */
-        PlanHook: {
-            /** @description How the sender signs. */
-            verify: ("standard" | "stripe" | "github" | "slack") | {
-                /** @description The header with the signature. */
-                hmac: string;
-            };
-            /** @description Names of the node's secrets; a signature with any of them counts. */
-            secrets: string[];
-            /** @description Other requests are ignored. */
-            when?: string | boolean | null;
-            /** @description Requests with the same key start one run. */
-            key?: string | null;
-            /** @description The input of the run; the body by default. */
-            input?: unknown;
-            labels?: components["schemas"]["PlanLabels"];
-        } | null;
+        PlanHook: components["schemas"]["PlanWebhook"] | null;
         PlanId: string;
         /** @description Labels of runs. */
         PlanLabels: {
@@ -606,6 +590,23 @@ export interface components {
                 [key: string]: unknown;
             } | boolean | null;
         } & (unknown | unknown | unknown | unknown));
+        /** @description Starts the plan for each signed request to POST /hooks/NAME, once it is stored. Expressions see body and headers. */
+        PlanWebhook: {
+            /** @description How the sender signs. */
+            verify: ("standard" | "stripe" | "github" | "slack") | {
+                /** @description The header with the signature. */
+                hmac: string;
+            };
+            /** @description Names of the node's secrets; a signature with any of them counts. */
+            secrets: string[];
+            /** @description Other requests are ignored. */
+            when?: string | boolean | null;
+            /** @description Requests with the same key start one run. */
+            key?: string | null;
+            /** @description The input of the run; the body by default. */
+            input?: unknown;
+            labels?: components["schemas"]["PlanLabels"];
+        };
         /** @description A step as the plan defines it; what the plan leaves out is left out. */
         PlannedStep: {
             budget?: components["schemas"]["BudgetLimits"] | null;
