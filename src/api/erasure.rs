@@ -12,9 +12,9 @@ use utoipa_axum::routes;
 use super::answer::Named;
 use super::error::ApiError;
 use super::openapi::under_base;
-use super::plans;
 use super::runs::submit::{respond, wait};
 use super::state::Api;
+use super::tenants::TenantName;
 use crate::token::Caller;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -71,7 +71,7 @@ async fn post_erase_run(
 async fn post_erase_tenant(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
-    plans::Named(name): plans::Named,
+    TenantName(name): TenantName,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     if !api.admits() {

@@ -170,7 +170,7 @@ async fn owner(api: &Api, named: Option<String>, run: Option<RunId>) -> Result<T
     let named = named.as_deref().map(Tenant::new);
     let name = named.as_ref().and_then(Tenant::name);
     if let Some(Err(rule)) = name.map(Tenant::named) {
-        return refuse(&rule);
+        return refuse(&format!("is invalid: {rule}"));
     }
     match (runtime.tenant_label(), run) {
         (None, _) if name.is_some() => {

@@ -2,9 +2,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 
-use axum::extract::{RawQuery, Request, State};
+use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::response::Response;
 use crane_actors::runtime::TenantFigures;
 use crane_api_types::{ErrorType, Tenant as TenantView, TenantSettings};
@@ -19,7 +21,7 @@ use utoipa_axum::routes;
 use super::audit::Auditor;
 use super::error::ApiError;
 use super::openapi::under_base;
-use super::plans::{Named, failed, refuse_late};
+use super::plans::{failed, refuse_late};
 use super::state::Api;
 use super::{answer, body, query};
 
@@ -90,7 +92,10 @@ async fn get_tenants(
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The node has no `[tenants]`"),
     ),
 )]
-async fn get_tenant(State(api): State<Api>, Named(name): Named) -> Result<Response, ApiError> {
+async fn get_tenant(
+    State(api): State<Api>,
+    TenantName(name): TenantName,
+) -> Result<Response, ApiError> {
     Box::pin(respond(&api, &find(&api, &name)?)).await
 }
 
@@ -109,7 +114,7 @@ async fn get_tenant(State(api): State<Api>, Named(name): Named) -> Result<Respon
 async fn put_tenant(
     auditor: Auditor,
     State(api): State<Api>,
-    Named(name): Named,
+    TenantName(name): TenantName,
     request: Request,
 ) -> Result<Response, ApiError> {
     refuse_late(&api)?;
@@ -143,6 +148,18 @@ fn weight(settings: &Value) -> Result<u32, ApiError> {
         .and_then(|weight| u32::try_from(weight).ok())
         .filter(|weight| (1..=most).contains(weight))
         .ok_or_else(|| refuse("weight", format!("must be a whole number from 1 to {most}")))
+}
+
+/// The name in a path. One that is not UTF-8 is empty, since any other text could name a tenant.
+pub(super) struct TenantName(pub(super) String);
+
+impl FromRequestParts<Api> for TenantName {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Infallible> {
+        let name = Path::<String>::from_request_parts(parts, api).await;
+        Ok(Self(name.map(|Path(name)| name).unwrap_or_default()))
+    }
 }
 
 /// The tenant with the name in a path.

@@ -7,7 +7,7 @@ use crane_core::limits;
 use super::failure::Failure;
 use super::format::{Format, Shape, print_lines};
 use super::session::Access;
-use super::target::Place;
+use super::target::{Place, Target};
 use crate::live::harmless;
 use crate::output::{self, Table};
 
@@ -104,6 +104,9 @@ async fn list(arguments: List) -> Result<u8, Failure> {
         Ok((tenants, has_label))
     });
     let (tenants, has_label) = read.await?;
+    if has_label {
+        note_unknown_load(&target);
+    }
     match arguments.output {
         Format::Json => output::print_json(&tenants)?,
         _ if !has_label => output::note("no tenants; set [tenants] label in the configuration"),
@@ -123,11 +126,20 @@ async fn show(one: One, weight: Option<u32>) -> Result<u8, Failure> {
         None => client.tenant(name).await,
     });
     let tenant = read.await?;
+    note_unknown_load(&target);
     match one.output {
         Shape::Json => output::print_json(&tenant)?,
         Shape::Text => output::print(&table(&[tenant]))?,
     }
     Ok(0)
+}
+
+fn note_unknown_load(target: &Target) {
+    if !matches!(target, Target::Server(_)) {
+        output::note(
+            "note: only a running node counts runs and calls; `crane runs list` shows the stored ones",
+        );
+    }
 }
 
 fn table(tenants: &[Tenant]) -> String {

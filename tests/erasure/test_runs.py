@@ -168,9 +168,14 @@ def test_commands_on_a_data_directory(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["kept\n", "ke\tpt", ".", ".."])
 def test_a_name_that_no_path_can_hold_is_refused(node: Node, name: str) -> None:
     kept = start(node, "kept", "completed", echo(1))
-    assert send(node, name, echo(1)).status == 400
+    assert send(node, name, echo(1)).status == 422
     assert "a tenant's name has" in command(node, "tenants", "erase", name, code=2)
     assert kept in runs_of(node, "label=customer=kept")
+
+
+def test_a_name_that_is_not_utf8_names_no_tenant(node: Node) -> None:
+    assert node.ask("POST", "/tenants/m%FCller/erase").status == 404
+    assert node.ask("PUT", "/tenants/%FF", {"weight": 2}).status == 404
 
 
 def test_commands_for_tenants_on_a_data_directory(tmp_path: Path) -> None:

@@ -2,17 +2,17 @@
 
 use std::cmp::Reverse;
 
-use crane_core::notify::{STORED_LABEL, SUBSCRIPTION_LABEL};
+use crane_core::notify::{STORED_LABEL, finds_deliveries};
 use crane_core::run::view::Lineage;
 use crane_store::{Error, Filter, Listing, Page, RunStore};
 
-/// A page of runs. The label `subscription` finds both deliveries and the runs that users gave this label.
+/// A page of runs. A label of deliveries finds both those and the runs that users gave this label.
 pub(crate) async fn list(
     store: &dyn RunStore,
     filter: Filter,
     page: Page,
 ) -> Result<Listing, Error> {
-    let is_named = |(key, _): &(String, String)| key == SUBSCRIPTION_LABEL;
+    let is_named = |(key, _): &(String, String)| finds_deliveries(key);
     if filter.lineage != Lineage::TopLevel || !filter.labels.iter().any(is_named) {
         return store.list(filter, page).await;
     }

@@ -25,6 +25,11 @@ pub const RUN_LABEL: &str = "subscription_run";
 /// Stores keep deliveries under this label, with an empty value.
 pub const STORED_LABEL: &str = "=delivery";
 
+/// Whether a filter by this label also finds deliveries, which lists otherwise leave out.
+pub fn finds_deliveries(label: &str) -> bool {
+    matches!(label, SUBSCRIPTION_LABEL | EVENT_LABEL | RUN_LABEL)
+}
+
 /// Bytes 6 and 7 of the id of a delivery: the UUID version for custom formats (RFC 9562), and twelve fixed bits.
 const ID_MARK: [u8; 2] = [0x8d, 0xe1];
 

@@ -33,7 +33,7 @@ impl Tenant {
         match fits && !matches!(name, "." | "..") {
             true => Ok(Self::new(name)),
             false => Err(format!(
-                "a tenant's name has 1 to {most} bytes without control characters, and is not \".\" or \"..\""
+                "a tenant's name has 1 to {most} bytes of UTF-8 without control characters, and is not \".\" or \"..\""
             )),
         }
     }

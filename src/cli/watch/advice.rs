@@ -98,6 +98,9 @@ fn next_command(run: &Run, option: &str) -> String {
         };
         return format!("{kept} are saved. When the code or what it calls is fixed: {retry}");
     }
+    if run.id.is_delivery() {
+        return format!("When the receiver or the subscription is fixed: {retry}");
+    }
     if !run.fails_again() {
         return match run.undo_counts() {
             Some(_) => format!("To run the undone and unfinished steps again: {retry}"),

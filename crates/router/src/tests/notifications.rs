@@ -201,6 +201,8 @@ async fn a_delivery_keeps_its_tenant_and_only_its_label_lists_it() {
     assert_eq!(delivery.accepted.unwrap().labels["customer"], "acme");
     assert_eq!(node.list(&[]).await, [run]);
     assert_eq!(node.list(&[("customer", "acme")]).await, [run]);
+    let of_run = node.list(&[("subscription_run", &run.to_string())]).await;
+    assert_eq!(of_run, [delivery.id]);
     assert_eq!(
         node.runtime.counts().await.unwrap().values().sum::<usize>(),
         1

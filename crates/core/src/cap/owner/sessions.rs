@@ -1,6 +1,7 @@
 //! The owner's dealings with each node: its reports, and what happens when they stay away.
 
 use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
 
 use super::{Claim, Owner};
 use crate::cap::Shortage;
@@ -75,13 +76,13 @@ impl Owner {
 
     fn update(&mut self, key: ClaimKey, state: ClaimState, now: Timestamp) {
         let is_over = state.is_over();
-        if !self.claims.contains_key(&key) {
+        if let Entry::Vacant(vacant) = self.claims.entry(key) {
             let claim = Claim {
                 caps: state.caps,
                 tenant: state.tenant,
                 ..Claim::default()
             };
-            self.claims.insert(key, claim);
+            vacant.insert(claim);
             self.attach(key, now);
         }
         self.recount(key, now, |claim| {

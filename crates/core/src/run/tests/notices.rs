@@ -160,7 +160,10 @@ fn only_a_delivery_passes_the_link_of_its_own_message_on() {
     let message = json!({"data": {"link": link, "text": link}});
     let give = |id, text: &str| given_links(id, message.clone(), json!({ "text": text }));
     let both = "${input.data.text} ${input.data.link}";
-    assert_eq!(give(ordinary.as_delivery(), both), [own.clone()]);
+    assert_eq!(
+        give(ordinary.as_delivery(), both),
+        std::slice::from_ref(&own)
+    );
     assert_eq!(give(ordinary, both), [""; 0]);
     let rewritten = "${input.data.link | replace('@5', '@6')}";
     assert_eq!(give(ordinary.as_delivery(), rewritten), [""; 0]);

@@ -93,7 +93,7 @@ impl Search {
     }
 
     fn hides_deliveries(&self) -> bool {
-        let is_named = |(key, _): &(String, String)| key == crate::notify::SUBSCRIPTION_LABEL;
+        let is_named = |(key, _): &(String, String)| crate::notify::finds_deliveries(key);
         self.lineage == Lineage::TopLevel && !self.labels.iter().any(is_named)
     }
 
