@@ -223,6 +223,7 @@ def main() -> None:
     if unknown := set(arguments.kinds) - set(kinds):
         parser.error(f"no such kind: {', '.join(sorted(unknown))}")
     has_tenants = not arguments.without_tenants
+    Path(arguments.dir).mkdir(parents=True, exist_ok=True)
     # The default, or so few slots that a small flood takes them too.
     active_runs = min(10_000, max(100, math.ceil(arguments.runs / 2)))
     for kind in arguments.kinds or kinds:

@@ -13,6 +13,8 @@ use super::types::to_text;
 const LOCK: i64 = 0x7465_6e61_6e74;
 /// Pause before another attempt, and between two looks at the build of another node.
 const PAUSE: Duration = Duration::from_secs(60);
+/// The size of the table of runs from which on the planner is told about a new index's values.
+const ANALYZED_BYTES: i64 = 512 * 1024;
 
 /// The index for one label.
 #[derive(Debug)]
@@ -59,9 +61,21 @@ impl TenantIndex {
             format!(
                 "CREATE INDEX CONCURRENTLY {name} ON {schema}.runs ({tenant}, created_at, run_id)"
             ),
-            format!("ANALYZE {schema}.runs"),
         ] {
             client.batch_execute(&statement).await?;
+        }
+        // With the statistics of a tiny table, each append would read all runs until autovacuum renews them.
+        let (runs, size) = (
+            format!("{schema}.runs"),
+            "SELECT pg_relation_size(to_regclass($1))",
+        );
+        if client
+            .query_one(size, &[&runs])
+            .await?
+            .try_get::<_, i64>(0)?
+            >= ANALYZED_BYTES
+        {
+            client.batch_execute(&format!("ANALYZE {runs}")).await?;
         }
         Ok(true)
     }

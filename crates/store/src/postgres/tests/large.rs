@@ -66,6 +66,22 @@ async fn a_page_of_a_tenant_is_read_from_its_index() {
 }
 
 #[tokio::test]
+async fn the_index_of_an_empty_table_does_not_make_appends_read_all_runs() {
+    let Some(database) = Database::shared() else {
+        return;
+    };
+    let mut options = database.options("a");
+    options.tenant_label = Some(LABEL.into());
+    let store = kit::open(options).await.unwrap();
+    let index = store.shared.tenant_index.as_ref().unwrap();
+    let is_built = async || matches!(index.build(&store.shared).await, Ok(true));
+    until("the index is built", is_built).await;
+    // The planner takes a table that was never analyzed for one of ten pages.
+    let is_unknown = "SELECT reltuples < 0 FROM pg_class WHERE oid = 'runs'::regclass";
+    assert_eq!(database.sql(is_unknown), "t");
+}
+
+#[tokio::test]
 async fn many_ended_runs_are_counted_now_and_then() {
     let Some(database) = Database::shared() else {
         return;
