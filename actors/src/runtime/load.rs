@@ -29,8 +29,13 @@ impl Runtime {
     /// Brings the gauges of waiting tenants up to date. They stay 0 without tenants.
     pub(super) fn show_tenant_load(&self) {
         let has_tenants = self.services.admission.has_tenants();
-        let loads = has_tenants.then(|| self.tenant_load()).unwrap_or_default();
-        let waits = || loads.values().filter_map(|load| load.oldest_wait);
+        let loads = has_tenants.then(|| self.tenant_load());
+        let waits = || {
+            loads
+                .iter()
+                .flatten()
+                .filter_map(|(_, load)| load.oldest_wait)
+        };
         let oldest = waits().max().unwrap_or_default();
         metrics::gauge!("crane_tenants_waiting").set(waits().count() as f64);
         metrics::gauge!("crane_tenant_oldest_wait_seconds").set(oldest.as_secs_f64());

@@ -69,8 +69,7 @@ impl Runtime {
             true => Box::pin(self.keyed_id(request)).await?,
             false => self.id_of(request),
         };
-        let keyed = request.key.is_some();
-        let repeatable = keyed || request.id.is_some();
+        let (keyed, has_id) = (request.key.is_some(), request.id.is_some());
         if self.services.is_elsewhere(id.shard()) {
             return Err(SubmitError::NotOwner(id.shard()));
         }
@@ -117,7 +116,7 @@ impl Runtime {
                 watcher,
             })),
         );
-        let unanswered = || match term.filter(|term| repeatable && term.is_over()) {
+        let unanswered = || match term.filter(|term| (keyed || has_id) && term.is_over()) {
             Some(term) => SubmitError::NotOwner(term.shard()),
             None => SubmitError::Lost,
         };

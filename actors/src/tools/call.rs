@@ -104,9 +104,7 @@ pub(crate) async fn call(
         return *refused;
     }
     if !entry.schema().accepts(&call.input) {
-        entry.metrics.refused(Refusal::InvalidInput);
-        let error = ToolError::invalid_input(entry.schema().explain(&call.input));
-        return Called::refused(services.secrets.mask_error(error));
+        return refuse_input(services, entry, &call.input);
     }
     let endpoint = entry.endpoint(&call.input, &services.clock);
     let (gated, admission) = (entry.gated(), &services.admission);
@@ -127,10 +125,9 @@ pub(crate) async fn call(
                     call.input = Value::Null;
                     large.hold.set(0);
                 }
-                let (gate, recorder) = ((gated, request), call.recorder);
-                let wait_limit = call.wait_limit.after(begun.elapsed());
+                let (gate, wait_limit) = ((gated, request), call.wait_limit.after(begun.elapsed()));
                 let acquire = || gated.acquire(admission, request, wait_limit);
-                Box::pin(admit(services, term, gate, recorder, acquire)).await
+                Box::pin(admit(services, term, gate, call.recorder, acquire)).await
             }
         };
         let mut permit = match admitted {
@@ -139,10 +136,9 @@ pub(crate) async fn call(
                 let (origin, gate) = (call.origin.as_ref(), (gated, &endpoint));
                 let now = services.clock.now();
                 services.sleeping.add(origin, gate, &refusal, now);
-                return Called {
-                    put_off: refusal.put_off,
-                    ..Called::refused(refusal.error)
-                };
+                let mut called = Called::refused(refusal.error);
+                called.put_off = refusal.put_off;
+                return called;
             }
         };
         if let Some(large) = call.large.filter(|_| call.input.is_null()) {
@@ -174,6 +170,13 @@ pub(crate) async fn call(
             Ok(_) | Err(_) => return called,
         }
     }
+}
+
+/// The outcome of a call whose input does not fit the tool's schema.
+fn refuse_input(services: &Services, entry: &ToolEntry, input: &Value) -> Called {
+    entry.metrics.refused(Refusal::InvalidInput);
+    let error = ToolError::invalid_input(entry.schema().explain(input));
+    Called::refused(services.secrets.mask_error(error))
 }
 
 /// Puts a large input into its call, once there is room for it.
