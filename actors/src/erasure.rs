@@ -6,7 +6,7 @@
 //!
 //! A turn keeps no state but its counts. It finds what is left, so it can be repeated on any node.
 //!
-//! Architecture Invariant: its tool is in no catalog and cannot be declared, so only [`submission`] makes a run that
+//! Architecture Invariant: its tool is in no catalog and cannot be declared, so only `submission` makes a run that
 //! erases others.
 
 mod breakers;
