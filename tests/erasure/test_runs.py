@@ -211,7 +211,7 @@ def test_a_kept_store_keeps_its_erased_run_hidden(tmp_path: Path) -> None:
     with tarfile.open(Path(__file__).parent.parent / "stores/erased.tar.gz") as archive:
         archive.extractall(tmp_path / "crane-data")
     assert "history" in parts_with(tmp_path / "crane-data", "private-77")
-    with closing(Node(tmp_path, 'store.retention_age = "36500d"\n')) as node:
+    with closing(Node(tmp_path, 'store.retention_age = "18250d"\n')) as node:
         node.ready()
         assert len(runs_of(node, "label=customer=a")) == 1
         assert send(node, "a", echo("private-77"), key="erased").status == 410

@@ -22,7 +22,7 @@ from workflows.programs import (
     workflow,
 )
 from workflows.provider import Provider
-from workflows.sites import Case, Site
+from workflows.sites import Case, Site, is_held, until
 
 pytestmark = pytest.mark.server_rule
 
@@ -37,8 +37,9 @@ def edit(site: Site, before: list[Program], after: list[Program], flow: str = "r
 @pytest.mark.parametrize(("target", "text"), [("mail", "{uuid4}"), ("charge", "{clock}"), ("pay", "{uuid4}")])
 def test_holds_run_when_input_is_fresh(site: Site, target: str, text: str):
     case = site.start(call(target, text), GO, flow="replayed")
-    # The wait for a tool suspends the function, too.
-    if target != "pay":
+    # A slow tool suspends the function too, and then the replay comes before the wait.
+    until(lambda: is_held(case.summary()) or "signal.1" in case.steps(), case.describe)
+    if not is_held(case.summary()):
         case.replay()
     divergence = case.held()
     assert divergence["call"]["target"] == target
