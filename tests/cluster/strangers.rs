@@ -51,7 +51,8 @@ impl Strangers {
     /// Panics unless the cluster lists its own nodes alone, and each of them itself.
     #[track_caller]
     pub(crate) fn are_alone(&self, fleet: &Fleet) {
-        let own: Vec<&str> = fleet.nodes.iter().map(|node| &*node.name).collect();
+        let mut own: Vec<&str> = fleet.nodes.iter().map(|node| &*node.name).collect();
+        own.sort_unstable();
         for node in &fleet.nodes {
             assert_eq!(members(node), own, "{}", node.name);
         }
