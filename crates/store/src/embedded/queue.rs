@@ -11,9 +11,9 @@ use std::time::Duration;
 use super::{Mutex, lock};
 use crane_core::RunId;
 
-use crate::Write;
 use crate::erasure::Erasure;
 pub(crate) use crate::waiter::Waiter;
+use crate::{Error, Write};
 
 /// What is to be written.
 pub(crate) enum Task {
@@ -56,9 +56,14 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Adds a write.
+    /// Adds a write, or refuses it when the store is gone.
     pub(crate) fn push(&self, job: Job) {
         let mut inner = lock(&self.inner);
+        if inner.ended {
+            // The journal's thread may have left, and the checkpointer, which is being joined, may wait for this.
+            drop(inner);
+            return job.waiter.tell(Err(Error::Fatal("it was closed".into())));
+        }
         inner.jobs.push(job);
         let wake = std::mem::take(&mut inner.is_idle);
         drop(inner);

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use super::kit::{ModelRun, assert_holds, epoch, open, tight_options, write};
 use crate::embedded::EmbeddedStore;
+use crate::embedded::queue::{Job, Task, Waiter};
 use crate::faults::{Faults, Order};
 use crate::{Error, RunStore, Write};
 
@@ -165,6 +166,19 @@ async fn the_last_reference_may_be_dropped_by_an_acknowledgement() {
     );
     held.send(store).unwrap();
     outcome.await.unwrap().unwrap();
+}
+
+/// Retention writes to the journal and waits, also while the store is being dropped.
+#[test]
+fn refuses_a_write_of_its_own_threads_when_it_is_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    let shared = Arc::clone(&open(dir.path()).shared);
+    let (sender, mut outcome) = oneshot::channel();
+    shared.queue.push(Job {
+        task: Task::Retired(vec![ModelRun::new(1).run]),
+        waiter: Waiter::new(Box::new(move |result| drop(sender.send(result)))),
+    });
+    assert!(matches!(outcome.try_recv(), Ok(Err(Error::Fatal(_)))));
 }
 
 #[tokio::test]
