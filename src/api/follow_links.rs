@@ -11,7 +11,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use crane_actors::follow_links::Grant;
-use crane_api_types::{ErrorType, FollowLink, FollowMessage, NewFollowLink};
+use crane_api_types::{ErrorType, FollowLink, NewFollowLink};
 use crane_core::plan::{Finding, parse_duration};
 use crane_core::{Seq, limits};
 use utoipa_axum::router::OpenApiRouter;
@@ -85,6 +85,16 @@ async fn post_follow(
     answer::json(StatusCode::OK, &FollowLink { url, expires_at })
 }
 
+/// A server-sent event of a follow link.
+#[derive(utoipa::ToSchema)]
+#[allow(dead_code, reason = "read by the derive alone")]
+struct FollowEvent {
+    /// For `Last-Event-ID`.
+    id: Option<String>,
+    /// A FollowMessage as JSON text.
+    data: String,
+}
+
 /// Follows a run through a follow link, from a page of any origin.
 ///
 /// The response is a stream of server-sent events without names, whose `data` is a FollowMessage. The first one is the
@@ -96,7 +106,7 @@ async fn post_follow(
         ("Last-Event-ID" = Option<i64>, Header, minimum = 0, description = "Only statuses after this one"),
     ),
     responses(
-        (status = OK, body = FollowMessage, description = "The messages", content_type = "text/event-stream"),
+        (status = OK, body = FollowEvent, description = "The messages", content_type = "text/event-stream"),
         (status = NO_CONTENT, description = "The run has ended, and the reader has its last status"),
         (status = GONE, body = crane_api_types::ApiError, description = "The link has expired"),
     ),

@@ -56,6 +56,7 @@ pub(super) fn under_base<S>(
     ),
     components(schemas(
         crane_api_types::ApiError,
+        crane_api_types::FollowMessage,
         crane_api_types::Run,
         crane_api_types::RunSteps,
         crane_api_types::RunSummary,
