@@ -140,6 +140,7 @@ MISTAKES: dict[str, Callable[[Any], object]] = {
     'invalid if_changed "skip"': lambda _: step(plain, if_changed="skip"),
     'invalid duration "5 sec"': lambda _: step(plain, timeout="5 sec"),
     'unknown option "attempts" of the retry': lambda _: step(plain, retry={"attempts": 2}),
+    "invalid replay 'run' of step": lambda _: step(plain, replay="run"),
     "is pure but not idempotent": lambda _: step(plain, pure=True, idempotent=False),
     "is a generator": lambda _: step(items),
     "put it below that decorator": lambda _: step(staticmethod(plain)),

@@ -6,7 +6,7 @@ import { hostname } from 'node:os'
 import { parse } from 'node:path'
 import { inspect } from 'node:util'
 import { Client, type RunRef } from './client.js'
-import { ApiError, CraneError, recorded, RunFailed } from './errors.js'
+import { ApiError, CraneError, Permanent, recorded, RunFailed } from './errors.js'
 import { files, withFiles } from './files/value.js'
 import { type Connection, endpoints, path } from './http.js'
 import { attach, type Embedded } from './link/embedded.js'
@@ -14,6 +14,7 @@ import { Handle } from './link/handle.js'
 import { Questions, word } from './link/questions.js'
 import { explainKey, headerKey, isDeclared, note, retryAdvice, runWithSameFiles, submission } from './link/runs.js'
 import { Serving } from './link/serving.js'
+import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
 import { hidden } from './tokens.js'
 import type { Tool } from './tool.js'
 import { Transport } from './transport.js'
@@ -22,10 +23,10 @@ import type { WorkerOptions } from './worker.js'
 import { Instance } from './worker/instance.js'
 import type { Task } from './worker/protocol.js'
 import { isVerdict } from './worker/verdict.js'
-import { register } from './workers.js'
+import { register, workers } from './workers.js'
 import type { Definition, RunOptions, Starter } from './workflow.js'
 import { rebuild } from './workflow/outputs.js'
-import { inTool, isInTask, outside, serving } from './workflow/scope.js'
+import { currentScope, inTool, isInTask, outside, serving } from './workflow/scope.js'
 
 // Each request names all held tasks, and must have room for a result beside them.
 const MAX_SLOTS = 1_000
@@ -85,7 +86,9 @@ export class Link implements Starter {
 
   /** The way to its server. Only a worker with workflows starts the embedded node for that. */
   async connection(): Promise<Connection> {
-    return this.#test || this.#server || this.workflows.size ? (await this.#connect()).connection : this.options
+    return this.#test || this.#server || this.workflows.size || isReplayWorker()
+      ? (await this.#connect()).connection
+      : this.options
   }
 
   readonly log = (message: string): void => {
@@ -99,7 +102,10 @@ export class Link implements Starter {
 
   /** Starts to serve, at the program's request. A worker without workflows gets no embedded node unless it `embeds`. */
   serve(embeds = this.workflows.size > 0): Serving {
-    const own = this.#serve(embeds ? () => this.#connect() : async () => this.#at(this.options), this.options)
+    const own = this.#serve(
+      embeds || isReplayWorker() ? () => this.#connect() : async () => this.#at(this.options),
+      this.options,
+    )
     this.#own = own
     this.#count(own)
     const clear = () => this.#own === own && (this.#own = undefined)
@@ -130,6 +136,7 @@ export class Link implements Starter {
   }
 
   async run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown> {
+    if (isReplayWorker()) return this.#serveReplays(definition)
     const isScript = !isInTask() && !this.#test
     if (isScript && isWorkProcess() && (this.#workOnly || !this.#own)) {
       // The code behind this call expects a result, and so it must not run.
@@ -156,6 +163,7 @@ export class Link implements Starter {
   }
 
   async start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
+    if (isReplayWorker()) return this.#serveReplays(definition)
     const server = await this.#connect()
     const { client, connection, embedded } = server
     const submit = () =>
@@ -186,6 +194,15 @@ export class Link implements Starter {
     return this.#handle(server, definition, await server.client.get(run))
   }
 
+  /** Takes the place of `run` and `start` in a replay worker. The code behind them expects a run, so it must not go on. */
+  #serveReplays({ name }: Definition): Promise<never> {
+    const scope = currentScope()
+    if (!scope) return (this.#workOnly ??= (this.#own?.done ?? this.serveUntilSignal()).then(() => process.exit()))
+    const problem = `a replay cannot start a run of "${name}"; start it in a step, which the record answers`
+    scope.pass.bodies.fail(scope, new Permanent(problem))
+    return new Promise(() => {})
+  }
+
   #handle(server: Server, definition: Definition, run: Run): Handle<unknown> {
     return new Handle(run.run_id, server.client, (signal) => {
       const result = () => this.#result(server, definition, run, false, signal)
@@ -196,6 +213,7 @@ export class Link implements Starter {
 
   #connect(): Promise<Server> {
     if (this.#test) return Promise.resolve(this.#test.server)
+    if (isReplayWorker()) return (this.#server ??= (async () => this.#at(replayConnection(this.options)))())
     const { server, dataDir } = this.options
     if (server || process.env.CRANE_SERVER) return (this.#server ??= (async () => this.#at(this.options))())
     return (this.#server ??= outside(() => attach(dataDir, this.log)).then(
@@ -232,10 +250,18 @@ export class Link implements Starter {
     }
     checkSlots('slots', slots, MAX_SLOTS)
     checkSlots('workflowSlots', workflowSlots, MAX_WORKFLOW_SLOTS)
-    const declarations = [...tools, ...workflows].map(([name, { declaration }]): [string, string] => [
-      name,
-      JSON.stringify(declaration, (_, value: unknown) => (typeof value === 'string' ? value.toWellFormed() : value)),
-    ])
+    const replaying = isReplayWorker() && { group: replayGroup(), slots: 0, isReplayWorker: true }
+    if (replaying && !workers().some((one) => one.workflows.size)) {
+      throw new CraneError('missing workflows; a replay worker runs no tools, so start the program that has them')
+    }
+    const declarations = [...(replaying ? [] : tools), ...workflows].map(
+      ([name, { declaration }]): [string, string] => [
+        name,
+        JSON.stringify(replaying ? withoutTriggers(declaration) : declaration, (_, value: unknown) =>
+          typeof value === 'string' ? value.toWellFormed() : value,
+        ),
+      ],
+    )
     const { errors = [], logger = console } = options
     const hasWorkflows = workflows.size > 0
     const start = async (onReady: () => void) => {
@@ -243,7 +269,17 @@ export class Link implements Starter {
       const session = embedded ? embedded.session + (embedded.sessions++ ? `.${embedded.sessions}` : '') : randomUUID()
       const group =
         embedded?.group ?? (isWorkProcess() && !isTest ? process.env.CRANE_WORKER_GROUP || undefined : undefined)
-      const setup = { ...connection, name, slots, declarations, session, group, isQuiet, isEmbedded: !!embedded }
+      const setup = {
+        ...connection,
+        name,
+        slots,
+        declarations,
+        session,
+        group,
+        isQuiet,
+        isEmbedded: !!embedded,
+        ...replaying,
+      }
       return new Instance(hasWorkflows ? { ...setup, workflowSlots } : setup, {
         call(task, context, nodes) {
           const call = () => tools.get(task.tool)!(task.input as never, context)
@@ -356,7 +392,7 @@ export class Link implements Starter {
 
   #onHeld({ run_id, tool }: Task): void {
     // `run` shows the two calls.
-    if (this.#borrowed) return
+    if (this.#borrowed || isReplayWorker()) return
     this.log(
       `workflow ${tool} of run ${run_id} is held, since it differs from its record; see crane runs show ${run_id}`,
     )

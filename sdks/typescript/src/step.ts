@@ -3,9 +3,10 @@
 import type { z } from 'zod'
 import { CraneError } from './errors.js'
 import { decode } from './json/decode.js'
+import { isReplayWorker, refuseUnrecorded } from './replay-worker.js'
 import { milliseconds } from './values.js'
 import type { Request } from './workflow/call.js'
-import { canonical, type Ignored, inputOf, refuseInstance } from './workflow/identity.js'
+import { canonical, hasFrameworkContext, type Ignored, inputOf, refuseInstance } from './workflow/identity.js'
 import { reader, type Recorded, writeOutput } from './workflow/outputs.js'
 import {
   checkApprovers,
@@ -27,6 +28,8 @@ export interface StepSettings<A extends unknown[]> extends Omit<CommonOptions<A>
   pure?: boolean
   /** The arguments that are not recorded, such as a client: positions from 0, or names of their fields. */
   ignore?: Ignored[]
+  /** Lets an evaluation run the body, which should only call models and other steps. Default: it never does. */
+  replay?: 'enter'
 }
 
 /** A function whose calls in a workflow are recorded. Anywhere else it just runs. */
@@ -52,6 +55,7 @@ const SETTINGS = [
   'ifChanged',
   'ignore',
   'output',
+  'replay',
 ]
 const ARGUMENTS = {
   refuse: refuseInstance,
@@ -82,6 +86,9 @@ export function step(name: string, fn: AnyFunction, settings: Settings = {}): St
   if (settings.pure && settings.idempotent === false) {
     throw new TypeError(`step "${name}" is pure but not idempotent; leave out one of the two options`)
   }
+  if (settings.replay !== undefined && settings.replay !== 'enter') {
+    throw new TypeError(`invalid replay "${settings.replay}" of step "${name}"; use 'enter', or leave it out`)
+  }
   return define(name, fn, settings)
 }
 
@@ -94,7 +101,9 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
   const isIdempotent = settings.idempotent !== false
   const read = reader(output, place)
   const write = (value: unknown) => writeOutput(value, output)
-  const options = { ...settings, idempotent: isIdempotent }
+  const isReplayed = isReplayWorker()
+  // A node of an earlier release refuses the option `replay`.
+  const options = { ...settings, idempotent: isIdempotent, replay: isReplayed ? settings.replay : undefined }
   // Without an undo, the members differ only by the input.
   const fixed = members('step', name, undefined, options)
   let usesThis: boolean | undefined
@@ -104,14 +113,18 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
     // To the person who approves a call, the id from a framework's context would look like an argument.
     const json = encodeArguments(needsApproval ? inputOf(fn, args, ignore, () => false) : input, place)
     if (self !== undefined) usesThis ??= /\bthis\b/.test(String(fn))
+    // A model that is asked anew gives its call another id.
+    const hasCallId = isReplayed && !needsApproval && hasFrameworkContext(args)
+    const callIdIn = hasCallId ? 'tool_call_id' : undefined
     return {
       kind: 'step',
       target: name,
       name: settings.name,
       identity: canonical(input),
-      members: undo
-        ? members('step', name, json, options, undoOf(undo, input, args, place))
-        : `${fixed},"input":${json}`,
+      members:
+        undo || callIdIn
+          ? members('step', name, json, { ...options, callIdIn }, undoOf(undo, input, args, place))
+          : `${fixed},"input":${json}`,
       keeps: settings.ifChanged === 'keep',
       isGuarded: !settings.pure,
       signal: settings.signal,
@@ -121,6 +134,7 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
   }
 
   async function plain(self: unknown, args: unknown[]): Promise<unknown> {
+    refuseUnrecorded(place)
     if (serving.count && (needsApproval || !isIdempotent)) {
       throw new CraneError(
         `${place} ${needsApproval ? 'needs an approval' : 'is not idempotent'}, and is called without the context ` +

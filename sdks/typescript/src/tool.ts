@@ -2,6 +2,7 @@
 
 import { z } from 'zod'
 import { CraneError } from './errors.js'
+import { refuseUnrecorded } from './replay-worker.js'
 import { checkInput } from './tool/input.js'
 import { checkOutput } from './tool/output.js'
 import { type Duration, duration, type Step } from './values.js'
@@ -120,6 +121,7 @@ export function defineTool<S extends z.ZodType, O>(
     throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)
   }
   const plain = async (value: z.input<S>, given?: Context) => {
+    refuseUnrecorded(`tool "${name}"`)
     const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
     const result = await run(await checkInput(input, value), context)
     return output ? checkOutput(output, result) : result

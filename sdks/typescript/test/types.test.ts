@@ -71,6 +71,8 @@ describe('a step', () => {
     assert.throws(() => step('a', () => 1, { idempotant: false }), /unknown option "idempotant" of step "a"; use idem/)
     assert.throws(() => step('a', () => 1, { timeout: '5 sec' }), /"5 sec" as the timeout of step "a"/)
     assert.throws(() => step('a', () => 1, { pure: true, idempotent: false }), /pure but not idempotent/)
+    // @ts-expect-error: the only value is 'enter'
+    assert.throws(() => step('a', () => 1, { replay: 'run' }), /invalid replay "run" of step "a"; use 'enter'/)
   })
 })
 

@@ -5,6 +5,7 @@ import os
 import uuid
 from typing import TYPE_CHECKING
 
+from . import _replay_worker
 from ._channel import AsyncChannel, BlockingChannel
 from ._http import endpoints
 from ._transport import Transport
@@ -48,6 +49,12 @@ def has_server(worker: "Worker") -> bool:
 
 def place_of(worker: "Worker", embeds: bool) -> Place:
     """The worker's server. Without one, `embeds` starts or joins the embedded node, which blocks for a moment."""
+    if _replay_worker.is_active():
+        # The replays need not be on the server that the program names.
+        if server := os.environ.get("CRANE_SERVER"):
+            return _named(server, os.environ.get("CRANE_TOKEN", ""), os.environ.get("CRANE_PROXY", ""))
+        if not worker.server:
+            raise ValueError("missing server of a replay worker, which starts no embedded node; set CRANE_SERVER")
     if embeds and not has_server(worker):
         return _embedded(attach(worker.data_dir))
     token = os.environ.get("CRANE_TOKEN", "") if worker.token is None else worker.token

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
-from . import _exceptions, _failures, _losses
+from . import _exceptions, _failures, _losses, _replay_worker
 from ._context import Context
 from ._errors import ApiError
 from ._http import path
@@ -107,6 +107,9 @@ class Runner:
 
     def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
         """Starts and stops tasks. Workflows get theirs without the event loop, which one of their steps may block."""
+        if tasks and _replay_worker.is_active() and (error := _replay_worker.stray_task(tasks)):
+            self.fail(error)
+            return
         if self._host:
             self._host.receive([task for task in tasks if "workflow" in task], stops, news)
             tasks = [task for task in tasks if "workflow" not in task]

@@ -13,7 +13,8 @@ from concurrent.futures import Future, InvalidStateError
 from contextlib import asynccontextmanager, closing, suppress
 from typing import TYPE_CHECKING, Any
 
-from ._errors import Error
+from . import _replay_worker
+from ._errors import ApiError, Error
 from ._http import endpoints, path
 from ._isolation import isolated
 from ._ledger import Ledger
@@ -22,6 +23,7 @@ from ._place import Place, place_of
 from ._runner import Runner
 from ._threads import Threads
 from ._values import encode, present
+from ._workers import workers
 from ._workflows.host import Hosting
 
 if TYPE_CHECKING:
@@ -70,6 +72,9 @@ class Service:
             raise ValueError(
                 "missing tools; decorate a function with @worker.tool or @worker.workflow before the worker starts"
             )
+        self._replay_group = _replay_worker.group() if _replay_worker.is_active() else None
+        if self._replay_group and not any(one.workflows for one in workers()):
+            raise ValueError("missing workflows; a replay worker runs no tools, so start the program that has them")
         self.worker = worker
         self.workflows = dict(worker.workflows)
         self.grace = worker.grace
@@ -79,6 +84,9 @@ class Service:
         self.ready = Future[Place]()
         """Done when runs can name the workflows, or with the error that has prevented that."""
         self.ready.set_running_or_notify_cancel()
+        self.ended = Future[None]()
+        """Done when it has stopped serving, for any reason."""
+        self.ended.set_running_or_notify_cancel()
         self.error: Exception | None = None
         self.loop: asyncio.AbstractEventLoop | None = None
         self.awaited: set[object] = set()
@@ -106,6 +114,7 @@ class Service:
             hurry.cancel()
             if not self.ready.done():
                 self.ready.set_exception(self.error or Error("the worker has stopped before it was ready"))
+            self.ended.set_result(None)
 
     @asynccontextmanager
     async def running(self) -> AsyncGenerator[None, None]:
@@ -141,21 +150,31 @@ class Service:
         if stop.done():
             return
         names = ", ".join([*worker.tools, *self.workflows])
+        if self._replay_group:
+            names = f"replays of {', '.join(self.workflows) or 'no workflow'}"
         log.log(logging.DEBUG if self.is_implicit else logging.INFO, "serving %s for %s", names, nodes.current.url)
         if on_ready:
             on_ready()
+        if not tools:
+            # Another worker of this program has the workflows.
+            self.ready.set_result(place)
+            await stop
+            return
         # A worker that Crane has started for a run of the embedded node stands in for the script of that run.
         group = place.group or (os.environ.get("CRANE_WORKER_GROUP") if os.environ.get("CRANE_WORK") == "1" else None)
+        group = self._replay_group or group
         identity = present(worker=worker.label, session=place.new_session(), tools=tools, group=group or None)
         hosting = Hosting(self.workflows, worker.workflow_slots, self.replays, self._note) if self.workflows else None
-        ledger = Ledger(identity, worker.slots, worker.workflow_slots if hosting else None)
+        ledger = Ledger(identity, 0 if self._replay_group else worker.slots, worker.workflow_slots if hosting else None)
         self._runner = Runner(worker.tools, nodes, ledger, threads, hosting)
         self.ready.set_result(place)
         await self._runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit)
 
-    def _declare(self, nodes: Nodes, is_stopped: Callable[[], bool]) -> list[dict[str, str]]:
-        declared: list[dict[str, str]] = []
+    def _declare(self, nodes: Nodes, is_stopped: Callable[[], bool]) -> list[object]:
+        declared: list[object] = []
         try:
+            if self._replay_group:
+                return self._declare_missing(nodes, is_stopped)
             for name, tool in {**self.worker.tools, **self.workflows}.items():
                 response = nodes.request("PUT", path("tools", name), encode(tool.declaration), is_stopped, timeout=10)
                 declared.append({"name": name, "schema": json.loads(response)["schema"]})
@@ -163,6 +182,18 @@ class Service:
             if not is_stopped():
                 raise
         return declared
+
+    def _declare_missing(self, nodes: Nodes, is_stopped: Callable[[], bool]) -> list[object]:
+        """The declarations belong to the real workers, so a replay worker polls for its workflows by name alone."""
+        for name, workflow in self.workflows.items():
+            try:
+                nodes.request("GET", path("tools", name), b"", is_stopped, timeout=10)
+            except ApiError as error:
+                if error.status != 404:
+                    raise
+                declaration = _replay_worker.without_triggers(workflow.declaration)
+                nodes.request("PUT", path("tools", name), encode(declaration), is_stopped, timeout=10)
+        return [*self.workflows]
 
     def _note(self, run_id: str, address: str, error: BaseException) -> bool:
         if not self.awaited:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, Literal, Pa
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
 from pydantic_core import from_json
 
-from . import _losses
+from . import _losses, _replay_worker
 from ._callables import Described
 from ._context import Context
 from ._errors import Permanent
@@ -93,6 +93,7 @@ class Tool(Generic[P, R]):
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         if scope := current.get():
             return self.remote.call(scope, args, kwargs)
+        _replay_worker.refuse_unrecorded(self.remote.form.what)
         return self.function(*args, **kwargs)
 
     def options(self, **options: "Unpack[CallOptions]") -> "Tool[P, R]":

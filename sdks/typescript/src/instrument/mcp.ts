@@ -4,6 +4,7 @@ import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { OutcomeUnknown, Permanent } from '../errors.js'
+import { isReplayWorker, refuseUnrecorded } from '../replay-worker.js'
 import type { Request } from '../workflow/call.js'
 import { canonical } from '../workflow/identity.js'
 import { encodeInput, make, members } from '../workflow/requests.js'
@@ -58,8 +59,12 @@ export function patchMcp(clientClass: McpClientClass): void {
   prototype.callTool = async function (this: McpClient, params, ...rest) {
     const scope = currentScope()
     const call = () => plain.call(this, params, ...rest)
-    if (!scope) return call()
-    const known = await hintsOf(this, params.name)
+    if (!scope) {
+      refuseUnrecorded(`MCP tool "${params.name}"`)
+      return call()
+    }
+    // A replay gets every result from the record, so it need not ask the server for hints.
+    const known = isReplayWorker() ? {} : await hintsOf(this, params.name)
     return make(scope, () => request(this, params, known, call))
   }
 }

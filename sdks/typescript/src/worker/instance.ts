@@ -3,6 +3,7 @@
 import { Worker as Thread } from 'node:worker_threads'
 import { ApiError } from '../errors.js'
 import { endpoints } from '../http.js'
+import { isReplayWorker, strayTask } from '../replay-worker.js'
 import { Channel } from '../workflow/channel.js'
 import { Executions, type Workflows } from '../workflow/executions.js'
 import { Nodes } from './nodes.js'
@@ -113,6 +114,11 @@ export class Instance {
   }
 
   #start(all: Task[], receivedAt: number): void {
+    const stray = isReplayWorker() && all.find(({ workflow }) => !workflow?.replay_of)
+    if (stray) {
+      this.#error ??= strayTask(stray)
+      return this.stop()
+    }
     const tasks = all.filter(({ workflow }) => !workflow)
     if (tasks.length) this.#runner.start(tasks, receivedAt)
     this.#executions?.start(all.filter(({ workflow }) => workflow))

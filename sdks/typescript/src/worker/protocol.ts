@@ -21,7 +21,7 @@ export interface Task {
   trace_id?: string
   traceparent?: string
   /** Set if the task is the function of a workflow. */
-  workflow?: { recorded?: boolean; labels?: Record<string, string> }
+  workflow?: { recorded?: boolean; labels?: Record<string, string>; replay_of?: string }
   /** The address of the workflow that has called the tool. */
   called_by?: string
   labels?: Record<string, string>
@@ -66,6 +66,8 @@ export interface Setup extends Connection {
   workflowSlots?: number
   group?: string
   isEmbedded?: boolean
+  /** Whether it is a replay worker, which declares only what the server lacks. */
+  isReplayWorker?: boolean
   /** Whether the start is not logged. */
   isQuiet?: boolean
   /** The encoded declaration of each tool. */

@@ -33,20 +33,30 @@ function handle(session: Session, command: Command): void {
 async function serve(setup: Setup): Promise<void> {
   if (setup.isEmbedded && setup.server) embeddedUrls.add(setup.server)
   const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }))
-  const tools: { name: string; schema: string }[] = []
+  const tools: (string | { name: string; schema: string })[] = []
   const identity = { worker: setup.name, session: setup.session, group: setup.group, tools }
   const ledger = new Ledger(identity, setup.slots, setup.workflowSlots)
   const session = new Session(nodes, ledger, send)
   parentPort?.on('message', (command: Command) => handle(session, command))
   for (const [name, body] of setup.declarations) {
     declaring = name
-    const response = await nodes.request({ method: 'PUT', path: path('tools', name), body, timeoutMs: 10_000 })
-    tools.push({ name, schema: JSON.parse(response).schema })
+    const request = { path: path('tools', name), timeoutMs: 10_000 }
+    const declare = () => nodes.request({ ...request, method: 'PUT', body })
+    if (setup.isReplayWorker) {
+      // The declarations belong to the real workers, so a replay worker polls for its workflows by name alone.
+      await nodes.request({ ...request, method: 'GET' }).catch((error: unknown) => {
+        return error instanceof ApiError && error.status === 404 ? declare() : Promise.reject(error)
+      })
+      tools.push(name)
+    } else tools.push({ name, schema: JSON.parse(await declare()).schema })
   }
   declaring = undefined
-  if (!setup.isQuiet) nodes.log(`serving ${tools.map(({ name }) => name).join(', ')} for ${nodes.current.url}`)
+  const names = setup.declarations.map(([name]) => name).join(', ')
+  const served = setup.isReplayWorker ? `replays of ${names || 'no workflow'}` : names
+  if (!setup.isQuiet) nodes.log(`serving ${served} for ${nodes.current.url}`)
   send({ type: 'ready' })
-  await session.run()
+  // Without any, another worker of this program has the workflows.
+  if (tools.length) await session.run()
 }
 
 try {

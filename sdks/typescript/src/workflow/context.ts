@@ -36,8 +36,9 @@ export class Flow {
     return (pass.context ??= new Flow(pass)) as Flow
   }
 
+  /** The id of the run. In an evaluation, it is that of the run which is replayed. */
   get runId(): string {
-    return this.#pass.task.run_id
+    return this.#pass.task.workflow?.replay_of ?? this.#pass.task.run_id
   }
 
   /** The labels of the run. */
@@ -52,7 +53,7 @@ export class Flow {
 
   /** Inside a step: the same for all its attempts. Pass it to other services as an idempotency key. */
   get key(): string {
-    return (this.#scope.start ?? this.#pass.task).key
+    return (this.#scope.start ?? this.#pass.task).key.replace(this.#pass.task.run_id, this.runId)
   }
 
   /** Inside a step: the number of its attempt, from 1. */

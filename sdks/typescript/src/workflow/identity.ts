@@ -52,6 +52,11 @@ export function inputOf(
   return toolCallId === undefined || !isStable(toolCallId) ? input : { ...input, tool_call_id: toolCallId }
 }
 
+/** Whether a framework has passed its context, for which the input has the member `tool_call_id`. */
+export function hasFrameworkContext(args: unknown[]): boolean {
+  return args.slice(1).some((value) => isFrameworkContext(value) || idOfToolCall(value) !== undefined)
+}
+
 /** Refuses the instance of a class as an argument: the fields of a client or a pool say nothing about the call. */
 export function refuseInstance(value: object): string | undefined {
   if (value instanceof Map || value instanceof Set || 'toJSON' in value) return undefined

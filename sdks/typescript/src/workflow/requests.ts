@@ -161,7 +161,7 @@ export function members(
   kind: Request['kind'],
   target: unknown,
   input: string | undefined,
-  options: Omit<CallOptions, 'undo'> & { pure?: boolean; idempotent?: boolean },
+  options: Omit<CallOptions, 'undo'> & { pure?: boolean; idempotent?: boolean; replay?: 'enter'; callIdIn?: string },
   undo?: object,
 ): string {
   const { name, ifChanged, approve, timeout, startWithin, retry, delivery, budget, child, pure, idempotent } = options
@@ -182,6 +182,8 @@ export function members(
     budget: budgetOf(budget),
     child_runs: child || undefined,
     undo,
+    replay: options.replay,
+    call_id_in: options.callIdIn,
   }
   let json = `"${kind}":${encode(target, kind)}`
   if (name !== undefined) json += `,"name":${encode(String(name), 'name')}`

@@ -9,6 +9,7 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from .. import _replay_worker
 from .._errors import OutcomeUnknown, Permanent
 from .._values import encode
 from .._workflows import calls
@@ -40,9 +41,12 @@ def patch(module: Any) -> None:
     @functools.wraps(plain)
     async def call_tool(session: Any, /, *args: Any, **kwargs: Any) -> Any:
         if (scope := current.get()) is None:
+            _replay_worker.refuse_unrecorded("a tool of an MCP server")
             return await plain(session, *args, **kwargs)
         given = signature.bind(session, *args, **kwargs).arguments
-        form = Form("step", given["name"], _options(await _hints(session, given["name"])))
+        # A replay gets every result from the record, so it need not ask the server for hints.
+        hints = {} if _replay_worker.is_active() else await _hints(session, given["name"])
+        form = Form("step", given["name"], _options(hints))
         call = _prepare(scope, form, session, given)
         call.body = functools.partial(_body, form, functools.partial(plain, session, *args, **kwargs))
         try:

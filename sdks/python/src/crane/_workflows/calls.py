@@ -28,7 +28,8 @@ def prepare(
     input, hashed = parameters.encode(arguments if form.needs_approval else given, advice)
     if form.needs_approval and any(map(context_member, arguments.values())):
         input, _ = parameters.encode({name: one for name, one in arguments.items() if not context_member(one)}, advice)
-    return Call(scope, form, digest(scope.id, form.stem, hashed), form.members(b"input", input, arguments), returns)
+    members = form.members(b"input", input, arguments, parameters.context_of(given) if form.names_call_id else None)
+    return Call(scope, form, digest(scope.id, form.stem, hashed), members, returns)
 
 
 def is_async_code(scope: Scope) -> bool:

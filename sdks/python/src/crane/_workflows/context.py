@@ -30,8 +30,9 @@ class Basics(Unlisted):
 
     @property
     def run_id(self) -> str:
-        """The id of the run."""
-        return self._attempt.task["run_id"]
+        """The id of the run. In an evaluation, it is that of the run which is replayed."""
+        task = self._attempt.task
+        return task["workflow"].get("replay_of", task["run_id"])
 
     @property
     def labels(self) -> Mapping[str, str]:
@@ -46,7 +47,7 @@ class Basics(Unlisted):
     @property
     def key(self) -> str:
         """The same in all attempts of the current step. Pass it to other services as an idempotency key."""
-        return self._scope.key
+        return self._scope.key.replace(self._attempt.task["run_id"], self.run_id)
 
     @property
     def step(self) -> str:

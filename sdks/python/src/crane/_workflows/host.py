@@ -171,7 +171,7 @@ class Host:
             if call.form.is_once and not scope.is_closed:
                 message = "step %s of run %s is still running, but its result no longer counts: %s"
                 log.warning(message, scope.step, attempt.task["run_id"], reason)
-        if reason == "diverged":
+        if reason == "diverged" and "replay_of" not in attempt.task["workflow"]:
             message = "run %s is held, because its code does not make the calls that it has recorded; see `crane waits`"
             log.warning(message, attempt.task["run_id"])
         attempt.abandon()

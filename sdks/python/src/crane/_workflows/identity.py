@@ -96,6 +96,10 @@ class Parameters:
         defaults = {name: value for name, value in self.defaults.items() if name not in given and _has_json(value)}
         return {name: value for name, value in {**given, **defaults}.items() if name not in self.ignored}
 
+    def context_of(self, given: Mapping[str, Any]) -> str | None:
+        """The member of the input that stands for a framework's context."""
+        return next((name for name, value in given.items() if name not in self.ignored and context_member(value)), None)
+
     def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any]:
         refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
         value = _without_context(value)

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
 
+from .. import _replay_worker
 from .._values import Approvers, Duration, duration, encode, present, seconds
 
 if TYPE_CHECKING:
@@ -71,6 +72,8 @@ class StepOptions(SharedOptions, total=False):
     """Whether a repeat with the same key has no further effect (the default). If not, the step runs at most once."""
     pure: bool
     """Whether a repeat changes nothing and costs nothing. Default: false."""
+    replay: Literal["enter"]
+    """Lets an evaluation run the body, which should only call models and other steps. Default: it never does."""
 
 
 class StepSettings(StepOptions, total=False):
@@ -111,16 +114,26 @@ class Form:
             raise ValueError(f"{self.what} is pure but not idempotent; remove one of the two options")
         if self.is_local:
             given["idempotent"] = not self.is_once
+        if given.get("replay", "enter") != "enter":
+            raise ValueError(f'invalid replay {given["replay"]!r} of {self.what}; use "enter", or leave it out')
+        # A node of an earlier release refuses the option.
+        if not (self.is_local and _replay_worker.is_active()):
+            given.pop("replay", None)
+        self.names_call_id = self.is_local and _replay_worker.is_active() and not self.needs_approval
+        """Whether its calls tell the node which member of their input is the id of a model's call."""
         self.stem = encode([target, self.name])
         self.written = _written(given, self.what)
         self._head = present(name=self.name) if self.is_wait else present(name=self.name, **{kind: target})
         self._members = encode(self._head | present(options=self.written or None))[1:-1]
 
-    def members(self, field: bytes, content: bytes, arguments: Mapping[str, Any]) -> bytes:
+    def members(
+        self, field: bytes, content: bytes, arguments: Mapping[str, Any], call_id_in: str | None = None
+    ) -> bytes:
         """The members of a call whose `input` or `wait` is this content."""
         head = self._members
-        if self.undo:
-            head = encode(self._head | {"options": self.written | {"undo": self._undo(self.undo, arguments)}})[1:-1]
+        if self.undo or call_id_in:
+            more = present(undo=self.undo and self._undo(self.undo, arguments), call_id_in=call_id_in)
+            head = encode(self._head | {"options": self.written | more})[1:-1]
         return b'%b,"%b":%b' % (head, field, content) if head else b'"%b":%b' % (field, content)
 
     def _undo(self, tool: "Tool[..., Any]", arguments: Mapping[str, Any]) -> dict[str, object]:

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from pydantic_core import from_json
 
+from .. import _replay_worker
 from .._channel import finish
-from .._errors import ApiError
+from .._errors import ApiError, Error
 from .._http import path
 from .._place import Place, place_of
 from .._service import Service, service_of, stop_at_signals
@@ -25,7 +26,7 @@ from .identity import digest
 from .options import with_durations
 from .outcomes import Outcome
 from .prompts import say
-from .scope import current
+from .scope import Abandoned, current, running_loop
 from .serving import serving, serving_async
 
 if TYPE_CHECKING:
@@ -48,8 +49,7 @@ class Launch:
         """Returns the result of a new run, or of the one that a killed process has left."""
         input = self._input(args, kwargs, waits=True)
         if self._only_serves():
-            self.worker.run()
-            _exit()
+            self._serve_and_exit()
         with serving(self.worker) as service:
             place = service.ready.result()
             return finish(self._run(service, place, place.blocking, *input))
@@ -58,7 +58,7 @@ class Launch:
         """Like `run`."""
         input = self._input(args, kwargs, waits=True)
         if self._only_serves():
-            await self._serve_and_exit()
+            await self._serve_and_exit_async()
         async with serving_async(self.worker) as service:
             place = await _ready(service)
             return await self._run(service, place, place.asynchronous, *input)
@@ -67,8 +67,7 @@ class Launch:
         """Returns the handle of a new run."""
         input = self._input(args, kwargs, waits=False)
         if self._only_serves():
-            self.worker.run()
-            _exit()
+            self._serve_and_exit()
         place = self.place()
         return SyncRunHandle(self, finish(self._start(place, place.blocking, *input)))
 
@@ -76,7 +75,7 @@ class Launch:
         """Like `start`."""
         input = self._input(args, kwargs, waits=False)
         if self._only_serves():
-            await self._serve_and_exit()
+            await self._serve_and_exit_async()
         place = await self.place_async()
         return RunHandle(self, await self._start(place, place.asynchronous, *input))
 
@@ -94,6 +93,11 @@ class Launch:
         name = self.definition.name
         if waits and (scope := current.get()) and not scope.call:
             raise RuntimeError(f"a workflow cannot wait for a run; call {name}(...) like a function, which records it")
+        if _replay_worker.is_active() and (scope := current.get()):
+            problem = f'a replay cannot start a run of "{name}"; start it in a step, which the record answers'
+            with scope.attempt.host.lock:
+                scope.attempt.fail(Error(problem))
+            raise Abandoned
         if unused := self.options.keys() - {"key", "labels", "priority", "budget", "timeout"}:
             raise TypeError(f'"{min(unused)}" is not an option of a run; use key, labels, priority, budget or timeout')
         parameters = self.definition.parameters
@@ -190,18 +194,34 @@ class Launch:
                 raise
 
     def _only_serves(self) -> bool:
-        """Whether Crane has started this program as a worker, and this is its top level."""
-        is_top = threading.current_thread() is threading.main_thread() and not service_of(self.worker)
-        return is_top and os.environ.get("CRANE_WORK") == "1"
+        """Whether Crane has started this program as a worker. A replay worker starts no run at any level."""
+        return _replay_worker.is_active() or (self._is_top() and os.environ.get("CRANE_WORK") == "1")
 
-    async def _serve_and_exit(self) -> NoReturn:
-        stop_at_signals(self.worker)
-        await self.worker.serve()
-        _exit()
+    def _is_top(self) -> bool:
+        return threading.current_thread() is threading.main_thread() and not service_of(self.worker)
+
+    def _serve_and_exit(self) -> NoReturn:
+        if self._is_top() and not (running_loop() and _replay_worker.is_active()):
+            self.worker.run()
+            _exit(None)
+        with serving(self.worker) as service:
+            service.ended.result()
+        _exit(service.error)
+
+    async def _serve_and_exit_async(self) -> NoReturn:
+        if self._is_top():
+            stop_at_signals(self.worker)
+            await self.worker.serve()
+            _exit(None)
+        async with serving_async(self.worker) as service:
+            await asyncio.wrap_future(service.ended)
+        _exit(service.error)
 
 
-def _exit() -> NoReturn:
+def _exit(error: Exception | None) -> NoReturn:
     """The code behind a `run` expects a result, which a worker does not have."""
+    if error:
+        raise error
     raise SystemExit(0)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from types import MethodType
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
 
+from .. import _replay_worker
 from .._callables import Described
 from . import calls
 from .identity import Parameters
@@ -158,6 +159,7 @@ class LocalStep:
         return function
 
     def _check_unrecorded(self) -> None:
+        _replay_worker.refuse_unrecorded(self.source.what)
         if hosts and (self.form.is_once or self.form.needs_approval):
             option = "approve=True" if self.form.needs_approval else "idempotent=False"
             raise RuntimeError(
