@@ -24,5 +24,11 @@ export const choose = (changes) => location.replace(here(changes));
 /** A link to a run, or to one of its steps. */
 export const runLink = (id, step) => path`#/runs/${id}` + query({ step });
 
+/** A link to an evaluation, or to the case of one of its replays. */
+export const evaluationLink = (id, replay) => path`#/evaluations/${id}` + query({ case: replay });
+
+/** A link to a replay beside its source. */
+export const comparisonLink = (replay) => path`#/runs/${replay}/comparison`;
+
 /** A link to the runs that match `filter`. */
 export const runsLink = (filter) => `#/runs${query(filter)}`;

@@ -1,9 +1,16 @@
 // Numbers, times and values as people read them.
 
 const NUMBERS = new Intl.NumberFormat("en-US");
+const SCORES = new Intl.NumberFormat("en-US", {
+  maximumSignificantDigits: 3,
+  roundingPriority: "morePrecision",
+  maximumFractionDigits: 2,
+});
 const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 export const number = (value) => NUMBERS.format(value);
+export const score = (value) => (Number.isFinite(value) ? SCORES.format(value) : "–");
+export const percent = (share) => share.toLocaleString("en-US", { style: "percent", maximumFractionDigits: 1 });
 export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
 export const cut = (text, length) => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
 export const words = (name) => name.replaceAll("_", " ");

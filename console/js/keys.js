@@ -7,6 +7,8 @@ import { facts } from "./parts/widgets.js";
 const PLACES = {
   r: "runs",
   w: "waiting",
+  p: "plans",
+  v: "evaluations",
   c: "schedules",
   h: "webhooks",
   u: "tenants",
@@ -16,11 +18,13 @@ const PLACES = {
 };
 const HELP = {
   "/": "Search",
-  "j, k": "Next and previous run, step or question",
+  "j, k": "Next and previous run, step, case or question",
   Enter: "Open it",
   "a, e, r": "Approve, edit or reject the chosen question",
   "g r": "Go to Runs",
   "g w": "Go to Waiting",
+  "g p": "Go to Plans",
+  "g v": "Go to Evaluations",
   "g c": "Go to Schedules",
   "g h": "Go to Webhooks",
   "g u": "Go to Tenants",

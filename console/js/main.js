@@ -7,7 +7,11 @@ import { get, list, may, session } from "./api.js";
 import { h, patch } from "./dom.js";
 import { onKey, showKeys } from "./keys.js";
 import { paced, poll } from "./pace.js";
+import { comparisonPage } from "./pages/comparison.js";
+import { evaluationPage } from "./pages/evaluation.js";
+import { evaluationsPage } from "./pages/evaluations.js";
 import { newRunPage } from "./pages/new.js";
+import { plansPage } from "./pages/plans.js";
 import { runPage } from "./pages/run.js";
 import { runsPage } from "./pages/runs.js";
 import { schedulesPage } from "./pages/schedules.js";
@@ -21,8 +25,10 @@ import { FOR_PEOPLE } from "./parts/question.js";
 import { button, notify } from "./parts/widgets.js";
 
 const PAGES = [
-  { name: "runs", title: "Runs", role: "read", show: runsPage },
+  { name: "runs", title: "Runs", role: "read", show: runsPage, one: runPage },
   { name: "waiting", title: "Waiting", role: "read", show: waitingPage },
+  { name: "plans", title: "Plans", role: "read", show: plansPage },
+  { name: "evaluations", title: "Evaluations", role: "read", show: evaluationsPage, one: evaluationPage },
   { name: "schedules", title: "Schedules", role: "read", show: schedulesPage },
   { name: "webhooks", title: "Webhooks", role: "read", show: webhooksPage },
   { name: "tenants", title: "Tenants", role: "read", show: tenantsPage },
@@ -93,7 +99,8 @@ function route() {
   if (!may(page.role)) return fail(`It needs the role ${page.role}, and your token has the role ${session.me.role}.`);
   paced(signal, 0, async () => {
     try {
-      await (page.name === "runs" && parts[1] ? runPage(root, signal, parts[1]) : page.show(root, signal));
+      const show = parts[2] === "comparison" ? comparisonPage : (parts[1] && page.one) || page.show;
+      await show(root, signal, parts[1]);
     } catch (error) {
       fail(error.message);
       if (error.isTemporary) throw error;

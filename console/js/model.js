@@ -29,6 +29,9 @@ export const isCode = ({ id }) => id.endsWith(":code");
 /** Whether a step is a request that a workflow's own client has sent through the model proxy. */
 export const isProxied = (step) => step.target === "llm" && !step.local && !step.name && /\.model\.\d+$/.test(step.id);
 
+/** Whether a run drives the replays of an evaluation. */
+export const isEvaluation = ({ labels }) => labels.eval === "run";
+
 /** The name of the workflow that is all of `plan`, as in a run that was started with a workflow's name. */
 export const workflowOf = (plan) => (plan?.steps?.length === 1 ? plan.steps[0].workflow : undefined);
 

@@ -133,3 +133,12 @@ def test_only_a_member_of_the_approvers_gets_the_buttons(browser: Browser, site:
     browser.open(site.page(f"runs/{run.run_id}", CLERK))
     browser.click(".question button", "Approve")
     assert site.client.wait(run, timeout=60).result["by"] == "clerk"
+
+
+def test_only_an_operator_is_offered_an_evaluation(browser: Browser, site: Site) -> None:
+    site.client.put_plan("greet", {"steps": [ECHO]})
+    for token, is_offered in [(ADMIN, True), (CLERK, False)]:
+        browser.open("about:blank")
+        browser.open(site.page("plans", token))
+        browser.see("[data-key=greet] a", "Start")
+        assert ("Evaluate" in browser.text()) == is_offered

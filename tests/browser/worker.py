@@ -29,6 +29,16 @@ def narrate(ctx: crane.Context) -> str:
     return "done"
 
 
+@worker.tool
+def find_order(order: str) -> dict[str, str]:
+    return {"order": order, "state": "shipped"}
+
+
+@worker.tool
+def mentions(text: str, word: str) -> dict[str, int]:
+    return {"mentioned": int(word in text)}
+
+
 @worker.workflow
 def measure(scan: crane.File) -> str:
     return size_of(scan)

@@ -119,10 +119,13 @@ function requestEditor(stored, workflow, earlier) {
     earlier.plan ? json(earlier.plan) : draft,
   );
   const prompt = h("textarea", { rows: 4, name: "prompt", placeholder: "calculate (10 + 5) * 2" }, earlier.prompt);
+  // The plan that the address names may be beyond the first page.
+  const wanted = source() === "stored" && param("name");
+  const names = new Set([...stored.map((one) => one.name), wanted].filter(Boolean));
   const name = h(
     "select",
     {},
-    stored.map((one) => h("option", {}, one.name)),
+    [...names].map((one) => h("option", { selected: one === wanted }, one)),
   );
   const input = jsonField("Input", earlier.input, "Optional. Replaces the defaults of the plan.");
   const labels = jsonField("Labels", earlier.labels, 'Optional, such as {"team": "travel"}.');

@@ -39,7 +39,7 @@ export async function runPage(root, signal, id) {
   root.replaceChildren(top, questions, h(".run", {}, side, h(".stack", {}, others)));
 
   const drawNow = () => {
-    patch(top, head(run, listen));
+    patch(top, head(run, listen, context.reload));
     for (const panel of panels) panel.draw?.();
   };
   const draw = paced(signal, 250, drawNow);

@@ -1,11 +1,14 @@
 // The list of runs, live. While somebody points at it or works in it, rows change but do not move.
 
-import { address, here, param, runLink } from "../address.js";
+import { evaluationLink, here, param, runLink } from "../address.js";
 import { follow, list, listRuns, may, query } from "../api.js";
 import { h, patch } from "../dom.js";
-import { ESTIMATED, cut, dollars, duration, milliseconds, number, sum, waiting } from "../format.js";
-import { elapsed } from "../model.js";
+import { ESTIMATED, cut, dollars, duration, number, sum, waiting } from "../format.js";
+import { elapsed, isEvaluation } from "../model.js";
 import { paced, poll, sleep } from "../pace.js";
+import { evaluateButton } from "../parts/evaluate.js";
+import { PERIODS } from "../parts/figures.js";
+import { scoreTags } from "../parts/scores.js";
 import {
   badge,
   button,
@@ -20,44 +23,55 @@ import {
   soft,
 } from "../parts/widgets.js";
 import { bulkActions } from "./runs/bulk.js";
-import { figures } from "./runs/figures.js";
+import { showFigures } from "./runs/figures.js";
+import { currentFilter, isInternal, narrow, refine, removable, withoutEmpty } from "./runs/filter.js";
 import { matchingButton } from "./runs/matching.js";
 
 const PAGE = 50;
 /** Counting reads all runs that match, so a slow count is followed by a pause of this many times its duration. */
 const COUNT_PAUSE = 10;
 const STATUSES = ["running", "waiting", "failed", "completed", "cancelled", "pending"];
-const PERIODS = [
-  ["", "Any time"],
-  ["1h", "Last hour"],
-  ["24h", "Last 24 hours"],
-  ["7d", "Last 7 days"],
-];
 
 export function runsPage(root, signal) {
-  const [period, body] = [h("div"), h(".stack")];
-  const search = searchField("text", "Search name, label, error or id", signal);
-  root.append(h(".row.spread", {}, h("h1", {}, "Runs"), h(".row.search", {}, search, period)), figures(signal), body);
+  const [period, figures, body] = [h("div"), h("section.card.stack.figures", { "aria-label": "Figures" }), h(".stack")];
+  const searches = [
+    searchField("text", "Search name, label, error or id", signal),
+    searchField("content", "Search input and result", signal),
+  ];
+  root.append(h(".row.spread", {}, h("h1", {}, "Runs"), h(".row.search.of-runs", {}, searches, period)), figures, body);
   let filtered;
   const show = () => {
     filtered?.abort();
     filtered = new AbortController();
     patch(period, selector("within", "Period", PERIODS));
     period.firstChild.value = param("within");
-    new RunList(body, AbortSignal.any([signal, filtered.signal]));
+    const [filter, shown] = [currentFilter(), AbortSignal.any([signal, filtered.signal])];
+    figures.hidden = isInternal(filter);
+    if (!figures.hidden) showFigures(figures, filter, shown);
+    new RunList(body, filter, shown);
   };
   addEventListener("hashchange", show, { signal });
   show();
 }
 
-const refine = (changes) => here({ ...changes, before: "" });
 const newestFirst = (a, b) => (a.created_at + a.run_id < b.created_at + b.run_id ? 1 : -1);
 
 function cost({ usd, estimated }) {
   return estimated && usd != null ? h("abbr", { title: ESTIMATED }, `≈ ${dollars(usd)}`) : dollars(usd);
 }
 
-/** The runs that match the filters of the address. */
+/** What a run was asked, and what came of it. Without either, its id tells it from others. */
+function gist({ run_id: id, preview: { input, result } = {}, error, waiting_for: wait }) {
+  const why = error ?? (wait && waiting(wait));
+  const part = (name, text) => text && h("p.note.preview", { title: text }, h("span.lead", {}, name), " ", text);
+  return [
+    part("in", input),
+    why ? h(error ? "p.note.error" : "p.note", {}, cut(why, 300)) : part("out", result),
+    !input && !why && !result && h("p.note", {}, id),
+  ];
+}
+
+/** The runs that match a filter. */
 class RunList {
   /** The newest summary of each run that is shown or may be. */
   known = new Map();
@@ -66,29 +80,18 @@ class RunList {
   chosen = new Set();
   counts = {};
 
-  constructor(root, signal) {
-    const [text, tool, status, retrying, paused, before, within] = [
-      "text",
-      "tool",
-      "status",
-      "retrying",
-      "paused",
-      "before",
-      "within",
-    ].map(param);
-    const since = within && new Date(Date.now() - milliseconds(within)).toISOString();
-    const label = address().params.getAll("label");
-    const parent = param("parent");
-    this.root = root;
-    this.filter = { text, tool, status, retrying, paused, before, since, label, parent };
+  constructor(root, filter, signal) {
+    const { text, content, tool, plan, since, label, score, parent } = filter;
+    const before = param("before");
+    Object.assign(this, { root, filter, before });
     this.load = paced(signal, 2000, () => this.read(signal));
     const draw = paced(signal, 500, () => this.draw());
     // A search has no exact counts.
     const recount = paced(signal, 3000, async () => {
       const start = performance.now();
-      for (const status of text || tool ? [] : STATUSES) {
+      for (const status of text || content || tool ? [] : STATUSES) {
         this.counts[status] = (
-          await list(`/runs${query({ view: "summary", limit: 1, status, since, label, parent })}`, signal)
+          await list(`/runs${query({ view: "summary", limit: 1, status, since, label, parent, plan, score })}`, signal)
         ).total;
       }
       draw();
@@ -96,7 +99,7 @@ class RunList {
       if (took > 1000) await sleep(Math.min(COUNT_PAUSE * took, 60_000));
     });
     // Without the status, so that the stream also has the runs that leave it.
-    follow(`/runs/events${query({ text, tool, label, parent })}`, signal, (type, run) => {
+    follow(`/runs/events${query({ text, content, tool, plan, label, score, parent })}`, signal, (type, run) => {
       if (type !== "run") this.load();
       else if (!before || !this.page || this.known.has(run.run_id)) this.learn(run);
       recount();
@@ -107,8 +110,8 @@ class RunList {
 
   async read(signal) {
     const stale = new Set(this.known.values());
-    this.page = await listRuns({ limit: PAGE, ...this.filter }, signal);
-    for (const [id, run] of this.known) if (stale.has(run) || this.filter.before) this.known.delete(id);
+    this.page = await listRuns({ limit: PAGE, ...this.filter, before: this.before }, signal);
+    for (const [id, run] of this.known) if (stale.has(run) || this.before) this.known.delete(id);
     for (const run of this.page.items) this.learn(run);
     this.shown = this.shown.filter((id) => this.known.has(id));
     this.draw();
@@ -146,6 +149,7 @@ class RunList {
     const runs = this.shown.map((id) => this.known.get(id));
     const older = runs.length === PAGE ? this.shown.at(-1) : this.page.next;
     const chosen = runs.filter((run) => this.chosen.has(run.run_id));
+    const filter = withoutEmpty(this.filter);
     const heads = ["Steps", "Time", "Cost", "Created"].map((text) => h("span.figure", {}, text));
     const head = h(
       "li.head",
@@ -157,7 +161,12 @@ class RunList {
     );
     patch(
       this.root,
-      h(".row", {}, this.chips(), matchingButton(this.filter)),
+      h(
+        ".row",
+        {},
+        this.chips(),
+        h(".row.end", {}, matchingButton(filter), runs.length > 0 && !isInternal(filter) && evaluateButton(filter)),
+      ),
       h(
         ".card.flush",
         {},
@@ -174,7 +183,7 @@ class RunList {
       h(
         ".row",
         {},
-        this.filter.before && h("a.button", { href: refine({}) }, "Newest"),
+        this.before && h("a.button", { href: refine({}) }, "Newest"),
         older && h("a.button", { href: here({ before: older }), onclick: () => scrollTo(0, 0) }, "Older"),
       ),
       chosen.length > 0 && bulkActions(chosen, () => this.choose(this.shown, false)),
@@ -183,12 +192,13 @@ class RunList {
 
   nothing(older) {
     if (older) return empty("No runs found so far. Older runs have not been searched yet.");
-    if (query(this.filter)) return empty("No runs found. ", h("a", { href: "#/runs" }, "Clear the filters"));
+    if (query(this.filter) || this.before)
+      return empty("No runs found. ", h("a", { href: "#/runs" }, "Clear the filters"));
     return empty("No runs yet. ", may("submit") && h("a", { href: "#/new" }, "Start the first one"));
   }
 
   chips() {
-    const { status, retrying, paused, tool, label, parent } = this.filter;
+    const { status, retrying, paused } = this.filter;
     const only = (state) => refine({ status: "", retrying: "", paused: "", ...state });
     const of = (one) =>
       chip(
@@ -203,9 +213,7 @@ class RunList {
       STATUSES.map(of),
       chip(only({ retrying: "true" }), retrying === "true", "retrying"),
       chip(only({ paused: "true" }), paused === "true", "paused"),
-      parent && chip(refine({ parent: "" }), true, `children of ${parent} ×`),
-      tool && chip(refine({ tool: "" }), true, `tool: ${tool} ×`),
-      label.map((one) => chip(refine({ label: label.filter((other) => other !== one) }), true, `${one} ×`)),
+      removable(this.filter),
     ];
   }
 
@@ -223,9 +231,8 @@ class RunList {
   row(run) {
     const { run_id: id, status, steps, spent } = run;
     const [done, total] = [steps.completed + steps.skipped, sum(Object.values(steps), Number)];
-    const why = run.error ?? (run.waiting_for && waiting(run.waiting_for));
     const name = cut(run.goal || id, 120);
-    const withLabel = (label) => refine({ label: [...new Set([...this.filter.label, label])] });
+    const href = isEvaluation(run) ? evaluationLink(id) : runLink(id);
     return h(
       "li",
       { "data-key": id },
@@ -234,8 +241,14 @@ class RunList {
       h(
         ".what",
         {},
-        h(".row", {}, h("a.name", { href: runLink(id), "data-item": true }, name), labels(run.labels, withLabel)),
-        h(run.error ? "p.note.error" : "p.note", {}, cut(why ?? id, 300)),
+        h(
+          ".row",
+          {},
+          h("a.name", { href, "data-item": true }, name),
+          labels(run.labels, (label) => narrow("label", label)),
+          scoreTags(run.scores),
+        ),
+        gist(run),
       ),
       h(
         "span.figure",

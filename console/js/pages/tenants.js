@@ -64,7 +64,12 @@ async function loadCard(label, signal, refresh) {
   const rows = items.map((tenant) => row(tenant, label, refresh));
   return card(
     "Load",
-    h(".row", {}, sorts),
+    h(
+      ".row",
+      {},
+      sorts,
+      h("a.end", { href: runsLink({ by: `label:${label}`, within: "30d" }) }, "Cost in the last 30 days"),
+    ),
     incomplete(unreachable),
     rows.length ? table(HEADS, rows) : empty("No tenant has open runs, a cost today or a weight."),
     note(total > items.length && `The first ${items.length} of ${number(total)}. `, "A day begins at 00:00 UTC."),

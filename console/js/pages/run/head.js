@@ -6,16 +6,18 @@ import { h } from "../../dom.js";
 import { ESTIMATED, cut, dollars, duration, milliseconds, number, waiting } from "../../format.js";
 import { elapsed, hasEnded } from "../../model.js";
 import { budgetFields, dialog, field, jsonField } from "../../parts/forms.js";
+import { scoreButton, scoreTiles } from "../../parts/scores.js";
 import { copy } from "../../parts/value.js";
 import { badge, button, labels, meter, moment, note, soft, tile } from "../../parts/widgets.js";
 import { pauseButton, relatives, undos } from "./control.js";
 import { forkButton } from "./fork.js";
+import { purpose } from "./purpose.js";
 import { isAnswerable } from "./questions.js";
 
 const MOST_NAMED = 8;
 
-/** `retried` is called after a retry. */
-export function head(run, retried) {
+/** `retried` is called after a retry, and `scored` after a new score. */
+export function head(run, retried, scored) {
   const { view } = run;
   // A workflow is as far as its calls are.
   const calls = run.steps.filter((step) => step.called_by);
@@ -47,8 +49,9 @@ export function head(run, retried) {
           labels(view.labels),
         ),
       ),
-      h(".row", {}, actions(view, retried)),
+      h(".row", {}, actions(view, retried), scoreButton(view, scored)),
     ),
+    purpose(view),
     why(run),
     undos(view, retried),
     unmatched(view.unmatched_calls),
@@ -65,6 +68,7 @@ export function head(run, retried) {
       spending(view),
     ),
     view.spent?.estimated && note(`≈ ${ESTIMATED}`),
+    scoreTiles(view.scores),
   ];
 }
 

@@ -1,44 +1,97 @@
-// The last hour in four figures, each with a bar for every minute. A node counts only from its start.
+// The figures of the runs that match the filters, with their course over time.
 
-import { get } from "../../api.js";
+import { param } from "../../address.js";
 import { h, patch, s } from "../../dom.js";
-import { dollars, number, sum } from "../../format.js";
-import { poll } from "../../pace.js";
-import { tile } from "../../parts/widgets.js";
+import { count, dollars, duration, number, percent, score } from "../../format.js";
+import { costOf, partial, watchFigures } from "../../parts/figures.js";
+import { soft, tile } from "../../parts/widgets.js";
+import { breakdown, groupings } from "./breakdown.js";
+import { scoreFilter } from "./filter.js";
 
-const FIGURES = [
-  { name: "Runs", key: "accepted", status: "running", format: number },
-  { name: "Failed", key: "failed", status: "failed", format: number },
-  { name: "Tool calls", key: "tool_calls", status: "running", format: number },
-  { name: "Cost", key: "cost_usd", status: "running", format: dollars },
-];
+/** @import { Point, Stats } from "../../parts/figures.js" */
 
-export function figures(signal) {
-  const element = h(".tiles.wide-only");
-  const draw = ({ points, since = null }) =>
+/** @type {Record<string, {step: string, text: string}>} */
+const CHARTS = {
+  "1h": { step: "1m", text: "the last hour, by the minute" },
+  "24h": { step: "30m", text: "the last 24 hours, by the half hour" },
+  "7d": { step: "3h", text: "the last 7 days, by 3 hours" },
+  "30d": { step: "12h", text: "the last 30 days, by 12 hours" },
+};
+const MOST_SCORES = 3;
+
+/**
+ * Keeps `root` up to date until `signal` aborts.
+ * @param {HTMLElement} root
+ * @param {import("./filter.js").Filter} filter
+ * @param {AbortSignal} signal
+ */
+export function showFigures(root, filter, signal) {
+  const window = Object.hasOwn(CHARTS, param("within")) ? param("within") : "24h";
+  const { step, text } = CHARTS[window];
+  // The figures of the last filter stay until the new ones come, so that the page does not jump.
+  root.setAttribute("aria-busy", "true");
+  if (!root.firstChild)
+    patch(root, h(".tiles", {}, tile("Runs", "–", bars([], "accepted", number))), h(".row", {}, groupings()));
+  watchFigures({ ...filter, by: param("by") || "status", window, step }, signal, (stats) => {
+    root.removeAttribute("aria-busy");
+    if (stats instanceof Error)
+      return patch(root, h("p.error", {}, `No figures: ${stats.message}`), h(".row", {}, groupings()));
+    const { selection } = stats;
     patch(
-      element,
-      FIGURES.map((figure) => chart(figure, points, since)),
+      root,
+      h(".tiles", {}, tiles(stats)),
+      h(
+        ".row",
+        {},
+        groupings(),
+        scoreFilter(Object.keys(selection.total.scores ?? {})),
+        h("span.note.end.wide-only", {}, `The bars show ${text}.`),
+      ),
+      partial(selection),
+      param("by") !== "" && breakdown(selection),
     );
-  draw({ points: [] });
-  poll(signal, 5000, async () => draw(await get("/stats?window=1h&step=1m", signal)));
-  return element;
+  });
 }
 
-function chart({ name, key, status, format }, points, since) {
-  // Other nodes may have counted for longer, but only their part.
-  const isComplete = (point) => !since || Date.parse(point.at) + 60_000 > Date.parse(since);
-  const values = points.map((point) => (isComplete(point) && point[key]) || 0);
-  const most = Math.max(...values) || 1;
-  const d = values.map((value, index) => `M${index + 0.5} 1v${-value / most}`).join("");
-  const bars = s(
-    "svg.bars",
-    { viewBox: `0 0 ${values.length} 1`, preserveAspectRatio: "none", "data-status": status, "aria-hidden": "true" },
-    s("path", { d }),
+/** @param {Stats} stats */
+function tiles({ selection: { total, partial: isPartial }, points }) {
+  const { runs, failed, p50_ms: p50, p95_ms: p95 } = total;
+  const least = isPartial && "≥ ";
+  const scores = Object.entries(total.scores ?? {}).sort(([, a], [, b]) => b.count - a.count);
+  return [
+    tile("Runs", [least, number(runs)], bars(points, "accepted", number)),
+    tile(
+      "Failed",
+      [least, number(failed), failed > 0 && soft(` ${percent(failed / runs)}`)],
+      bars(points, "failed", number),
+    ),
+    tile("Cost", [least, costOf(total)], bars(points, "cost_usd", dollars)),
+    tile("Tokens", [least, number(total.tokens)], bars(points, "tokens", number)),
+    tile("Median time", duration(p50), p95 != null && soft(`p95 ${duration(p95)}`)),
+    scores
+      .slice(0, MOST_SCORES)
+      .map(([name, one]) => tile(name, score(one.mean), soft(`mean of ${count(one.count, "run")}`))),
+  ];
+}
+
+/**
+ * @param {Point[]} points
+ * @param {"accepted" | "failed" | "tokens" | "cost_usd"} key
+ * @param {(value: number) => string} format
+ */
+function bars(points, key, format) {
+  const most = Math.max(...points.map((point) => point[key]));
+  /** @type {(point: Point, x: number) => Element | false} */
+  const bar = (point, x) => {
+    const height = Math.max(point[key] / most, 0.05);
+    const at = new Date(point.at).toLocaleString([], { dateStyle: "medium", timeStyle: "short" });
+    const tip = s("title", {}, `${at}: ${format(point[key])}`);
+    return point[key] > 0 && s("rect", { x: x + 0.1, y: 1 - height, width: 0.8, height }, tip);
+  };
+  const status = key === "failed" ? "failed" : "running";
+  return s(
+    "svg.bars.wide-only",
+    { viewBox: `0 0 ${points.length} 1`, preserveAspectRatio: "none", "data-status": status, "aria-hidden": "true" },
+    points.map(bar),
   );
-  const total = sum(values, Number);
-  const isUnpriced = key === "cost_usd" && !total && points.some((point) => point.tokens);
-  const start = since && new Date(since).toLocaleTimeString([], { timeStyle: "short" });
-  const period = start ? `since the start at ${start}` : "last hour";
-  return tile(`${name}, ${period}`, points.length ? format(isUnpriced ? null : total) : "–", bars);
 }

@@ -17,10 +17,7 @@ const ACTIONS = {
 };
 
 /** The button for the filters of a list, if it has any. */
-export function matchingButton(filters) {
-  const filter = Object.fromEntries(
-    Object.entries(filters).filter(([name, value]) => name !== "before" && value?.length),
-  );
+export function matchingButton(filter) {
   return may("operate") && query(filter) !== "" && button("Act on all matching…", () => confirm(filter));
 }
 

@@ -1,0 +1,31 @@
+// Says so if a run is a replay or an evaluation, and leads to the page that explains it.
+
+import { comparisonLink, evaluationLink, runLink } from "../../address.js";
+import { h } from "../../dom.js";
+import { isEvaluation } from "../../model.js";
+
+/**
+ * @param {object} run
+ * @param {string} run.run_id
+ * @param {Record<string, string>} run.labels
+ * @param {{source: string, evaluation?: string, approximate: boolean}} [run.replay]
+ */
+export function purpose({ run_id: id, labels, replay }) {
+  /** @type {(text: unknown, ...links: unknown[]) => Element} */
+  const banner = (text, ...links) =>
+    h(".callout.row.spread.purpose", { "data-status": "running" }, h("span", {}, text), h(".row.links", {}, links));
+  if (!replay) {
+    const link = h("a", { href: evaluationLink(id) }, "Show its verdict and cases");
+    return isEvaluation({ labels }) && banner(h("b", {}, "This run is an evaluation."), link);
+  }
+  return banner(
+    [
+      h("b", {}, "This run is a replay. "),
+      "It calls only models; its tools are answered from the record of its source.",
+      replay.approximate && " It is approximate: a call got the result of one with another input.",
+    ],
+    h("a", { href: comparisonLink(id) }, "Compare with the source"),
+    h("a", { href: runLink(replay.source) }, "Source"),
+    replay.evaluation && h("a", { href: evaluationLink(replay.evaluation, id) }, "Evaluation"),
+  );
+}

@@ -1,0 +1,59 @@
+// The figures of the runs that match the filters, by tenant, plan, model or any label.
+
+import { here, param } from "../../address.js";
+import { session } from "../../api.js";
+import { h } from "../../dom.js";
+import { count } from "../../format.js";
+import { HEADS, cells } from "../../parts/figures.js";
+import { dialog, field } from "../../parts/forms.js";
+import { button, chip, empty, note, soft, table } from "../../parts/widgets.js";
+import { narrow, refine } from "./filter.js";
+
+/** @param {string} by A value of the parameter `by`. */
+const nameOf = (by) => by.replace(/^label:/, "");
+
+/** The choices for the parameter `by`. A click on the chosen one closes the table. */
+export function groupings() {
+  const tenant = /** @type {{tenant_label?: string} | null} */ (session.me)?.tenant_label;
+  const chosen = param("by");
+  const all = new Set([tenant ? `label:${tenant}` : "", "plan", "model", chosen].filter(Boolean));
+  return [
+    soft("Break down by"),
+    [...all].map((by) => chip(here({ by: by === chosen ? "" : by }), by === chosen, nameOf(by), by === chosen && " ×")),
+    button("A label…", askForLabel, ".quiet"),
+  ];
+}
+
+function askForLabel() {
+  const input = h("input", { required: true });
+  dialog("Break down by a label", field("Name of the label", input, "Such as customer or team."), "Show", () => {
+    location.hash = here({ by: `label:${input.value.trim()}` });
+  });
+}
+
+/** @param {import("../../parts/figures.js").Selection} selection */
+export function breakdown({ groups, more_groups: more }) {
+  const by = param("by");
+  const mostUsd = Math.max(...groups.map((group) => group.cost_usd));
+  /** @param {string | null} key */
+  const title = (key) => {
+    if (key === null)
+      return soft(
+        by.startsWith("label:")
+          ? `Without ${nameOf(by)}`
+          : by === "plan"
+            ? "Without a name"
+            : "No model, or in child runs",
+      );
+    if (by === "model") return key;
+    return h("a", { href: by === "plan" ? refine({ plan: key }) : narrow("label", `${nameOf(by)}=${key}`) }, key);
+  };
+  const rows = groups.map((group) => [JSON.stringify(group.key), title(group.key), ...cells(group, mostUsd)]);
+  const head = { plan: "Plan", model: "Model" }[by] ?? nameOf(by);
+  return h(
+    ".breakdown.with-figures",
+    { role: "group", tabindex: 0, "aria-label": `Figures by ${nameOf(by)}` },
+    rows.length ? table([head, ...HEADS], rows) : empty("No runs match."),
+    more > 0 && note(`Not shown: ${count(more, "smaller group")}. The totals above include them.`),
+  );
+}
