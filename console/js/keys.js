@@ -28,7 +28,7 @@ const HELP = {
   "g c": "Go to Schedules",
   "g h": "Go to Webhooks",
   "g u": "Go to Tenants",
-  "g t": "Go to Tools and models",
+  "g t": "Go to Tools",
   "g s": "Go to System",
   "g n": "Go to New run",
   Esc: "Leave a field, close a dialog",

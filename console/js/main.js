@@ -57,7 +57,6 @@ function drawTop() {
       "a",
       { href: `#/${page.name}`, "aria-current": page === currentPage() && "page" },
       page.title,
-      page.name === "tools" && h("span.wide-only", {}, " and models"),
       page.name === "waiting" && counter,
     );
   const links = PAGES.filter((page) => may(page.role)).map(link);
