@@ -143,6 +143,8 @@ def test_an_evaluation_shows_what_got_worse_and_where_a_case_diverged(browser: B
     browser.see(".miss .sides > :last-child pre", "P-9")
     browser.click("#case .heads a", "Replay")
     browser.see(".purpose", "This run is a replay")
+    browser.see("#side h2")
+    assert not any(action in browser.text() for action in ("Retry", "Fork", "Run again"))
     browser.click(".purpose a", "Compare")
     browser.see(".miss", "Nearest recorded call")
     browser.audit("console-comparison")

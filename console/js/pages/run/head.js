@@ -181,9 +181,12 @@ function actions(view, retried) {
     view.reason === "budget_exhausted"
       ? button("Retry with more budget…", raise, ".primary")
       : button("Retry unfinished steps", () => retry({}), ".primary");
+  const cancelButton = may("operate") && !hasEnded(view) && button("Cancel…", cancel);
+  // A replay promises to call no tool, so it offers nothing that would.
+  if (view.replay) return cancelButton;
   return [
     may("operate") && hasEnded(view) && view.status !== "completed" && retryButton,
-    may("operate") && !hasEnded(view) && button("Cancel…", cancel),
+    cancelButton,
     pauseButton(view),
     forkButton(view.run_id),
     may("submit") && h("a.button", { href: path`#/new?from=${view.run_id}` }, "Run again…"),

@@ -178,7 +178,12 @@ function stepFacts(step, parent, view, child) {
       ["Cost", step.model && hasEnded(step) && dollars(step.cost_usd)],
     ]),
     step.spent && h(".tiles", {}, spending(step)),
-    h(".row", {}, tryNowButton(view, step), !isSlice(step) && !isCode(step) && forkButton(view.run_id, step.id)),
+    h(
+      ".row",
+      {},
+      tryNowButton(view, step),
+      !isSlice(step) && !isCode(step) && !view.replay && forkButton(view.run_id, step.id),
+    ),
   ];
 }
 
