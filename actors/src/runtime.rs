@@ -15,6 +15,7 @@ mod models;
 mod observing;
 mod owning;
 mod plans;
+mod replaying;
 mod resetting;
 mod schedules;
 mod signal;

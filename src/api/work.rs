@@ -266,6 +266,7 @@ fn task(given: GivenTask) -> Task {
         workflow: given.function.map(|function| WorkflowTask {
             recorded: function.is_recorded,
             labels: function.labels,
+            replay_of: function.replay_of,
         }),
         called_by: given.called_by.map(|workflow| workflow.to_string()),
         labels: given.labels,

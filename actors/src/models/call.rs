@@ -31,6 +31,8 @@ pub(crate) struct Calling<'a> {
     pub(crate) origin: Option<&'a Origin>,
     /// The labels of the run, whose budgets pay for the call.
     pub(crate) labels: &'a Labels,
+    /// Whether the run is a replay, for which those budgets do not pay.
+    pub(crate) is_replay: bool,
     pub(crate) priority: Priority,
     pub(crate) trace: Option<TraceContext>,
     /// Longest time of the request, up to the timeout of the model.
@@ -157,11 +159,16 @@ pub(super) async fn admit_and_reserve(
     };
     let gate = (&entry.gate, request);
     let wait_limit = how.wait_limit.with_fallback(call.has_fallback);
-    let begun = Instant::now();
+    let (begun, no_labels) = (Instant::now(), Labels::new());
+    let paying = if how.is_replay {
+        &no_labels
+    } else {
+        how.labels
+    };
     loop {
         let left = wait_limit.after(begun.elapsed());
         let acquire = move || async move {
-            ledger.wait_for_room(call, price, how.labels, left).await?;
+            ledger.wait_for_room(call, price, paying, left).await?;
             entry.gate.acquire(&services.admission, request, left).await
         };
         let admitted = admit(services, term, gate, how.recorder, acquire).await;
@@ -170,7 +177,7 @@ pub(super) async fn admit_and_reserve(
             (services.sleeping).add(how.origin, gate, refused, clock.now());
         })?;
         let reserved = ledger
-            .reserve(call, price, how.labels, how.origin, entry.model.timeout())
+            .reserve(call, price, paying, how.origin, entry.model.timeout())
             .await;
         // The write may have taken longer than the lease lasts.
         let unused = match reserved {

@@ -87,7 +87,8 @@ impl Notifier {
 
     /// What must be known of a run before a turn to report that turn; `None` if nobody can be told of it.
     pub(crate) fn watch(&self, run: &Run) -> Option<OpenQuestions> {
-        (!self.subscriptions.is_empty() && !run.id.is_delivery()).then(|| OpenQuestions::of(run))
+        (!self.subscriptions.is_empty() && !run.id.is_delivery() && !run.is_replay())
+            .then(|| OpenQuestions::of(run))
     }
 
     /// The active subscriptions that a run with these labels concerns.

@@ -64,6 +64,14 @@ impl RunState {
         }
     }
 
+    /// A second fence behind that of the run machine, which knows tools only by their names.
+    fn may_call(&self, start: &StartStep, is_of_worker: bool) -> bool {
+        !self.run.is_replay()
+            || start.model.is_some()
+            || self.run.is_code(start.step)
+            || !is_of_worker && crane_core::replay::is_harmless(start.tool.as_str())
+    }
+
     /// The work of a step actor for an attempt; `None` if it needs no actor.
     async fn work_for(&mut self, mut start: Box<StartStep>) -> Option<Box<Work>> {
         self.refresh_tools();
@@ -74,6 +82,12 @@ impl RunState {
             }
             declared => declared,
         };
+        if !self.may_call(&start, declared.is_some()) {
+            let problem = format!("a replay does not call {}", start.tool);
+            let outcome = Outcome::Failed(ToolError::permanent(problem));
+            self.reported((start.step, start.attempt), Report::not_called(outcome));
+            return None;
+        }
         if let Some(declared) = declared {
             self.has_tasks = true;
             Sweeper::new(&self.services, &self.shards)
@@ -108,6 +122,7 @@ impl RunState {
             needs_durable_permit: self.run.needs_durable_permit(step),
             started_at: self.run.step(step).and_then(|state| state.started_at),
             accepted: self.run.accepted.clone(),
+            is_replay: self.run.is_replay(),
             followers: Followers::behind(&self.audience, self.run.seq),
             scheduled: tokio::time::Instant::now(),
         }))

@@ -52,15 +52,22 @@ impl Runtime {
 
 fn request(order: &ChildOrder, new: &NewChild) -> Request {
     let sources = new.sources();
+    let (plan, derived) = match new.replay() {
+        Some((options, plan)) => (plan, Some(Derived::ReplayedChild { sources, options })),
+        None => (
+            &new.plan,
+            (!sources.is_empty()).then_some(Derived::Child { sources }),
+        ),
+    };
     Request {
         id: Some(order.run),
-        plan: Some(new.plan.clone()),
+        plan: Some(plan.clone()),
         input: Some(new.input.to_value()),
         labels: new.labels.clone(),
         worker_group: new.worker_group.clone(),
         priority: Some(new.priority),
         trace: new.trace,
-        derived: (!sources.is_empty()).then(|| Box::new(Derived::Child { sources })),
+        derived: derived.map(Box::new),
         order: Some(Box::new(order.order.clone())),
         ..Request::default()
     }

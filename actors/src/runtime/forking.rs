@@ -43,6 +43,16 @@ impl Runtime {
                 self.derive_delivery(request, subscription, plan.as_deref())
                     .await
             }
+            Some(Derived::Replay {
+                source,
+                plan,
+                options,
+            }) => {
+                Box::pin(self.derive_replay(request, *source, plan.as_ref(), options, hash)).await
+            }
+            Some(Derived::ReplayedChild { sources, options }) => {
+                Box::pin(self.derive_replayed_child(request, sources, options)).await
+            }
             Some(Derived::Fork { source, .. }) if source.is_delivery() => {
                 let message = "a delivery cannot be forked; to send it again, retry it";
                 Err(SubmitError::Invalid(vec![finding("source", message)]))
@@ -167,13 +177,13 @@ fn require_named(guard: &ForkGuard, unknown: Vec<String>) -> Result<(), SubmitEr
 }
 
 /// A copy of the run that is forked.
-struct Source<'a> {
+pub(super) struct Source<'a> {
     services: &'a Services,
-    run: Run,
+    pub(super) run: Run,
 }
 
 impl<'a> Source<'a> {
-    async fn read(services: &'a Services, id: RunId) -> Result<Self, SubmitError> {
+    pub(super) async fn read(services: &'a Services, id: RunId) -> Result<Self, SubmitError> {
         let run = services
             .load(id)
             .await
@@ -212,12 +222,20 @@ impl<'a> Source<'a> {
     }
 
     /// The request for an ordinary run like the source, with the edits of the fork.
-    async fn request(&self, fork: &Request, plan: Option<&Value>) -> Result<Request, SubmitError> {
+    pub(super) async fn request(
+        &self,
+        fork: &Request,
+        plan: Option<&Value>,
+    ) -> Result<Request, SubmitError> {
         let accepted = self
             .run
             .accepted
             .as_deref()
             .ok_or(SubmitError::NoSource(self.run.id))?;
+        if self.run.is_replay() {
+            let message = "a replay has made none of its calls; fork or replay its source instead";
+            return Err(SubmitError::Invalid(vec![finding("source", message)]));
+        }
         let mut input: Map<String, Value> =
             serde_json::from_str(self.whole(&accepted.input).await?.as_str()).unwrap_or_default();
         if plan.is_none()
@@ -343,9 +361,19 @@ impl<'a> Source<'a> {
         items: Option<&BTreeSet<u32>>,
         bytes: &mut usize,
     ) -> Result<Inheritance, SubmitError> {
+        self.with_payloads(bytes, |run| run.inheritance(from, items))
+            .await
+    }
+
+    /// What `read` makes of the run once it has the payloads that it asks for.
+    pub(super) async fn with_payloads<T>(
+        &mut self,
+        bytes: &mut usize,
+        mut read: impl FnMut(&mut Run) -> Result<T, Vec<Json>>,
+    ) -> Result<T, SubmitError> {
         loop {
-            let missing = match self.run.inheritance(from, items) {
-                Ok(inheritance) => return Ok(inheritance),
+            let missing = match read(&mut self.run) {
+                Ok(read) => return Ok(read),
                 Err(missing) => missing,
             };
             *bytes += missing.iter().map(Json::size).sum::<usize>();

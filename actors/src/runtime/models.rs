@@ -119,6 +119,7 @@ impl Runtime {
             has_fallback: false,
         };
         let how = Calling {
+            is_replay: false,
             origin: None,
             labels: &Labels::new(),
             priority: Priority::Normal,

@@ -9,7 +9,7 @@ use super::{ReadError, Runtime};
 use crate::hooks;
 use crate::schedules::{state, ticker};
 use crate::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
-use crate::submit::{self, Checker, NamedPlan, Request, UsedPlans};
+use crate::submit::{self, Checker, Derived, NamedPlan, Request, UsedPlans};
 use crate::workers::catalog;
 
 /// No more names of stored plans than this are listed where one is unknown.
@@ -122,7 +122,7 @@ impl Runtime {
     /// When the store fails.
     pub async fn complete(&self, request: &mut Request) -> Result<(), ReadError> {
         let plan = match request.derived.as_deref() {
-            Some(crate::submit::Derived::Fork { plan, .. }) => plan.as_ref(),
+            Some(Derived::Fork { plan, .. } | Derived::Replay { plan, .. }) => plan.as_ref(),
             _ => match &request.parsed_plan {
                 Some(parsed) => parsed.uses_stored_plans().then(|| parsed.value()),
                 None => request.plan.as_ref(),

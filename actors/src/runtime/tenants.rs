@@ -118,7 +118,9 @@ impl Runtime {
     /// A fork has the tenant of its source. Once retention has removed that, its other forks still show the tenant.
     async fn tenant_of_request(&self, request: &Request) -> Result<Tenant, Error> {
         let tenants = &self.services.tenants;
-        if let Some(Derived::Fork { source, .. }) = request.derived.as_deref() {
+        if let Some(Derived::Fork { source, .. } | Derived::Replay { source, .. }) =
+            request.derived.as_deref()
+        {
             if let Some(tenant) = tenants.of_stored(*source).await? {
                 return Ok(tenant);
             }

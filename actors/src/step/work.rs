@@ -46,6 +46,8 @@ pub(crate) struct Work {
     pub(crate) started_at: Option<Timestamp>,
     /// The labels and the trace of the run.
     pub(crate) accepted: Option<Arc<Accepted>>,
+    /// Whether the run is a replay.
+    pub(crate) is_replay: bool,
     pub(crate) followers: Followers,
     pub(crate) scheduled: tokio::time::Instant,
 }
@@ -143,6 +145,7 @@ impl Work {
         let (origin, no_labels) = (self.origin(), Labels::new());
         let how = Calling {
             origin: Some(&origin),
+            is_replay: self.is_replay,
             labels: self
                 .accepted
                 .as_ref()

@@ -10,7 +10,7 @@ use crane_core::trace::trace_id;
 use crane_core::{Json, Plan, limits};
 use serde_json::{Map, Value};
 
-use super::{Request, SubmitError, UsedPlans, claims};
+use super::{Derived, Request, SubmitError, UsedPlans, claims};
 use crate::services::Services;
 
 /// Checks a request and compiles its plan; `request_hash` is its [`Request::fingerprint`] if it has a key.
@@ -20,6 +20,10 @@ pub(crate) fn check(
     request_hash: Option<u128>,
 ) -> Result<Submission, SubmitError> {
     let mut checker = Checker::new(services);
+    checker.is_replay = matches!(
+        request.derived.as_deref(),
+        Some(Derived::Replay { .. } | Derived::ReplayedChild { .. })
+    );
     checker.labels(&request.labels);
     let given = checker.members(request.input.as_ref());
     checker.group(request.worker_group.as_deref());
@@ -80,6 +84,8 @@ pub(crate) fn finding(path: &str, message: impl Into<String>) -> Finding {
 pub(crate) struct Checker<'a> {
     pub(super) services: &'a Services,
     pub(crate) findings: Vec<Finding>,
+    /// A replay calls no tool and uses no daily budget, so it needs neither their secrets nor their labels.
+    is_replay: bool,
 }
 
 impl<'a> Checker<'a> {
@@ -87,6 +93,7 @@ impl<'a> Checker<'a> {
         Self {
             services,
             findings: Vec::new(),
+            is_replay: false,
         }
     }
 
@@ -160,6 +167,7 @@ impl<'a> Checker<'a> {
     fn accept(&mut self, compiled: Result<Arc<Plan>, Vec<Finding>>) -> Option<Arc<Plan>> {
         let services = self.services;
         let (plan, wrong) = match compiled {
+            Ok(plan) if self.is_replay => (Some(plan), Vec::new()),
             Ok(plan) => {
                 let secrets = plan.check_secrets(|name, tool| services.secrets.check(name, tool));
                 (Some(plan), secrets)
@@ -199,7 +207,8 @@ impl<'a> Checker<'a> {
                 self.add(&format!("labels.{key}"), rule);
             }
         }
-        for label in self.services.ledger.missing(labels) {
+        let is_budgeted = !self.is_replay;
+        for label in self.services.ledger.missing(labels).filter(|_| is_budgeted) {
             let message = format!(
                 "missing label \"{label}\"; [budgets.labels.{label}] requires it of every run"
             );

@@ -94,6 +94,22 @@ pub enum Derived {
         /// The stored plan or the workflow that it runs, in place of the internal plan.
         plan: Option<String>,
     },
+    /// A replay; the input and the labels of the request overlay those of its source.
+    Replay {
+        /// The run that is replayed.
+        source: RunId,
+        /// Another plan than that of the source.
+        plan: Option<Value>,
+        /// What else it changes.
+        options: crane_core::replay::Options,
+    },
+    /// The child run of a replay; the request is complete.
+    ReplayedChild {
+        /// The child runs whose calls it may take.
+        sources: Arc<[ChildSource]>,
+        /// Those of its parent.
+        options: crane_core::replay::Options,
+    },
 }
 
 /// Which calls with an unknown outcome a fork may make again. Sent to other nodes as it stands here.
@@ -158,7 +174,9 @@ impl Request {
         if let Some(priority) = self.priority {
             canonical["priority"] = json!(priority);
         }
-        if let Some(fork @ Derived::Fork { .. }) = self.derived.as_deref() {
+        if let Some(fork @ (Derived::Fork { .. } | Derived::Replay { .. })) =
+            self.derived.as_deref()
+        {
             canonical["derived"] = json!(fork);
         }
         canonical.sort_all_objects();

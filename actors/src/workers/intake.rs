@@ -315,6 +315,7 @@ fn content_of(run: &Run, start: &StartStep) -> TaskContent {
         function: run.is_code(start.step).then(|| GivenFunction {
             is_recorded: run.has_record(start.step),
             labels: labels.clone(),
+            replay_of: run.replayed_id(),
         }),
         called_by: run.called_by(start.step),
         labels,

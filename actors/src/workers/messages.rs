@@ -223,6 +223,9 @@ pub struct GivenFunction {
     pub is_recorded: bool,
     /// The labels of the run.
     pub labels: Labels,
+    /// In a replay, the id of its source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay_of: Option<crane_core::RunId>,
 }
 
 /// Entries of one worker's functions.

@@ -184,6 +184,7 @@ impl TaskQueues {
                 held: 0,
                 overdue: 0,
                 is_blocked: false,
+                replay_offers: Arc::default(),
                 offers: Arc::default(),
                 listeners: Listeners::default(),
                 wanted: self.wanted.clone(),

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crane_core::RunId;
+use crane_core::replay::Miss;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -31,6 +33,30 @@ pub struct ForkRequest {
     /// implies `refuse_unknown_outcomes`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repeat: Vec<String>,
+    /// Make a replay: it calls nothing but models, and takes all other results from the source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replay: bool,
+    /// For the replay of a workflow: the group of its replay worker, which begins with `replay:`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker_group: Option<String>,
+}
+
+/// What a replay shows in addition.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct RunReplay {
+    /// The run that it replays.
+    #[schema(value_type = String, format = "uuid")]
+    pub source: RunId,
+    /// The evaluation that it belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub evaluation: Option<RunId>,
+    /// Whether one of its own steps has taken the result of a call with another input.
+    pub approximate: bool,
+    /// Where it has diverged: `step`, `text`, the `call`, and the `nearest` call of the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Value>>)]
+    pub miss: Option<Miss>,
 }
 
 /// A string, or a list of strings.

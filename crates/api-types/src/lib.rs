@@ -71,7 +71,7 @@ pub use error::{ApiError, ErrorType};
 pub use event::{Event, EventMessage};
 pub use files::{FileInfo, FileValue};
 pub use follow_link::{FollowLink, FollowMessage, FollowedQuestion, NewFollowLink};
-pub use fork::{ForkPreview, ForkRequest, OneOrMany};
+pub use fork::{ForkPreview, ForkRequest, OneOrMany, RunReplay};
 pub use graph::{GraphEdge, GraphGroup, GraphNode, RunGraph};
 pub use health::{Check, Condition, Health, Live, Ready, System};
 pub use hook::{HookResponse, HookSample, RefusedHook};

@@ -94,6 +94,9 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = "uuid")]
     pub forked_from: Option<RunId>,
+    /// Present if it is a replay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay: Option<Box<crate::RunReplay>>,
     /// The goal in words; null for a plan.
     pub prompt: Option<String>,
     /// Its status.

@@ -42,6 +42,10 @@ pub struct WorkflowTask {
     pub recorded: bool,
     /// The labels of the run.
     pub labels: BTreeMap<String, String>,
+    /// In a replay, the id of its source. The function is to see that as the id of its run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub replay_of: Option<crane_core::RunId>,
 }
 
 /// Why a workflow is held: its code does not make the calls that it has recorded.

@@ -25,6 +25,7 @@ mod form;
 mod lease;
 mod model;
 mod proxy;
+mod replay;
 mod trace;
 mod value;
 mod wait;
@@ -40,6 +41,7 @@ use crate::budget::{Budget, BudgetKind, OnExhausted};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Delivery;
+use crate::replay::Miss;
 use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
 pub use accepted::{Accepted, Labels};
@@ -50,6 +52,7 @@ pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
 pub use proxy::{ProxySession, RequestTerms, Stamp};
+pub use replay::{ReplayTerms, SourceCall};
 pub use trace::ErrorTrace;
 pub use wait::WaitKind;
 pub use workflow::{
@@ -410,6 +413,17 @@ pub enum Event {
     /// Only these people may decide the approval that this call has just asked for. Of a step with a child run: they
     /// were asked in that run.
     ApproversNamed(Arc<Approvers>),
+    /// The fork is a replay: it calls nothing outside but models. Stored together with the first event.
+    RunReplayed(Arc<ReplayTerms>),
+    /// The replay is about to keep, for this step, the outcome of a call with another input.
+    StepApproximated,
+    /// The function of a replay has made these calls, which it has taken over with the record of its source.
+    CallsReused {
+        /// Their addresses.
+        steps: Vec<Address>,
+    },
+    /// The replay cannot go on, and is about to fail.
+    ReplayDiverged(Arc<Miss>),
 }
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.
@@ -513,7 +527,11 @@ impl Event {
             | Self::RequestReceived { .. }
             | Self::ToolsUnrecorded { .. }
             | Self::ErrorTraced(_)
-            | Self::ApproversNamed(_) => false,
+            | Self::ApproversNamed(_)
+            | Self::RunReplayed(_)
+            | Self::StepApproximated
+            | Self::CallsReused { .. }
+            | Self::ReplayDiverged(_) => false,
         }
     }
 }

@@ -41,6 +41,7 @@ pub mod placement;
 pub mod plan;
 pub mod proxy;
 pub mod quarantine;
+pub mod replay;
 pub mod restart;
 pub mod retry;
 pub mod run;

@@ -18,7 +18,7 @@ use crate::json::Json;
 
 pub use answer::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
 pub use call::{Call, Callee};
-pub(crate) use call::{IfChanged, Options, UndoOptions, UndoWord};
+pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
 pub use entry::{CallResult, End, Entry, EntryInput, RaisedError, RaisedKind, RecordedValue};
 
 /// What a worker declares about a workflow, beside what it declares about any tool.

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use crane_core::event::Labels;
-use crane_core::notify;
 use crane_core::run::view::Lineage;
 use crane_core::tenant::Priority;
-use crane_core::{Run, RunId};
+use crane_core::{Run, RunId, notify, replay};
 
 use crate::{Filter, Unfinished};
 
@@ -49,6 +48,11 @@ pub(crate) fn labels_of(run: &Run) -> Option<Arc<Labels>> {
         labels.extend(reported.map(|id| (REPORTED.to_owned(), id)));
         // Lists leave it out as they do a child.
         labels.extend([CHILD, notify::STORED_LABEL].map(|key| (key.to_owned(), String::new())));
+    }
+    if run.is_replay() {
+        let listed = run.parent().is_none().then_some(replay::LISTED_LABEL);
+        let keys = [CHILD, replay::STORED_LABEL].into_iter().chain(listed);
+        labels.extend(keys.map(|key| (key.to_owned(), String::new())));
     }
     if !run.priority().is_normal() {
         labels.insert(PRIORITY.to_owned(), run.priority().to_string());

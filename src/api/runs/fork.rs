@@ -7,6 +7,8 @@ use axum::response::Response;
 use crane_actors::submit::{self, Derived, ForkGuard};
 use crane_api_types::{ForkPreview, ForkRequest, OneOrMany, Run};
 use crane_core::RunId;
+use crane_core::plan::Finding;
+use crane_core::replay::Options;
 use crane_router::RouteError;
 use utoipa::ToSchema;
 
@@ -29,7 +31,7 @@ enum RunOrForkPreview {
 /// Starts a new run that takes over what this one has done.
 ///
 /// A step with the same place and the same resolved input as a completed step of the source takes its output without a
-/// call. The source may be in any status, and does not change.
+/// call. The source may be in any status, and does not change. With `replay`, the new run calls nothing but models.
 #[utoipa::path(
     post, path = "/runs/{id}/fork", tag = "runs", operation_id = "fork_run",
     params(
@@ -70,7 +72,8 @@ pub(super) async fn post_fork(
         ..fork_request(
             id,
             body::read_options(request, api.limits.request_bytes).await?,
-        )
+            is_preview,
+        )?
     };
     let runtime = api.node.runtime();
     runtime
@@ -90,7 +93,32 @@ pub(super) async fn post_fork(
 }
 
 /// The run message for a fork of `source`.
-fn fork_request(source: RunId, edits: ForkRequest) -> submit::Request {
+fn fork_request(
+    source: RunId,
+    edits: ForkRequest,
+    is_preview: bool,
+) -> Result<submit::Request, RouteError> {
+    let of_forks = [
+        ("from", edits.from.is_some()),
+        ("repeat", !edits.repeat.is_empty()),
+        ("preview", is_preview),
+    ];
+    let misplaced = match edits.replay {
+        true => of_forks
+            .into_iter()
+            .find(|(_, is_given)| *is_given)
+            .map(|(path, _)| (path, "is not for a replay; leave it out")),
+        false => edits.worker_group.as_ref().map(|_| {
+            (
+                "worker_group",
+                "is only for a replay; a fork has the group of its source",
+            )
+        }),
+    };
+    if let Some((path, message)) = misplaced {
+        let (path, message) = (path.to_owned(), message.to_owned());
+        return Err(RouteError::invalid(&[Finding { path, message }]));
+    }
     let from = match edits.from {
         None => Vec::new(),
         Some(OneOrMany::One(step)) => vec![step],
@@ -98,16 +126,22 @@ fn fork_request(source: RunId, edits: ForkRequest) -> submit::Request {
     };
     let is_guarded = edits.refuse_unknown_outcomes || !edits.repeat.is_empty();
     let repeat = edits.repeat;
-    submit::Request {
-        fork_guard: is_guarded.then(|| Box::new(ForkGuard { repeat })),
+    let plan = edits.plan;
+    let derived = match edits.replay {
+        true => Derived::Replay {
+            source,
+            plan,
+            options: Options::default(),
+        },
+        false => Derived::Fork { source, plan, from },
+    };
+    Ok(submit::Request {
+        worker_group: edits.worker_group.map(Into::into),
+        fork_guard: (is_guarded && !edits.replay).then(|| Box::new(ForkGuard { repeat })),
         input: edits.input,
         labels: edits.labels.unwrap_or_default(),
         priority: edits.priority,
-        derived: Some(Box::new(Derived::Fork {
-            source,
-            plan: edits.plan,
-            from,
-        })),
+        derived: Some(Box::new(derived)),
         ..submit::Request::default()
-    }
+    })
 }

@@ -90,7 +90,10 @@ impl TaskQueues {
             .iter()
             .filter_map(|tool| self.queues.get(&tool.name));
         let queues = queues.filter(|queue| session.room(queue.is_workflow()) > 0);
-        let queues = queues.map(|queue| &queue.offers);
+        let queues = queues.map(|queue| match session.is_for_replays() {
+            true => &queue.replay_offers,
+            false => &queue.offers,
+        });
         let subscribed = queues.chain([&session.changed]).map(|notify| {
             let mut notified = Box::pin(notify.clone().notified_owned());
             // Under the lock, so that no change is missed.

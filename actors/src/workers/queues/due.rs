@@ -69,6 +69,7 @@ impl TaskQueues {
                 true => queue.offer(),
                 false => {
                     queue.offers.notify_waiters();
+                    queue.replay_offers.notify_waiters();
                     // Those that were told may have gone, or their frontends.
                     let is_old = |since| now.since(since) >= limits::TASK_SWEEP;
                     if !queue.listeners.is_empty()

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use crane_core::replay::is_replay_group;
 use crane_core::tenant::Tenant;
 
 /// The number of a tool's queue, and the group of workers that may take these tasks.
@@ -66,10 +67,11 @@ impl Lanes {
         self.parked.remove(tenant).unwrap_or_default()
     }
 
-    /// The lanes from which a worker of this group takes tasks.
+    /// The lanes from which a worker of this group takes tasks. A replay worker gets only those of its group.
     pub(super) fn open_to(&self, group: Option<&str>) -> impl Iterator<Item = &Lane> + use<'_> {
         let own = group.and_then(|group| self.grouped.get(group));
-        std::iter::once(&self.common).chain(own.map(|(lane, _)| lane))
+        let common = Some(&self.common).filter(|_| !is_replay_group(group));
+        common.into_iter().chain(own.map(|(lane, _)| lane))
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Lane> {

@@ -116,9 +116,14 @@ impl Session {
         }
     }
 
+    /// Whether it is a replay worker, which gets only the tasks of its group.
+    pub(super) fn is_for_replays(&self) -> bool {
+        crane_core::replay::is_replay_group(self.group.as_deref())
+    }
+
     /// Whether it may take a task of a tool that it serves.
     pub(super) fn may_take(&self, task: &Task) -> bool {
-        task.group.is_none() || task.group == self.group
+        task.group == self.group || task.group.is_none() && !self.is_for_replays()
     }
 
     pub(super) fn is_open(&self, poll: &PollId) -> bool {

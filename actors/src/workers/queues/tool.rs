@@ -26,6 +26,8 @@ pub(in crate::workers) struct TaskQueue {
     pub(super) is_blocked: bool,
     /// Wakes polls that have free slots and watch this node, in turn.
     pub(super) offers: Arc<Notify>,
+    /// Wakes the polls of replay workers, which must not use up the turn of a worker that can take the task.
+    pub(super) replay_offers: Arc<Notify>,
     pub(super) listeners: Listeners,
     /// Notified when it has credit for hints.
     pub(super) wanted: Arc<Notify>,
@@ -63,6 +65,7 @@ impl TaskQueue {
         // The poll whose turn it is may be of another group.
         if self.lanes.has_groups() {
             self.offers.notify_waiters();
+            self.replay_offers.notify_waiters();
             return self.hint(1);
         }
         // Each poll that watches has a reference.

@@ -17,17 +17,20 @@ pub enum FailureReason {
     Output,
     /// A call did not fit into a budget.
     Budget,
+    /// A replay has come to a call that its source has not made.
+    Diverged,
 }
 
 impl FailureReason {
     /// All reasons.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Step,
         Self::Planning,
         Self::Poisoned,
         Self::Limit,
         Self::Output,
         Self::Budget,
+        Self::Diverged,
     ];
 
     /// The reason as users read it.
@@ -39,6 +42,7 @@ impl FailureReason {
             Self::Limit => "limit_exceeded",
             Self::Output => "output_failed",
             Self::Budget => "budget_exhausted",
+            Self::Diverged => "diverged",
         }
     }
 }

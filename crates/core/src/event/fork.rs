@@ -41,6 +41,10 @@ pub struct Remembered {
     /// The steps that the fork forgets inside that run, by their names there.
     #[serde(default, rename = "_from")]
     pub from: Vec<String>,
+    /// In a replay: the call whose outcome this is. Only a replay writes it, so a field behind it must always write this
+    /// one, too.
+    #[serde(default, rename = "_call", skip_serializing_if = "Option::is_none")]
+    pub call: Option<Arc<super::SourceCall>>,
 }
 
 /// The items of a slice in the source of a fork.

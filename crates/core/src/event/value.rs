@@ -65,7 +65,11 @@ macro_rules! value_of {
 | Event::RequestReceived { .. }
 | Event::ToolsUnrecorded { .. }
 | Event::ErrorTraced(_)
-| Event::ApproversNamed(_) => None,
+| Event::ApproversNamed(_)
+| Event::RunReplayed(_)
+| Event::StepApproximated
+| Event::CallsReused { .. }
+| Event::ReplayDiverged(_) => None,
         }
     };
 }
@@ -119,7 +123,11 @@ impl Event {
             Self::ErrorRaised(detail) => detail.content_bytes(),
             Self::CodeSuspended { ignored, .. } => ignored.iter().map(|id| id.len()).sum(),
             Self::CodeDiverged(divergence) => divergence.content_bytes(),
-            Self::CallsUnmatched { steps } => steps.iter().map(|step| step.as_str().len()).sum(),
+            Self::RunReplayed(terms) => terms.cut_short.iter().map(|(key, _)| key.len()).sum(),
+            Self::ReplayDiverged(miss) => miss.text.len(),
+            Self::CallsUnmatched { steps } | Self::CallsReused { steps } => {
+                steps.iter().map(|step| step.as_str().len()).sum()
+            }
             Self::ChildEnded(end) => end.failures.iter().map(|item| item.message.len()).sum(),
             Self::RunPlanned { .. }
             | Self::RunStarted
@@ -156,7 +164,8 @@ impl Event {
             | Self::DivergenceResolved { .. }
             | Self::RecordInherited { .. }
             | Self::ProxyOpened(_)
-            | Self::ProxyClosed => 0,
+            | Self::ProxyClosed
+            | Self::StepApproximated => 0,
         };
         let length = |json: Option<&Json>| json.map_or(0, |json| json.as_str().len());
         strings + length(self.plan()) + length(self.value())
@@ -220,7 +229,11 @@ impl Event {
             | Self::RequestReceived { .. }
             | Self::ToolsUnrecorded { .. }
             | Self::ErrorTraced(_)
-            | Self::ApproversNamed(_) => None,
+            | Self::ApproversNamed(_)
+            | Self::RunReplayed(_)
+            | Self::StepApproximated
+            | Self::CallsReused { .. }
+            | Self::ReplayDiverged(_) => None,
         }
     }
 }

@@ -22,3 +22,13 @@ pub const BULK_EXAMPLES: usize = 10;
 pub const BULK_ATTEMPTS: u32 = 5;
 /// How long an attempt of a bulk action waits for a free slot for a run.
 pub const BULK_SLOT_WAIT: std::time::Duration = std::time::Duration::from_secs(120);
+/// Bytes of a call's input that a replay keeps to show where it has diverged.
+pub const REPLAY_SHOWN_BYTES: usize = 1 << 10;
+/// Calls of the source that are compared to find the nearest one.
+pub const REPLAY_NEAREST: usize = 200;
+/// Members of a step's input that may each turn out to be the id of a model's call.
+pub const REPLAY_ID_MEMBERS: usize = 16;
+/// Bytes of such an id.
+pub const REPLAY_ID_BYTES: usize = 256;
+/// Runs, with all children, that the record of one case covers.
+pub const REPLAY_RECORD_RUNS: usize = 10_000;

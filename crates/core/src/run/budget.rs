@@ -173,6 +173,24 @@ impl Run {
         if let Some(order) = self.parent() {
             return order.budget;
         }
+        let own = self.own_budget(plan, limits);
+        let given = self.replay_options().and_then(|options| options.usd);
+        // A replay must not pass off an answer that its evaluation could not afford as one of its plan.
+        match given.filter(|usd| own.limit(BudgetKind::Usd).is_none_or(|own| usd.0 < own)) {
+            Some(usd) => Budget::of(
+                |kind| {
+                    (kind == BudgetKind::Usd)
+                        .then_some(usd.0)
+                        .or(own.limit(kind))
+                },
+                Some(OnExhausted::Fail),
+            ),
+            None => own,
+        }
+    }
+
+    /// The budget of the plan, with the defaults and the limits of the node.
+    fn own_budget(&self, plan: Option<&Plan>, limits: &Limits) -> Budget {
         let given = self
             .facts
             .ledger

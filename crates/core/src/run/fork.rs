@@ -15,15 +15,17 @@ mod keep;
 mod key;
 mod preview;
 mod records;
+mod replay;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::event::{Event, Remembered, RememberedCall};
+use crate::event::{Event, Remembered, RememberedCall, ReplayTerms};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Step;
+use crate::replay::Miss;
 use crate::run::graph::Part;
 use crate::run::{Decision, Run};
 use crate::time::Timestamp;
@@ -31,6 +33,7 @@ pub use from::Forgotten;
 use items::ItemPool;
 pub use preview::Preview;
 use records::{Inherited, note_records};
+pub use replay::ChildRecord;
 
 /// What a new fork takes over. Its values are whole, and never references.
 #[derive(Clone, Debug)]
@@ -42,6 +45,8 @@ pub struct Inheritance {
     records: Vec<Inherited>,
     /// The addresses of the source's calls with an unknown outcome. Only a [`Preview`] uses them.
     unknown_outcomes: Vec<String>,
+    /// For a replay: its terms, and what keeps the source from being replayed.
+    replay: Option<(ReplayTerms, Option<Miss>)>,
 }
 
 impl Inheritance {
@@ -49,6 +54,10 @@ impl Inheritance {
     pub fn join(mut self, other: Self) -> Self {
         self.steps.extend(other.steps);
         self.records.extend(other.records);
+        if let Some(((terms, obstacle), (more, other))) = self.replay.as_mut().zip(other.replay) {
+            terms.cut_short.extend(more.cut_short);
+            *obstacle = obstacle.take().or(other);
+        }
         self
     }
 
@@ -57,6 +66,12 @@ impl Inheritance {
         decision.note(Event::RunForked {
             source: self.source,
         });
+        if let Some((terms, obstacle)) = self.replay {
+            decision.note(Event::RunReplayed(Arc::new(terms)));
+            if let Some(miss) = obstacle {
+                return decision.note(Event::ReplayDiverged(Arc::new(miss)));
+            }
+        }
         if has_plan {
             note_records(self.records, decision);
         }
@@ -202,6 +217,9 @@ impl Run {
         };
         memory.mark_unused(step, event);
         memory.steps.insert(event, step.clone());
+        if let Some((replay, call)) = self.facts.replay.as_mut().zip(step.call.as_ref()) {
+            replay.add(&step.source_step, call, event);
+        }
         // It counts when it is kept, so that a fork has as much room as its source had.
         self.facts.bytes -= step.output.as_str().len();
     }
@@ -216,6 +234,7 @@ impl Run {
         memory.mark_used(&done, event, None);
         memory.kept.insert(step, event);
         self.facts.bytes += done.output.as_str().len();
+        self.note_replayed(step, &done, event);
         if done.edited.is_some() {
             self.facts.approved.insert(step, done.edited);
         }

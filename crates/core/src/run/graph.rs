@@ -286,7 +286,11 @@ impl Graph {
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
             | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_) => {}
+            | Event::ApproversNamed(_)
+            | Event::RunReplayed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. }
+            | Event::ReplayDiverged(_) => {}
         }
     }
 

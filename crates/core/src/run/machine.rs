@@ -20,6 +20,7 @@ pub(super) mod messages;
 mod overdue;
 mod pause;
 mod queue;
+mod replay;
 pub(super) mod report;
 pub(super) mod rest;
 pub(super) mod round;

@@ -28,6 +28,7 @@ mod random;
 mod read;
 mod recovery;
 mod reopening;
+mod replays;
 mod retries;
 mod scale;
 mod secrets;

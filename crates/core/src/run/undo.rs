@@ -88,7 +88,11 @@ impl Run {
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
             | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_) => return,
+            | Event::ApproversNamed(_)
+            | Event::RunReplayed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. }
+            | Event::ReplayDiverged(_) => return,
         };
         if self.live.is_aborting {
             return;

@@ -10,6 +10,7 @@ mod notices;
 mod origin;
 mod outline;
 pub mod read;
+mod replay;
 mod search;
 mod spans;
 mod step;
@@ -40,6 +41,7 @@ pub use link::{LinkView, OpenWait, PastWait, link_view};
 pub use notices::{Notice, OpenQuestions, notices};
 pub use origin::{http_origin, input_for_logs};
 pub use outline::outline_view;
+use replay::ReplayView;
 pub use search::{Lineage, Search};
 pub use step::{
     LoopProgress, StepView, Waiting, any_step_view, run_waits_for, step_view, waiting_for,
@@ -59,6 +61,8 @@ pub struct RunView<'a> {
     run_id: RunId,
     #[serde(skip_serializing_if = "Option::is_none")]
     forked_from: Option<RunId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replay: Option<ReplayView<'a>>,
     prompt: Option<&'a str>,
     status: &'static str,
     labels: &'a Labels,
@@ -122,6 +126,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
     RunView {
         run_id: run.id,
         forked_from: run.forked_from(),
+        replay: ReplayView::of(run),
         prompt: accepted.and_then(|accepted| accepted.prompt.as_deref()),
         status: status.as_str(),
         labels: accepted.map_or(&NO_LABELS, |accepted| &accepted.labels),

@@ -125,6 +125,17 @@ pub(crate) struct Options {
     pub(crate) budget: Option<Value>,
     pub(crate) child_runs: Option<Value>,
     pub(crate) undo: Option<UndoOptions>,
+    pub(crate) replay: Option<ReplayMode>,
+    /// The member of a local call's input that has the id of a model's call. A replay leaves it out of the comparison.
+    pub(crate) call_id_in: Option<String>,
+}
+
+/// What a replay does with a local call that the record does not answer, instead of diverging.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ReplayMode {
+    /// Its body runs.
+    Enter,
 }
 
 impl Options {

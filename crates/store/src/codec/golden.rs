@@ -10,6 +10,7 @@ mod agents;
 mod children;
 mod forks;
 mod proxy;
+mod replays;
 mod tenants;
 mod workflows;
 
@@ -201,6 +202,7 @@ fn events() -> Vec<(String, Fact)> {
         .chain(workflows::events().map(of))
         .chain(proxy::events().map(of))
         .chain([of(tenants::approvers())])
+        .chain(replays::events().map(of))
         .collect();
     let names: Vec<&str> = facts.iter().map(|fact| fact.event.name()).collect();
     assert_eq!(names, Event::NAMES, "a sample for each event, in order");
@@ -262,6 +264,10 @@ fn events() -> Vec<(String, Fact)> {
     named.push(("steps_added_by_agent".into(), of(agents::calls())));
     named.extend(children::grown().map(|event| (format!("undone_{}", event.name()), event.into())));
     named.extend(forks::grown().map(|event| (format!("sliced_{}", event.name()), of(event))));
+    named.push((
+        "run_remembered_in_replay".into(),
+        replays::remembered().into(),
+    ));
     named
 }
 

@@ -78,7 +78,9 @@ impl Run {
         };
         sentences(findings)
             .map_err(|all| ToolError::invalid_input(format!("invalid arguments: {all}")))?;
+        // A replay makes no call that could need it.
         if approved.is_some()
+            || self.is_replay()
             || !grant.needs_approval(&input, spec.is_some_and(|spec| spec.destructive))
         {
             return Ok(Some(Json::from_value(&input)));

@@ -123,12 +123,6 @@ impl Run {
         self.unless_missing(Some(conversation))
     }
 
-    /// What was read of a copy of the run, or the references whose payloads that has lacked.
-    pub(super) fn unless_missing<T>(&mut self, read: T) -> Result<T, Vec<Json>> {
-        let missing = self.take_missing();
-        missing.is_empty().then_some(read).ok_or(missing)
-    }
-
     fn own_conversation(&self, step: StepIndex, task: &ModelTask, is_whole: bool) -> Conversation {
         let extent = Extent {
             is_whole,

@@ -82,6 +82,7 @@ impl Run {
         let names = models
             .named(&task.model)
             .map_err(ToolError::invalid_input)?;
+        let names = Vec::from_iter(names.into_iter().map(|name| self.swapped(name)));
         if self.budget_owners(step).any(|owner| {
             self.budget(owner)
                 .is_some_and(|budget| budget.limit(BudgetKind::Usd).is_some())

@@ -155,6 +155,7 @@ impl Run {
                 failures,
             },
             approvers: self.first_approvers().cloned(),
+            miss: self.miss().cloned(),
             result: result.ok_or_else(|| self.error_for_parent(order)),
             detail: self
                 .first_failure()

@@ -124,8 +124,12 @@ impl Run {
         let written = self
             .plan_of_slice(step)
             .or_else(|| plan.written_plan(self.definition(step)?))?;
+        let plan = plan.with_used_plans(self.definition(step)?, written);
         Some(NewChild {
-            plan: plan.with_used_plans(self.definition(step)?, written),
+            plan: match self.replay_options() {
+                Some(options) => serde_json::json!({ "replay": options, "of": plan }),
+                None => plan,
+            },
             input: child.input.clone(),
             source: match &*child.sources {
                 [only] if only.items.is_none() && only.from.is_empty() => Some(only.run),

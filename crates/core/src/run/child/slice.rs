@@ -159,7 +159,10 @@ impl Run {
 
     /// The value of `run.scheduled_at`. A slice has that of its parent.
     pub(in crate::run) fn tick_or_start(&self) -> String {
-        self.scheduled_at()
+        let replay = self.facts.replay.as_ref();
+        replay
+            .and_then(|replay| Some(replay.terms.scheduled_at.as_ref()?.to_string()))
+            .or_else(|| self.scheduled_at())
             .or_else(|| self.slice_input()?.scheduled_at.clone())
             .unwrap_or_else(|| self.started_at.unwrap_or(self.created_at).to_string())
     }

@@ -5,6 +5,7 @@ use crate::event::{CallKind, ChildEnd, Command, Event, RecordedCall, TakenItems}
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
+use crate::replay::Miss;
 use crate::run::machine::report::cancelled;
 use crate::run::machine::spending::Shortfall;
 use crate::run::state::children::Child;
@@ -110,6 +111,7 @@ impl Run {
             result,
             detail,
             approvers,
+            miss,
         }) = outcome_of(child, report)
         else {
             return;
@@ -123,6 +125,16 @@ impl Run {
         let spent = end.spent;
         if let Some(approvers) = approvers {
             decision.note(self.about(step, Event::ApproversNamed(approvers)));
+        }
+        if let Some(miss) = miss.filter(|_| {
+            self.is_replay() && self.awaits_child(step) && !self.part_of(step).is_stopped
+        }) {
+            let step = format!("{}/{}", self.name_of(step), miss.step);
+            let miss = Miss {
+                step: step.trim_end_matches('/').to_owned(),
+                ..(*miss).clone()
+            };
+            decision.note(Event::ReplayDiverged(miss.into()));
         }
         decision.note(self.about(step, Event::ChildEnded(Box::new(end))));
         match result {
@@ -167,6 +179,7 @@ fn outcome_of(child: &Child, report: ChildReport) -> Option<ChildOutcome> {
                 result: Err(ToolError::new(ErrorKind::OutcomeUnknown, problem)),
                 detail: None,
                 approvers: None,
+                miss: None,
             }
         }
         ChildReport::Refused(problem) if !child.exists => ChildOutcome {
@@ -179,6 +192,7 @@ fn outcome_of(child: &Child, report: ChildReport) -> Option<ChildOutcome> {
             ))),
             detail: None,
             approvers: None,
+            miss: None,
         },
         ChildReport::Refused(_)
         | ChildReport::Unreached

@@ -34,6 +34,7 @@ impl Run {
             is_summary: false,
             edited: None,
             child_end: None,
+            call: None,
         })
     }
 

@@ -40,9 +40,10 @@ impl Run {
         if let Some(around) = self.added_by(step) {
             return self.find_added(around, step);
         }
-        let definition = self
-            .definition(step)
-            .filter(|_| self.is_wanted(step).is_ok_and(|is_wanted| is_wanted))?;
+        // A replay finds all other steps by their calls.
+        let definition = self.definition(step).filter(|_| {
+            !self.is_replay() && self.is_wanted(step).is_ok_and(|is_wanted| is_wanted)
+        })?;
         if let Action::Wait(_) = definition.action {
             return Some((Json::null(), self.find_wait(step)?));
         }

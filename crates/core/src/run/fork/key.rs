@@ -132,7 +132,7 @@ impl Run {
     }
 
     /// With the items around it, or a new item could take the approval of another one that asks in the same words.
-    fn terms_of_wait(&self, step: StepIndex, wait: &Wait) -> Option<Value> {
+    pub(super) fn terms_of_wait(&self, step: StepIndex, wait: &Wait) -> Option<Value> {
         let asked = self.step(step)?.question.as_deref();
         let text = match (&wait.on, asked) {
             (_, Some(asked)) => asked.to_owned(),

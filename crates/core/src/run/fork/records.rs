@@ -28,6 +28,13 @@ pub(super) struct Inherited {
     outcome: Option<(Json, Remembered)>,
 }
 
+impl Inherited {
+    /// The outcome, unless it is a value.
+    pub(super) fn outcome_mut(&mut self) -> Option<&mut Remembered> {
+        self.outcome.as_mut().map(|(_, outcome)| outcome)
+    }
+}
+
 /// The events that bring these into a new fork. It numbers the forms anew, since they may be of several sources.
 pub(super) fn note_records(records: Vec<Inherited>, decision: &mut Decision) {
     let mut forms = HashMap::new();
@@ -134,7 +141,7 @@ impl Run {
         all
     }
 
-    fn whole_value(&self, value: &Json) -> Json {
+    pub(super) fn whole_value(&self, value: &Json) -> Json {
         self.payload(value).cloned().unwrap_or_else(Json::null)
     }
 
@@ -157,6 +164,7 @@ impl Run {
             child: None,
             items: None,
             from: Vec::new(),
+            call: None,
         };
         let (input, terms) = match self.is_proxied(step) {
             true => self

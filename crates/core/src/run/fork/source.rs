@@ -5,10 +5,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Inheritance;
 use super::from::Forgotten;
 use crate::event::Remembered;
-use crate::ids::StepIndex;
+use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Repeat;
 use crate::run::{Run, StepStatus};
+
+/// What of a source is not taken over as it is.
+#[derive(Default)]
+pub(super) struct Selection {
+    /// Left out, with all inside of them.
+    pub(super) forgotten: BTreeSet<StepIndex>,
+    /// Left out themselves.
+    pub(super) changed: BTreeSet<StepIndex>,
+    /// Without an output to keep; only their child runs are remembered.
+    pub(super) repeated: BTreeSet<StepIndex>,
+    /// The steps that are forgotten in the child run of a step.
+    in_children: BTreeMap<StepIndex, Vec<String>>,
+    /// The last event that counts of each workflow.
+    cuts: BTreeMap<StepIndex, Seq>,
+}
 
 impl Run {
     /// Whether a fork with these claims may cancel this run, which would then undo steps that the fork keeps.
@@ -45,9 +60,30 @@ impl Run {
             changed.extend(self.outward_steps(step));
         }
         self.spread_over_callers(&mut changed, &mut forgotten);
+        let selection = Selection {
+            forgotten,
+            changed,
+            repeated: self.around_decisions(),
+            in_children,
+            cuts,
+        };
+        self.inherit(&selection, items)
+    }
+
+    pub(super) fn inherit(
+        &mut self,
+        selection: &Selection,
+        items: Option<&BTreeSet<u32>>,
+    ) -> Result<Inheritance, Vec<Json>> {
+        let Selection {
+            forgotten,
+            changed,
+            repeated,
+            in_children,
+            cuts,
+        } = selection;
         let (mut steps, mut missing, mut whole) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut workflows = Vec::new();
-        let decided = self.around_decisions();
         for step in (0..self.steps.len()).map(StepIndex::from_position) {
             let is_covered = self
                 .outward_steps(step)
@@ -56,7 +92,7 @@ impl Run {
                 continue;
             }
             let inside = in_children.get(&step).map_or(&[][..], Vec::as_slice);
-            let is_decided = decided.contains(&step);
+            let is_decided = repeated.contains(&step);
             if self.is_inherited(step) && !changed.contains(&step) && !is_decided {
                 whole.insert(step);
             } else if self.is_workflow(step) {
@@ -81,6 +117,7 @@ impl Run {
                 source: self.id,
                 steps: vec![steps],
                 records,
+                replay: None,
                 unknown_outcomes: Vec::from_iter(
                     self.unknown_calls().map(|step| self.name_of(step)),
                 ),
@@ -89,7 +126,7 @@ impl Run {
     }
 
     /// Whether a step of a slice belongs to one of these items.
-    fn is_in_items(&self, step: StepIndex, items: &BTreeSet<u32>) -> bool {
+    pub(super) fn is_in_items(&self, step: StepIndex, items: &BTreeSet<u32>) -> bool {
         self.outward_parts(step)
             .any(|part| part.parent == Some(StepIndex(0)) && items.contains(&part.number))
     }
@@ -135,6 +172,7 @@ impl Run {
             child: self.remembered_child(step),
             items: self.remembered_items(step),
             from: Vec::new(),
+            call: None,
             child_end: self
                 .child_end(step)
                 .filter(|end| end.failed_items > 0)

@@ -100,8 +100,12 @@ impl Run {
         }
         let attempt = state.attempt.next();
         let event = match &definition.action {
+            Action::Wait(_) if self.is_replay() && self.replay_wait(step, decision) => {
+                return Ok(());
+            }
             Action::Wait(wait) => {
                 let event = self.begin_wait(step, definition, wait, now)?;
+                let event = self.without_time(step, event, now);
                 self.check_room(&event, limits)?;
                 event
             }
@@ -247,7 +251,7 @@ impl Run {
                     Numbers { first: 0, count: 0 }
                 } else if begun - group.turns_before >= *max_turns {
                     return Err(not_done(*max_turns));
-                } else if every.is_zero() || !self.is_fresh(step) {
+                } else if every.is_zero() || !self.is_fresh(step) || self.is_replay() {
                     self.next_turn(step)
                 } else {
                     let at = now.after(*every);

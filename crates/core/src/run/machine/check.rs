@@ -126,9 +126,10 @@ impl Run {
             Event::FormAdded { .. } => {
                 self.plan.is_some() && matches!(self.phase, Phase::Pending | Phase::Running)
             }
-            Event::RunRemembered(_) | Event::CallRemembered(_) => {
+            Event::RunRemembered(_) | Event::CallRemembered(_) | Event::RunReplayed(_) => {
                 self.phase == Phase::Pending && self.facts.memory.is_some()
             }
+            Event::ReplayDiverged(_) => self.is_replay() && (open || self.phase == Phase::Pending),
             Event::RunAdmitted { .. } => self.is_queued(),
             Event::RunStarted => {
                 !self.is_queued() && self.phase == Phase::Pending && self.plan.is_some()
@@ -193,7 +194,9 @@ impl Run {
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
             | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_) => false,
+            | Event::ApproversNamed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. } => false,
         }
     }
 
@@ -226,6 +229,8 @@ impl Run {
             Event::StepKept { source, .. } => {
                 self.phase == Phase::Running && step.released && self.is_remembered(*source)
             }
+            Event::StepApproximated => self.is_replay() && step.released,
+            Event::CallsReused { .. } => self.is_replay() && open && step.running,
             Event::StepSkipped => self.phase == Phase::Running && step.released,
             Event::StepCancelled { .. } => {
                 let idle = step.current
@@ -305,7 +310,9 @@ impl Run {
             | Event::ParentOrdered(_)
             | Event::RunAdmitted { .. }
             | Event::FormAdded { .. }
-            | Event::CallRemembered(_) => false,
+            | Event::CallRemembered(_)
+            | Event::RunReplayed(_)
+            | Event::ReplayDiverged(_) => false,
         }
     }
 

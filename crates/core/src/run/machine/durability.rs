@@ -95,7 +95,11 @@ impl Run {
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
             | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_) => Eager,
+            | Event::ApproversNamed(_)
+            | Event::RunReplayed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. }
+            | Event::ReplayDiverged(_) => Eager,
         }
     }
 

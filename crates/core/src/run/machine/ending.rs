@@ -38,6 +38,9 @@ impl Run {
 
     /// The end of a run in which nothing is left to do.
     pub(super) fn ending(&self, limits: &Limits, decision: &mut Decision) {
+        if self.is_replay() && self.end_diverged(decision) {
+            return;
+        }
         let root = self.part(PartIndex(0));
         match self.phase {
             Phase::Running if self.is_undoing() => decision.events.extend(self.next_undo()),

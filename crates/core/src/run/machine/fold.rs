@@ -116,6 +116,8 @@ impl Run {
             Event::ModelCalled(request) => self.reserve_planning(request),
             Event::ModelSettled(end) => self.settle_planning(end),
             Event::RunForked { source } => self.begin_memory(*source),
+            Event::RunReplayed(terms) => self.begin_replay(terms),
+            Event::ReplayDiverged(miss) => self.note_miss(miss),
             Event::RunRemembered(step) => self.remember(record.seq, step),
             Event::CallRemembered(call) => self.remember_call(record.seq, call),
             Event::FormAdded { form } => self.adopt_form(form),
@@ -206,7 +208,9 @@ impl Run {
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
             | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_) => {}
+            | Event::ApproversNamed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. } => {}
         }
     }
 

@@ -81,7 +81,11 @@ impl Mark {
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
             | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_) => Self::Within,
+            | Event::ApproversNamed(_)
+            | Event::RunReplayed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. }
+            | Event::ReplayDiverged(_) => Self::Within,
         }
     }
 

@@ -51,7 +51,7 @@ impl Run {
     }
 
     /// Whether the step is a wait, a call that waits for its approval, or a loop between two of its turns.
-    fn waits_for_time(&self, step: StepIndex) -> bool {
+    pub(super) fn waits_for_time(&self, step: StepIndex) -> bool {
         // Skipping it would let an operator give the default in place of its approvers.
         if self
             .wait(step)

@@ -22,6 +22,7 @@ use crate::run::values::payloads::over_payload;
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
+use crate::workflow::Call;
 
 impl Run {
     /// Starts what may start, until the run's share of steps is running.
@@ -122,6 +123,9 @@ impl Run {
         if let Some(error) = over_payload("input", &input, limits) {
             return Err(error);
         }
+        if self.is_replay() && self.intercept(step, &input, decision) {
+            return Ok(());
+        }
         // Only undos and restarts make steps stale.
         if self.facts.undos.is_used() {
             if let Some(kept) = self.kept_for_input(step, &input) {
@@ -154,10 +158,14 @@ impl Run {
     pub(in crate::run) fn start_local(
         &self,
         step: StepIndex,
+        call: &Call,
         now: Timestamp,
         limits: &Limits,
         decision: &mut Decision,
     ) {
+        if self.intercept_local(step, call, decision) {
+            return;
+        }
         match self.refused_repeat(step) {
             Some(error) => decision.note(self.failure(step, error)),
             None => self.let_local(

@@ -72,6 +72,12 @@ impl Run {
                 self.settle(now, limits, &mut decision, &mut turn);
             }
             self.start_ready(now, limits, &mut decision, &mut turn);
+            if self.is_replay()
+                && !self.must_pause(&turn)
+                && self.skip_idle_time(now, limits, &mut decision, &mut turn)
+            {
+                continue;
+            }
             // A wait may have begun just now whose time is over already.
             let next = self.next_deadline();
             if self.must_pause(&turn) || next.is_none_or(|until| until > now) {

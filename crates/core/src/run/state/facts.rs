@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::children::Children;
 use super::ledger::Ledger;
 use super::part::{Group, Progress};
+use super::replay::Replay;
 use super::storage::Sparse;
 use super::undos::Undos;
 use super::workflows::Workflows;
@@ -47,6 +48,8 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) approved: BTreeMap<StepIndex, Option<Json>>,
     /// What a fork remembers of its source.
     pub(in crate::run) memory: Option<Box<Memory>>,
+    /// What a replay knows beyond that.
+    pub(in crate::run) replay: Option<Box<Replay>>,
     pub(in crate::run) children: Sparse<Children>,
     /// The last order that a child run has from its parent.
     pub(in crate::run) parent: Option<Box<ParentOrder>>,

@@ -202,7 +202,9 @@ impl Run {
         let Some((definition, state)) = self
             .definition(step)
             // What a fork has kept belongs to its source.
-            .filter(|definition| definition.undo.is_some() && self.is_fresh(step))
+            .filter(|definition| {
+                definition.undo.is_some() && self.is_fresh(step) && !self.is_replay()
+            })
             .zip(self.step(step))
         else {
             return;

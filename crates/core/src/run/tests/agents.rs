@@ -10,6 +10,7 @@ mod forks;
 mod models;
 mod queued;
 mod random;
+mod replays;
 
 use std::sync::LazyLock;
 

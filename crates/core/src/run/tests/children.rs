@@ -4,6 +4,7 @@ mod family;
 mod faults;
 mod forks;
 mod repeats;
+mod replays;
 mod undos;
 
 use super::growth::{call, echo, result};

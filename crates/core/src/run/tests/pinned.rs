@@ -82,6 +82,7 @@ fn the_keys_of_calls_waits_and_child_runs() {
     for child in ["child", "each.0"] {
         let outcome = ChildOutcome {
             approvers: None,
+            miss: None,
             end: ChildEnd {
                 is_done: true,
                 ..ChildEnd::default()

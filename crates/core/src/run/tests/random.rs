@@ -8,6 +8,7 @@
 pub(super) mod cases;
 mod journal;
 pub(super) mod plans;
+mod replays;
 
 use proptest::prelude::*;
 

@@ -8,6 +8,7 @@ mod faults;
 mod function;
 mod proxy;
 mod random;
+mod replays;
 mod rounds;
 mod traces;
 mod views;
@@ -136,10 +137,18 @@ impl Flow {
     }
 
     fn fork(&mut self, plan: &Value, from: &[&str]) -> Self {
+        let submission = self.bench.fork_submission(plan, from);
+        self.derive(submission)
+    }
+
+    fn replay(&mut self, options: &crate::replay::Options) -> Self {
+        let submission = self.bench.replay_submission(&order(json!({})), options);
+        self.derive(submission)
+    }
+
+    fn derive(&self, submission: Submission) -> Self {
         let mut fork = Self::on(Bench::limited(self.bench.limits.clone()));
-        fork.turn([Input::Submit(Box::new(
-            self.bench.fork_submission(plan, from),
-        ))]);
+        fork.turn([Input::Submit(Box::new(submission))]);
         fork.crash();
         fork.turn([Input::Start]);
         fork

@@ -133,7 +133,11 @@ pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
         | Event::RequestReceived { .. }
         | Event::ToolsUnrecorded { .. }
         | Event::ErrorTraced(_)
-        | Event::ApproversNamed(_) => None,
+        | Event::ApproversNamed(_)
+        | Event::RunReplayed(_)
+        | Event::StepApproximated
+        | Event::CallsReused { .. }
+        | Event::ReplayDiverged(_) => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)
 }

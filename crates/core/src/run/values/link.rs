@@ -216,7 +216,7 @@ impl Run {
         // A planner's plan gets none: it could approve its own steps with them.
         let may_have =
             self.plan.as_ref().is_some_and(|plan| plan.uses().links) || self.id.is_delivery();
-        if !may_have || !input.as_str().contains(LINK) || !self.is_written() {
+        if !may_have || self.is_replay() || !input.as_str().contains(LINK) || !self.is_written() {
             return Vec::new();
         }
         let Some(definition) = self.definition(step) else {

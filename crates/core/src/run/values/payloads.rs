@@ -197,6 +197,12 @@ impl Run {
         missing
     }
 
+    /// What a reader has made of a copy of the run, or the references that it could not read.
+    pub(in crate::run) fn unless_missing<T>(&mut self, read: T) -> Result<T, Vec<Json>> {
+        let missing = self.take_missing();
+        missing.is_empty().then_some(read).ok_or(missing)
+    }
+
     /// The largest value that stays in this event, in bytes.
     pub(in crate::run) fn inline_bytes(&self, record: &Record, limits: &Limits) -> usize {
         match (&record.event, record.step) {

@@ -103,7 +103,7 @@ impl<'a> Inside<'a> {
 
 impl ScopeSource for Inside<'_> {
     fn run_id(&self) -> RunId {
-        self.run.id
+        self.run.replayed_id().unwrap_or(self.run.id)
     }
 
     fn scheduled_at(&self) -> Option<String> {

@@ -123,6 +123,10 @@ impl<'a> AttemptView<'a> {
             | Event::ValueRecorded { .. }
             | Event::ErrorRaised(_)
             | Event::ApproversNamed(_)
+            | Event::RunReplayed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. }
+            | Event::ReplayDiverged(_)
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
             | Event::CallRemembered(_)

@@ -76,7 +76,8 @@ impl Search {
             .map_or(&NO_LABELS, |accepted| &accepted.labels);
         self.admits(run.status())
             && self.lineage.admits(run.parent().map(|order| order.parent))
-            && !(run.id.is_delivery() && self.hides_deliveries())
+            && !(run.id.is_delivery() && self.hides(crate::notify::finds_deliveries))
+            && !(run.is_replay() && self.hides(crate::replay::finds_replays))
             && self
                 .labels
                 .iter()
@@ -92,8 +93,9 @@ impl Search {
                 .is_none_or(|text| has_text(run, &fold_case(text)))
     }
 
-    fn hides_deliveries(&self) -> bool {
-        let is_named = |(key, _): &(String, String)| crate::notify::finds_deliveries(key);
+    /// Whether it leaves out the runs that only certain labels find.
+    fn hides(&self, finds_them: fn(&str) -> bool) -> bool {
+        let is_named = |(key, _): &(String, String)| finds_them(key);
         self.lineage == Lineage::TopLevel && !self.labels.iter().any(is_named)
     }
 

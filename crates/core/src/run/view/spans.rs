@@ -248,7 +248,11 @@ impl Ends {
             | Event::RequestReceived { .. }
             | Event::ToolsUnrecorded { .. }
             | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_) => Self::Nothing,
+            | Event::ApproversNamed(_)
+            | Event::RunReplayed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. }
+            | Event::ReplayDiverged(_) => Self::Nothing,
         }
     }
 }

@@ -167,7 +167,10 @@ impl Run {
             .filter(|_| state.status == StepStatus::Failed);
         let detail = self.error_detail(step);
         Some(Item {
-            guarded: self.is_guarded(step, call) || record.parents.contains(&id),
+            // A replay has no guard, but wants to hear of every call that is unreached.
+            guarded: self.is_replay()
+                || self.is_guarded(step, call)
+                || record.parents.contains(&id),
             id,
             parent: recorded.parent.clone(),
             target: Some(recorded.target.clone()),

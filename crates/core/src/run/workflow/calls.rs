@@ -45,6 +45,7 @@ impl Deciding<'_> {
         let new = requests.iter_mut().flatten();
         let new = new.filter(|request| !record.ids.contains_key(&request.id));
         if !self.is_stopped()
+            && !self.run.is_replay()
             && let Some(divergence) = self.run.guard_calls(self.workflow, &entry.unreached, new)
         {
             return self.hold(divergence, entry);
@@ -59,7 +60,7 @@ impl Deciding<'_> {
             let may_start = state.stage == Stage::Ready && !input.withheld.contains(&call.id);
             if may_start && !self.is_stopped() && !self.run.is_paused() {
                 self.run
-                    .start_local(step, self.now, self.limits, self.decision);
+                    .start_local(step, call, self.now, self.limits, self.decision);
                 self.commit()?;
             }
             self.reply.sent.push(step);
@@ -116,7 +117,11 @@ impl Deciding<'_> {
         let is_new = self.run.status_of(step) == Some(StepStatus::Pending);
         if let Some(error) = request.refusal.filter(|_| is_new) {
             self.apply(failed(step, Attempt(0), error))
-        } else if request.needs_approval && is_new && !self.run.is_call_approved(step) {
+        } else if request.needs_approval
+            && is_new
+            && !self.run.is_call_approved(step)
+            && !self.run.is_replay()
+        {
             let input = shown_input(&request.input).to_value();
             let input = input
                 .as_str()

@@ -138,8 +138,15 @@ impl Deciding<'_> {
             .cancel
             .iter()
             .try_for_each(|id| self.withdraw(id, Run::has_not_started))?;
+        // Only these entries list what the function has not reached.
+        if (entry.end.is_some() || !entry.calls.is_empty())
+            && let Some(reused) = self.run.reused_calls(self.workflow, &entry.unreached)
+        {
+            self.apply(reused.of(code, input.attempt))?;
+        }
         self.take_calls(input)?;
         match &entry.end {
+            _ if self.run.miss().is_some() => Ok(()),
             Some(end) => self.end(end, entry),
             None if entry.suspend && !self.has_requests(entry) => self.suspend(entry),
             None => Ok(()),
@@ -324,7 +331,7 @@ impl Deciding<'_> {
         let is_tried_again = error
             .as_ref()
             .is_some_and(|error| self.run.is_tried_again(code, error));
-        if !is_tried_again && !entry.unreached.is_empty() {
+        if !is_tried_again && !entry.unreached.is_empty() && !self.run.is_replay() {
             let record = self.record()?;
             let divergence = self.run.guard_end(record, &entry.unreached, error.as_ref());
             let steps = self.run.unmatched(record, &entry.unreached);

@@ -25,6 +25,7 @@ use crate::limits::{self, Limits};
 use crate::proxy::{
     Opening, ProxiedCall, ProxyAnswer, ProxyInput, Refusal, RequestDigest, fingerprint,
 };
+use crate::replay::provider_tool;
 use crate::run::state::proxy::Claims;
 use crate::run::{Decision, Phase, Run, Turn};
 use crate::time::Timestamp;
@@ -61,6 +62,11 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
+        let swapped = self.is_replay().then(|| ProxyInput {
+            model: self.swapped(input.model.clone()),
+            ..input.clone()
+        });
+        let input = swapped.as_ref().unwrap_or(input);
         let ahead = self.live.requests.waiting.get(&input.step);
         let ahead = ahead.map_or(0, |waiting| waiting.len());
         let serving = self.serving(input.step, now, limits, decision, turn);
@@ -186,7 +192,13 @@ impl Serving<'_> {
         };
         let keys = Keys::of(input, digest, &session, self.now);
         match self.find(input, &keys, session.exact) {
-            Found::Call(step) => Some(self.answer(step)),
+            Found::Call(step) => {
+                if self.run.is_unreached(step) {
+                    let steps = Vec::from_iter(self.run.address(step));
+                    self.apply(self.run.about(self.code, Event::CallsReused { steps }));
+                }
+                Some(self.answer(step))
+            }
             // The function runs again, with a key whose requests this actor sees from the first.
             Found::PerhapsUsed => Some(self.fence(input)),
             Found::Nothing => self.call(input, digest, &keys, is_first),
@@ -241,6 +253,14 @@ impl Serving<'_> {
         keys: &Keys,
         is_first: bool,
     ) -> Option<ProxyAnswer> {
+        let problem = self
+            .run
+            .is_replay()
+            .then(|| provider_tool(&digest.head.json));
+        if let Some(problem) = problem.flatten() {
+            self.apply(self.run.divergence_at(self.code, problem));
+            return Some(ENDED);
+        }
         // A pause can outlast the patience of any client, but is no reason to make the outcome of a step unknown.
         let is_once = |step: StepIndex| self.is_running_once(step);
         if self.run.is_paused() && !self.callers(input).into_iter().any(is_once) {

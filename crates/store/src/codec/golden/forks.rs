@@ -16,6 +16,7 @@ pub(super) fn events() -> [Event; 3] {
         child: None,
         items: None,
         from: Vec::new(),
+        call: None,
         edited: Some(Json::from_trusted("{}")),
     };
     [
@@ -48,6 +49,7 @@ pub(super) fn grown() -> [Event; 2] {
         child: Some((run, 7)),
         items: Some(items.into()),
         from: vec!["page.3".into()],
+        call: None,
     };
     [
         Event::RunRemembered(Box::new(remembered)),

@@ -140,6 +140,8 @@ impl Run {
                 self.receive(name, Some(step), data, *key, record);
                 self.note(step);
             }
+            Event::StepApproximated => self.note_approximate(step),
+            Event::CallsReused { steps } => self.reuse_calls(steps),
             Event::StepUndoing => self.begin_undo(step),
             Event::CallAdded(call) => {
                 let added = StepIndex::from_position(self.steps.len());
@@ -205,7 +207,9 @@ impl Run {
             | Event::ParentOrdered(_)
             | Event::RunAdmitted { .. }
             | Event::FormAdded { .. }
-            | Event::CallRemembered(_) => {}
+            | Event::CallRemembered(_)
+            | Event::RunReplayed(_)
+            | Event::ReplayDiverged(_) => {}
         }
     }
 

@@ -11,6 +11,7 @@ use crate::approvers::Approvers;
 use crate::event::{ChildEnd, ErrorDetail, Labels, ParentOrder};
 use crate::ids::RunId;
 use crate::json::Json;
+use crate::replay::{Miss, Options};
 use crate::tenant::Priority;
 use crate::tool::ToolError;
 use crate::trace::TraceContext;
@@ -31,7 +32,7 @@ pub struct ChildOrder {
 /// What a child run is created from.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NewChild {
-    /// Its plan as written.
+    /// Its plan as written; see [`NewChild::replay`] for the child of a replay.
     pub plan: Value,
     /// Its input. The sender replaces a reference by its value.
     pub input: Json,
@@ -64,6 +65,13 @@ pub struct ChildRetry {
 }
 
 impl NewChild {
+    /// If the parent is a replay: the options and the plan of the child. Both stand in place of the plan, so that a node
+    /// of an earlier version refuses the child instead of making its calls.
+    pub fn replay(&self) -> Option<(Options, &Value)> {
+        let options = Options::deserialize(self.plan.get("replay")?).ok()?;
+        Some((options, self.plan.get("of")?))
+    }
+
     /// If the parent is a fork: the child runs of its source that did the same work.
     pub fn sources(&self) -> Arc<[ChildSource]> {
         match self.source.filter(|_| self.sources.is_empty()) {
@@ -119,6 +127,9 @@ pub struct ChildOutcome {
     /// Approvers whose decision the result may depend on, so that no fork keeps the child as a whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approvers: Option<Arc<Approvers>>,
+    /// Where the child of a replay has diverged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub miss: Option<Arc<Miss>>,
 }
 
 impl ChildOrder {

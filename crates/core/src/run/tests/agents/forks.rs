@@ -3,7 +3,7 @@
 use super::*;
 
 /// An agent that has had a failed call and an approved one.
-fn solved(plan: &Value) -> Bench {
+pub(super) fn solved(plan: &Value) -> Bench {
     let mut bench = Bench::started(plan);
     bench.reply("a.1", "", &[FIND, MAIL]);
     bench.complete("a.1.1");

@@ -72,7 +72,20 @@ impl Family {
 
     fn add_fork(&mut self, plan: &Value, from: &[&str]) -> Input {
         let source = self.runs.get_mut(&self.root).unwrap();
-        let submit = Input::Submit(Box::new(source.fork_submission(plan, from)));
+        let submission = source.fork_submission(plan, from);
+        self.add_root(submission)
+    }
+
+    /// As [`Family::fork`], for a replay.
+    pub(super) fn replay(&mut self, plan: &Value) {
+        let source = self.runs.get_mut(&self.root).unwrap();
+        let submission = source.replay_submission(plan, &crate::replay::Options::default());
+        let submit = self.add_root(submission);
+        self.turn(self.root, [submit, Input::Start]);
+    }
+
+    fn add_root(&mut self, submission: Submission) -> Input {
+        let submit = Input::Submit(Box::new(submission));
         self.root = RunId::from_key(&self.root.to_string(), "fork");
         self.add(self.root);
         self.called.clear();
@@ -161,7 +174,8 @@ impl Family {
             (true, _) => self.turn(id, [input]),
             (false, None) => return order.not_found(),
             (false, Some(new)) => {
-                let plan = load(&new.plan);
+                let replay = new.replay();
+                let plan = load(replay.as_ref().map_or(&new.plan, |(_, plan)| plan));
                 let accepted = Accepted {
                     input: new.input.clone(),
                     ..accepted(None, Some(&plan))
@@ -169,9 +183,24 @@ impl Family {
                 let sources = new.sources();
                 let inherited = sources.iter().filter_map(|source| {
                     let bench = self.runs.get_mut(&source.run)?;
-                    Some(bench.inheritance(&plan, &source.from, source.items.as_ref()))
+                    Some(match &replay {
+                        Some((options, _)) => {
+                            bench.replay_inheritance(options, source.items.as_ref())
+                        }
+                        None => bench.inheritance(&plan, &source.from, source.items.as_ref()),
+                    })
                 });
-                let inheritance = inherited.reduce(Inheritance::join).map(Box::new);
+                let new_child = || {
+                    Some(Inheritance::of_new_child(
+                        order.order.parent,
+                        id,
+                        replay.clone()?.0,
+                    ))
+                };
+                let inheritance = inherited
+                    .reduce(Inheritance::join)
+                    .or_else(new_child)
+                    .map(Box::new);
                 self.add(id);
                 self.created
                     .push((order.order.parent, order.order.step.to_string(), id));

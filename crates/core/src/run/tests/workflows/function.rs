@@ -129,7 +129,10 @@ impl Function {
         let input = json!({"id": op.label, "before": before, "rank": rank, "nonce": self.nonce});
         let mut call = match op.kind {
             ONCE => once("", &op.label),
-            NESTED if parent.is_none() => option(once("", &op.label), "pure", json!(true)),
+            NESTED if parent.is_none() => {
+                let pure = option(once("", &op.label), "pure", json!(true));
+                option(pure, "replay", json!("enter"))
+            }
             TOOL => member(tool("", "mail.send"), "name", &op.label),
             SLEEP => json!({"wait": {"for": "1m"}}),
             APPROVED => option(once("", &op.label), "approve", json!(true)),

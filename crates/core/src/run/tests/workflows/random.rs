@@ -5,6 +5,7 @@
 use super::client::{Asking, ModelRules};
 use super::function::Function;
 use super::*;
+use crate::replay::Options;
 use crate::run::Hold;
 use crate::workflow::RaisedKind;
 
@@ -289,7 +290,10 @@ impl World {
                     .or((!self.rules.has_nonces && !has_undone && !is_for_unknown)
                         .then_some(Wrong::Held));
                 return;
-            } else if run.status() == RunStatus::Completed || self.wrong == Some(Wrong::Overshoot) {
+            } else if run.status() == RunStatus::Completed
+                || run.is_replay() && run.status().is_ended()
+                || self.wrong == Some(Wrong::Overshoot)
+            {
                 return;
             }
             let busy = self.functions.iter().filter(|(_, function)| {
@@ -320,7 +324,55 @@ impl World {
     }
 }
 
-/// Runs one program, and forks it if it has completed.
+/// No replay has an effect, whether it runs the same program or another one. The same one pays nothing, and has the result
+/// of its source.
+fn check_replays(source: &mut World) {
+    let mut replay = |rules: Rules, options: &Options| {
+        let mut replay = World::new(source.flow.replay(options), rules, 0);
+        replay.finish();
+        let mut tools = replay.flow.bench.records.iter().filter_map(|record| {
+            let (run, (step, _)) = (&replay.flow.bench.run, record.step?);
+            let is_call =
+                run.definition(step)?.is_call() && !run.is_code(step) && !run.is_proxied(step);
+            let is_entered = || run.definition(step).is_some_and(Step::is_pure);
+            (matches!(record.event, Event::StepStarted { .. }) && is_call && !is_entered())
+                .then_some(step)
+        });
+        assert_eq!((tools.next(), replay.effects.len()), (None, 0), "{rules:?}");
+        assert!(replay.flow.bench.run.status().is_ended(), "{rules:?}");
+        replay
+    };
+    let rules = source.rules;
+    let other = Rules {
+        seed: rules.seed + 1,
+        ..rules
+    };
+    replay(other, &Options::default());
+    replay(other, &super::super::replays::with_next());
+    let same = replay(rules, &Options::default());
+    let (before, after) = (&source.flow.bench, &same.flow.bench);
+    let has_undone = before
+        .records
+        .iter()
+        .any(|record| record.event == Event::StepUndoing);
+    if !rules.has_nonces && !has_undone {
+        let result = |bench: &Bench| {
+            bench
+                .run
+                .result
+                .as_ref()
+                .map(|result| bench.store.read(result))
+        };
+        assert_eq!(
+            (result(after), same.paid.len()),
+            (result(before), 0),
+            "{rules:?}: {}",
+            after.error()
+        );
+    }
+}
+
+/// Runs one program, and forks and replays it if it has completed.
 fn run(rules: Rules) -> Option<Wrong> {
     // Half of the runs store nearly all values apart.
     let inline_bytes = if rules.seed.is_multiple_of(2) {
@@ -360,6 +412,13 @@ fn run(rules: Rules) -> Option<Wrong> {
             (Some(&result), 0),
             "{rules:?}"
         );
+    }
+    if world.wrong.is_none()
+        && world.flow.bench.run.result.is_some()
+        && rules.has_guard
+        && rules.keeps_order
+    {
+        check_replays(&mut world);
     }
     if world.wrong.is_some() {
         eprintln!("{}", world.flow.story());

@@ -191,6 +191,13 @@ impl Serving<'_> {
         );
         if !names.is_empty() {
             self.apply(self.run.about(self.code, Event::ToolsUnrecorded { names }));
+            if let Some(problem) = self
+                .run
+                .unrecorded_problem()
+                .filter(|_| self.run.is_replay())
+            {
+                self.apply(self.run.divergence_at(self.code, problem));
+            }
         }
     }
 }

@@ -1,0 +1,193 @@
+//! Makes a replay of its source, and reads what a run has done so that the two can be compared.
+
+use std::sync::Arc;
+
+use crane_core::proxy::{Exchange, StoredAnswer};
+use crane_core::replay::{self, Call, CallKind, Options, Record};
+use crane_core::run::{ChildSource, Inheritance, Submission};
+use crane_core::tenant::Priority;
+use crane_core::tool::ToolCatalog as _;
+use crane_core::{Json, RunId, limits};
+use futures_util::future::BoxFuture;
+use serde_json::{Value, json};
+
+use super::Runtime;
+use super::forking::Source;
+use crate::services::Services;
+use crate::submit::{self, Request, SubmitError, finding};
+
+fn invalid(path: &str, message: impl Into<String>) -> SubmitError {
+    SubmitError::Invalid(vec![finding(path, message)])
+}
+
+impl Runtime {
+    /// The checked submission of a replay.
+    pub(super) async fn derive_replay(
+        &self,
+        request: &Request,
+        source: RunId,
+        plan: Option<&Value>,
+        options: &Options,
+        hash: Option<u128>,
+    ) -> Result<Submission, SubmitError> {
+        self.check_swaps(options)?;
+        let _permit = self.forks.acquire().await;
+        let mut source = Source::read(&self.services, source).await?;
+        let steps = source
+            .run
+            .plan
+            .iter()
+            .flat_map(|plan| plan.steps().filter_map(|step| plan.tool(step)));
+        let is_internal = |tool: &crane_core::ToolName| tool.as_str().starts_with("crane:");
+        if source.run.id.is_delivery() || steps.into_iter().any(is_internal) {
+            return Err(invalid(
+                "source",
+                "this run is a job of Crane itself, and cannot be replayed",
+            ));
+        }
+        let group = request.worker_group.clone();
+        if group.is_some() && !replay::is_replay_group(group.as_deref()) {
+            let problem = format!("must begin with \"{}\" for a replay", replay::GROUP_PREFIX);
+            return Err(invalid("worker_group", problem));
+        }
+        let request = Request {
+            worker_group: group,
+            priority: request.priority.or(Some(Priority::Low)),
+            ..source.request(request, plan).await?
+        };
+        let mut replay = submit::check(&self.services, &request, hash)?;
+        replay.accepted.claims.clear();
+        let evaluation = options
+            .evaluation
+            .map(|id| (replay::EVALUATION_LABEL.to_owned(), id.to_string()));
+        replay.accepted.labels.extend(evaluation);
+        // The replay of a prompt stays one: a plan that a planner has made must not get secrets.
+        replay.plan = replay.plan.or_else(|| source.run.plan.clone());
+        let inheritance = source
+            .with_payloads(&mut 0, |run| run.replay_inheritance(options, None))
+            .await?;
+        replay.inheritance = Some(Box::new(inheritance));
+        Ok(replay)
+    }
+
+    fn check_swaps(&self, options: &Options) -> Result<(), SubmitError> {
+        let tools = self.services.tools.current();
+        let known = &tools.models().specs;
+        match options
+            .models
+            .values()
+            .find(|name| !known.contains_key(name.as_str()))
+        {
+            Some(name) => {
+                let nearest = crane_core::plan::nearest(name, known.keys().map(|name| &**name));
+                Err(invalid(
+                    "models",
+                    format!("unknown model \"{name:.100}\"{nearest}; `crane models` lists them"),
+                ))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The checked submission of a replay's child. Its sources are in memory one at a time.
+    pub(super) async fn derive_replayed_child(
+        &self,
+        request: &Request,
+        sources: &[ChildSource],
+        options: &Options,
+    ) -> Result<Submission, SubmitError> {
+        let ids = request
+            .order
+            .as_ref()
+            .map(|order| order.parent)
+            .zip(request.id);
+        let (parent, id) =
+            ids.ok_or_else(|| invalid("source", "only a replay can start this run"))?;
+        let mut child = submit::check(&self.services, request, None)?;
+        child.accepted.claims.clear();
+        let _permit = self.forks.acquire().await;
+        let (mut all, mut bytes) = (Vec::new(), 0);
+        for ChildSource { run, items, .. } in sources {
+            let mut source = match Source::read(&self.services, *run).await {
+                Err(SubmitError::NoSource(_)) => continue,
+                source => source?,
+            };
+            let read = |run: &mut crane_core::Run| run.replay_inheritance(options, items.as_ref());
+            all.push(source.with_payloads(&mut bytes, read).await?);
+        }
+        let new = || Inheritance::of_new_child(parent, id, options.clone());
+        let inheritance = all
+            .into_iter()
+            .reduce(Inheritance::join)
+            .unwrap_or_else(new);
+        child.inheritance = Some(Box::new(inheritance));
+        Ok(child)
+    }
+
+    /// What a run and its children have done, with whole values; `None` if there is no such run.
+    ///
+    /// # Errors
+    /// When the store fails, or the run has more values or children than can be held at once.
+    pub async fn case_record(&self, id: RunId) -> Result<Option<Record>, SubmitError> {
+        self.services.case_record(id).await
+    }
+}
+
+impl Services {
+    /// As [`Runtime::case_record`].
+    pub(crate) async fn case_record(&self, id: RunId) -> Result<Option<Record>, SubmitError> {
+        self.record_within(id, &mut 0, &mut 0).await
+    }
+
+    /// `bytes` and `runs` count what has been read for the outermost run.
+    fn record_within<'a>(
+        &'a self,
+        id: RunId,
+        bytes: &'a mut usize,
+        runs: &'a mut usize,
+    ) -> BoxFuture<'a, Result<Option<Record>, SubmitError>> {
+        Box::pin(async move {
+            *runs += 1;
+            if *runs > limits::REPLAY_RECORD_RUNS {
+                let most = limits::REPLAY_RECORD_RUNS;
+                return Err(invalid(
+                    "source",
+                    format!("the run has more than {most} child runs, and cannot be compared"),
+                ));
+            }
+            let (mut record, places) = match Source::read(self, id).await {
+                Err(SubmitError::NoSource(_)) => return Ok(None),
+                source => {
+                    source?
+                        .with_payloads(bytes, crane_core::Run::case_record)
+                        .await?
+                }
+            };
+            for call in &mut record.calls {
+                call.output = self
+                    .proxied_reply(call)
+                    .unwrap_or_else(|| call.output.clone());
+            }
+            let mut children = Vec::new();
+            for place in places {
+                let child = self.record_within(place.run, bytes, runs).await?;
+                children.extend(child.map(|child| (place, child)));
+            }
+            record.include(children);
+            Ok(Some(record))
+        })
+    }
+
+    /// The message in the stored response of a proxied call, which is packed and in the provider's form.
+    fn proxied_reply(&self, call: &Call) -> Option<Json> {
+        let answer = Some(&call.output).filter(|_| call.kind == CallKind::Model);
+        let exchange = Exchange {
+            answer: Some(StoredAnswer::read(answer?)?),
+            route: Arc::from(call.input.to_value()["route"].as_str()?),
+            head: Json::from_trusted("{}"),
+            messages: Vec::new(),
+        };
+        let conversation = self.proxy.wires.as_ref()?.conversation(&[exchange]);
+        Some(Json::from_value(&json!(conversation.messages.last()?)))
+    }
+}

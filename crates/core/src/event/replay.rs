@@ -1,0 +1,50 @@
+//! What a replay stores beside the memory of a fork. All of it is stored as it stands here, and cannot get new fields.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::ErrorDetail;
+use crate::ids::RunId;
+use crate::json::Json;
+use crate::money::Usd;
+use crate::replay::{CallKind, Options};
+
+/// The terms on which a fork is a replay.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayTerms {
+    /// What it changes.
+    pub options: Options,
+    /// The value of `run.id`.
+    pub run_id: RunId,
+    /// The value of `run.scheduled_at`, if the replay has a source.
+    pub scheduled_at: Option<Arc<str>>,
+    /// Where the source has left calls without an outcome: the addresses of its failed groups, and the ids of the calls
+    /// that its functions have withdrawn. Each with whether its timeout was the cause.
+    pub cut_short: Vec<(Arc<str>, bool)>,
+}
+
+/// What a replay knows of a call of its source, beside the outcome.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceCall {
+    /// What it has called.
+    pub tool: Arc<str>,
+    /// What kind of thing that is.
+    pub kind: CallKind,
+    /// Its place among the calls of the source.
+    pub position: u32,
+    /// The hashes of tool and input by which it is found; none if only its agent or the proxy leads to it.
+    pub digests: Vec<u128>,
+    /// Its input as a miss shows it.
+    pub input: Json,
+    /// Whether it is a local call with calls of models inside, whose outcome is therefore not used.
+    pub has_models: bool,
+    /// The exception with which it has failed.
+    pub detail: Option<ErrorDetail>,
+    /// The model that has answered.
+    pub model: Option<Arc<str>>,
+    /// The answers of models that it stands for.
+    pub turns: u32,
+    /// Their price, if it is known.
+    pub cost: Option<Usd>,
+}

@@ -1,0 +1,215 @@
+//! The calls of a run as a replay sees them: their order, their names, and the hashes of their inputs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use crate::budget::BudgetKind;
+use crate::event::WaitKind;
+use crate::ids::{PartIndex, StepIndex};
+use crate::json::Json;
+use crate::limits::{REPLAY_ID_BYTES, REPLAY_ID_MEMBERS, REPLAY_SHOWN_BYTES, SORTED_INPUT_BYTES};
+use crate::money::Usd;
+use crate::plan::{Action, Step};
+use crate::proxy::{fingerprint, joined};
+use crate::replay::CallKind;
+use crate::run::values::hide;
+use crate::run::{Run, StepStatus};
+
+/// What a step calls, and with which input.
+pub(super) struct Asked {
+    pub(super) tool: Arc<str>,
+    pub(super) kind: CallKind,
+    pub(super) input: Json,
+}
+
+/// An input without credentials; of a long one the beginning, as a string.
+pub(super) fn shown(input: &Json) -> Json {
+    let hidden = hide::json(input);
+    let text = hidden.as_str();
+    match text.len() <= REPLAY_SHOWN_BYTES {
+        true => hidden.into_owned(),
+        false => {
+            let beginning = &text[..text.floor_char_boundary(REPLAY_SHOWN_BYTES)];
+            Json::from_value(&json!(format!("{beginning}…")))
+        }
+    }
+}
+
+/// The sum of prices; unknown if one of them is.
+pub(super) fn sum(a: Option<Usd>, b: Option<Usd>) -> Option<Usd> {
+    Some(Usd(a?.0.saturating_add(b?.0)))
+}
+
+impl Run {
+    /// The steps of a part and all inside of them, each before its own. The order does not depend on when they ran.
+    pub(super) fn steps_within(&self, parts: &[PartIndex]) -> Vec<StepIndex> {
+        let (graph, mut all) = (&self.facts.graph, Vec::new());
+        let of_parts = |parts: &[PartIndex]| {
+            let lists = parts
+                .iter()
+                .filter_map(|part| graph.steps_of(self.plan.as_deref()?, *part));
+            let steps = lists.flat_map(|(first, body)| {
+                (0..body.steps.len()).map(move |at| first.plus(StepIndex::from_position(at)))
+            });
+            let mut steps = Vec::from_iter(steps.filter(|step| graph.undone_by(*step).is_none()));
+            steps.reverse();
+            steps
+        };
+        let mut open = of_parts(parts);
+        while let Some(step) = open.pop() {
+            all.push(step);
+            open.extend(of_parts(graph.inside(step)));
+        }
+        all
+    }
+
+    /// Whether the step has completed or failed.
+    pub(super) fn has_outcome(&self, step: StepIndex) -> bool {
+        matches!(
+            self.status_of(step),
+            Some(StepStatus::Completed | StepStatus::Failed)
+        )
+    }
+
+    pub(super) fn is_model(&self, step: StepIndex) -> bool {
+        self.definition(step).is_some_and(Step::is_model_call)
+    }
+
+    /// The steps that call a model, and the steps and local calls around them.
+    pub(super) fn around_models(&self) -> BTreeSet<StepIndex> {
+        let has_tokens = |step| {
+            let tokens = self
+                .child_end(step)
+                .and_then(|end| end.spent.limit(BudgetKind::Tokens));
+            tokens.is_some_and(|tokens| tokens > 0)
+        };
+        let steps = (0..self.steps.len()).map(StepIndex::from_position);
+        let models = steps.filter(|step| self.is_model(*step) || has_tokens(*step));
+        let around = models.flat_map(|step| self.outward_steps(step));
+        around
+            .flat_map(|step| self.callers(step).chain([step]))
+            .collect()
+    }
+
+    /// Whether a step with steps or a child of its own counts as one call, and is kept as a whole: the plan that an agent
+    /// uses as a tool, and what a local call has started without a model. `models` is [`Run::around_models`].
+    pub(super) fn is_one_call(&self, step: StepIndex, models: &BTreeSet<StepIndex>) -> bool {
+        let is_composite = |step: &Step| step.body().is_some() || step.is_child();
+        let is_nested = || {
+            let call = self.recorded_call(step);
+            call.is_some_and(|call| call.parent.is_some()) && !models.contains(&step)
+        };
+        self.definition(step).is_some_and(is_composite)
+            && (self.facts.graph.call(step).is_some() || is_nested())
+    }
+
+    /// What a step that has ended has called; `None` for a function, a time, and what only brings other steps.
+    pub(super) fn asked_by(&self, step: StepIndex, is_one_call: bool) -> Option<Asked> {
+        let definition = self.definition(step).filter(|_| !self.is_code(step))?;
+        if matches!(definition.action, Action::Wait(_)) {
+            return self.asked_by_wait(step);
+        } else if !definition.is_call() && !is_one_call {
+            return None;
+        }
+        let stored = self.step(step)?.input.as_ref();
+        // A call that was refused or assumed to be done has no input.
+        let input = match (
+            self.recorded_input(step).or(stored),
+            self.driver_around(step),
+        ) {
+            (Some(input), _) => self.whole_value(input),
+            (None, Some(driver)) => driver.asked_input(self, step)?,
+            (None, None) => self.resolve(step, "input", &definition.input).ok()?,
+        };
+        self.asked_with(step, input)
+    }
+
+    /// What a step calls that is no wait.
+    pub(super) fn asked_with(&self, step: StepIndex, input: Json) -> Option<Asked> {
+        let added = self.facts.graph.call(step).map(|call| &call.name);
+        let recorded = self.recorded_call(step).map(|call| &call.target);
+        Some(Asked {
+            tool: added.or(recorded).or(self.tool(step))?.as_str().into(),
+            kind: match self.is_model(step) {
+                true => CallKind::Model,
+                false => CallKind::Tool,
+            },
+            input,
+        })
+    }
+
+    /// With the items around it, or a new item could take the approval of another one that asks in the same words.
+    pub(super) fn asked_by_wait(&self, step: StepIndex) -> Option<Asked> {
+        let wait = self
+            .wait(step)
+            .filter(|wait| wait.kind() != WaitKind::Time)?;
+        let terms = self.terms_of_wait(step, wait)?;
+        let (text, items) = (terms[1].as_str()?, &terms[4]);
+        let mut input = json!({ "text": text });
+        if self.recorded_call(step).is_none() && *items != json!([]) {
+            input["items"] = items.clone();
+        }
+        Some(Asked {
+            tool: match wait.kind() {
+                WaitKind::Signal => format!("signal:{text}").into(),
+                kind => kind.as_str().into(),
+            },
+            kind: CallKind::Wait,
+            input: Json::from_value(&input),
+        })
+    }
+
+    /// The hash of a call, optionally without one member of its input.
+    pub(super) fn call_digest(&self, asked: &Asked, without: Option<&str>) -> Option<u128> {
+        let site = fingerprint(
+            json!([asked.tool, asked.kind, without])
+                .to_string()
+                .as_bytes(),
+        );
+        let input = match without {
+            Some(name) => {
+                let mut input = asked.input.to_value();
+                input.as_object_mut()?.shift_remove(name)?;
+                self.hash(&Json::from_value(&input))?
+            }
+            None => self.hash(&asked.input)?,
+        };
+        Some(joined(site, u128::from_le_bytes(*input.0.first_chunk()?)))
+    }
+
+    /// The hashes under which a call of the source is found. Nothing marks the member of a local call's input that has
+    /// the id of a model's call, so there is one for each member that could be it.
+    pub(super) fn call_digests(&self, step: StepIndex, asked: &Asked) -> Vec<u128> {
+        if self.begins_turn(step) || self.is_proxied(step) {
+            return Vec::new();
+        }
+        let has_ids = self.is_local(step) && asked.input.size() <= SORTED_INPUT_BYTES;
+        let input = has_ids.then(|| asked.input.to_value()).unwrap_or_default();
+        let is_id = |value: &Value| {
+            value.is_null() || value.as_str().is_some_and(|id| id.len() <= REPLAY_ID_BYTES)
+        };
+        let members = input.as_object().into_iter().flatten();
+        let names = members.filter(|(_, value)| is_id(value));
+        let names = names.map(|(name, _)| Some(name.as_str()));
+        let all = [None].into_iter().chain(names.take(REPLAY_ID_MEMBERS));
+        all.filter_map(|without| self.call_digest(asked, without))
+            .collect()
+    }
+
+    /// The answers of models that a call stands for, and their price. A kept one has those of its source.
+    pub(super) fn answers_in(&self, call: StepIndex) -> (u32, Option<Usd>) {
+        let own = |step| match (self.kept(step), self.model_use(step), self.child_end(step)) {
+            (Some(done), ..) => done.call.as_ref().map(|call| (call.turns, call.cost)),
+            (_, Some(used), _) if self.status_of(step) == Some(StepStatus::Completed) => {
+                Some((1, used.cost_usd))
+            }
+            (_, Some(used), _) => Some((0, used.cost_usd.or(Some(Usd(0))))),
+            (.., end) => Some((0, end?.spent.limit(BudgetKind::Usd).map(Usd))),
+        };
+        let inside = self.steps_within(self.facts.graph.inside(call));
+        let all = inside.into_iter().chain([call]).filter_map(own);
+        all.fold((0, Some(Usd(0))), |a, b| (a.0 + b.0, sum(a.1, b.1)))
+    }
+}

@@ -1,0 +1,204 @@
+//! Reads what a replay takes over from a copy of its source.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::calls::shown;
+use crate::event::{Remembered, ReplayTerms, SourceCall};
+use crate::ids::{PartIndex, RunId, StepIndex};
+use crate::json::Json;
+use crate::plan::Step;
+use crate::replay::{Miss, Options, provider_tool};
+use crate::run::fork::Inheritance;
+use crate::run::fork::source::Selection;
+use crate::run::{Run, StepStatus};
+use crate::tool::ErrorKind;
+
+impl Inheritance {
+    /// What the child of a replay takes over if the source has no such child: nothing but being a replay.
+    pub fn of_new_child(parent: RunId, child: RunId, options: Options) -> Self {
+        let terms = ReplayTerms {
+            options,
+            run_id: child,
+            scheduled_at: None,
+            cut_short: Vec::new(),
+        };
+        Self {
+            source: parent,
+            steps: Vec::new(),
+            records: Vec::new(),
+            unknown_outcomes: Vec::new(),
+            replay: Some((terms, None)),
+        }
+    }
+}
+
+impl Run {
+    /// What a replay takes over; of a slice only these `items`. Only for a copy of the run that takes no turns.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first: see [`Run::lend`].
+    pub fn replay_inheritance(
+        &mut self,
+        options: &Options,
+        items: Option<&BTreeSet<u32>>,
+    ) -> Result<Inheritance, Vec<Json>> {
+        let mut steps = self.steps_within(&[PartIndex(0)]);
+        steps.retain(|step| items.is_none_or(|items| self.is_in_items(*step, items)));
+        let models = self.around_models();
+        let selection = self.select_for_replay(&steps, &models, options);
+        let mut inheritance = self.inherit(&selection, items)?;
+        let mut calls = BTreeMap::new();
+        for (position, step) in (0..).zip(&steps) {
+            let call = Some(*step).filter(|step| !selection.changed.contains(step));
+            let call = call.and_then(|step| self.source_call(step, position, &models));
+            calls.extend(call.map(|call| (self.name_of(*step), (*step, Arc::new(call)))));
+        }
+        let records = inheritance.records.iter_mut();
+        let outcomes = records.filter_map(|record| record.outcome_mut());
+        for done in inheritance.steps.iter_mut().flatten().chain(outcomes) {
+            done.call = calls.remove(&*done.source_step).map(|(_, call)| call);
+        }
+        // What a fork would make again: calls that have failed, or that lie within one that is kept as a whole.
+        let others = calls
+            .into_iter()
+            .filter(|(_, (_, call))| !call.digests.is_empty());
+        let others =
+            others.map(|(address, (step, call))| self.outcome_of_call(step, &address, call));
+        if let Some(first) = inheritance.steps.first_mut() {
+            first.extend(others);
+        }
+        let terms = ReplayTerms {
+            options: options.clone(),
+            run_id: self.id,
+            scheduled_at: Some(self.tick_or_start().into()),
+            cut_short: Vec::from_iter(steps.iter().filter_map(|step| self.cut_short(*step))),
+        };
+        let obstacle = self.obstacle(&steps).map(|text| Miss {
+            step: String::new(),
+            text,
+            call: None,
+            nearest: None,
+        });
+        inheritance.replay = Some((terms, obstacle));
+        self.unless_missing(inheritance)
+    }
+
+    /// Answers of swapped models are left out. Whatever contains models or functions is replayed in turn, and not kept as
+    /// a whole.
+    fn select_for_replay(
+        &self,
+        steps: &[StepIndex],
+        models: &BTreeSet<StepIndex>,
+        options: &Options,
+    ) -> Selection {
+        let is_swapped = |step| match self.model_use(step) {
+            Some(used) => options.models.contains_key(&*used.model),
+            // A fork does not know which model has given a kept answer.
+            None => !options.models.is_empty(),
+        };
+        let mut selection = Selection::default();
+        for &step in steps {
+            let has_begun = self.last_attempt(step).0 > 0;
+            let is_composite = |step: &Step| step.body().is_some() || step.is_child();
+            if self.is_model(step) {
+                if options.ask_again || is_swapped(step) {
+                    selection.changed.extend(self.outward_steps(step));
+                }
+            } else if self.definition(step).is_some_and(is_composite) {
+                if has_begun && !self.is_one_call(step, models) {
+                    selection.repeated.insert(step);
+                }
+            } else if models.contains(&step) {
+                selection.repeated.insert(step);
+            }
+            if self.is_workflow(step) {
+                let callers = self.outward_steps(step);
+                let tools = callers.filter(|step| self.facts.graph.call(*step).is_some());
+                selection.changed.extend(tools);
+            }
+        }
+        selection
+    }
+
+    fn source_call(
+        &self,
+        step: StepIndex,
+        position: u32,
+        models: &BTreeSet<StepIndex>,
+    ) -> Option<SourceCall> {
+        let step = Some(step).filter(|step| self.has_outcome(*step))?;
+        let asked = self.asked_by(step, self.is_one_call(step, models))?;
+        let (turns, cost) = self.answers_in(step);
+        let digests = self.call_digests(step, &asked);
+        Some(SourceCall {
+            position,
+            input: match digests.is_empty() {
+                true => Json::null(),
+                false => shown(&asked.input),
+            },
+            digests,
+            has_models: self.is_local(step) && models.contains(&step),
+            detail: self.error_detail(step).cloned(),
+            model: self.model_use(step).map(|used| used.model.clone()),
+            turns,
+            cost,
+            tool: asked.tool,
+            kind: asked.kind,
+        })
+    }
+
+    fn outcome_of_call(&self, step: StepIndex, address: &str, call: Arc<SourceCall>) -> Remembered {
+        let failed = self
+            .step(step)
+            .filter(|state| state.status == StepStatus::Failed);
+        let output = self.output(step).filter(|_| !call.has_models);
+        Remembered {
+            source_step: address.into(),
+            key: None,
+            output: output.map_or_else(Json::null, |output| self.whole_value(output)),
+            error: failed.and_then(|state| state.error.clone()),
+            is_summary: false,
+            edited: None,
+            child_end: None,
+            child: None,
+            items: None,
+            from: Vec::new(),
+            call: Some(call),
+        }
+    }
+
+    /// What [`ReplayTerms::cut_short`] knows a step by. The addresses of a function's calls depend on its record.
+    pub(super) fn cut_key(&self, step: StepIndex) -> Arc<str> {
+        match self.recorded_call(step) {
+            Some(call) => call.id.clone(),
+            None => self.name_of(step).into(),
+        }
+    }
+
+    fn cut_short(&self, step: StepIndex) -> Option<(Arc<str>, bool)> {
+        let state = self.step(step)?;
+        let is_cut = match state.status {
+            StepStatus::Failed => !self.facts.graph.inside(step).is_empty(),
+            StepStatus::Completed | StepStatus::Skipped => false,
+            _ => self.recorded_call(step).is_some(),
+        };
+        let is_timeout =
+            || state.error.as_ref().map(|error| error.kind) == Some(ErrorKind::Timeout);
+        // A function that has failed may well do so again, at once.
+        let is_cut = is_cut && (!self.is_workflow(step) || is_timeout());
+        is_cut.then(|| (self.cut_key(step), is_timeout()))
+    }
+
+    /// Why the run cannot be replayed at all.
+    fn obstacle(&self, steps: &[StepIndex]) -> Option<String> {
+        if !self.status().is_ended() {
+            return Some("the source has not ended".to_owned());
+        } else if let Some(problem) = self.unrecorded_problem() {
+            return Some(problem);
+        }
+        let requests = steps.iter().filter(|step| self.is_proxied(**step));
+        let mut heads = requests.filter_map(|step| self.stored_request(*step)?.head);
+        heads.find_map(|head| provider_tool(&head))
+    }
+}

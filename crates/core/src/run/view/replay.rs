@@ -1,0 +1,30 @@
+//! What the view of a replay has in addition.
+
+use serde::Serialize;
+
+use crate::ids::RunId;
+use crate::replay::Miss;
+use crate::run::Run;
+
+/// The member `replay` of a run.
+#[derive(Debug, Serialize)]
+pub(super) struct ReplayView<'a> {
+    source: RunId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    evaluation: Option<RunId>,
+    approximate: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    miss: Option<&'a Miss>,
+}
+
+impl<'a> ReplayView<'a> {
+    pub(super) fn of(run: &'a Run) -> Option<Self> {
+        let replay = run.facts.replay.as_deref()?;
+        Some(Self {
+            source: run.forked_from()?,
+            evaluation: replay.terms.options.evaluation,
+            approximate: !replay.approximate.is_empty(),
+            miss: replay.miss.as_deref(),
+        })
+    }
+}
