@@ -22,6 +22,17 @@ pub struct ReplayTerms {
     /// Where the source has left calls without an outcome: the addresses of its failed groups, and the ids of the calls
     /// that its functions have withdrawn. Each with whether its timeout was the cause.
     pub cut_short: Vec<(Arc<str>, bool)>,
+    /// The ids of the calls of a workflow in the order of their ends, if one of them is replayed in turn. Each
+    /// list follows the address or the id of its workflow.
+    pub end_orders: Vec<(Arc<str>, Vec<Arc<str>>)>,
+}
+
+impl ReplayTerms {
+    pub(super) fn content_bytes(&self) -> usize {
+        let cut_short = self.cut_short.iter().map(|(key, _)| key);
+        let ids = self.end_orders.iter().flat_map(|(_, ids)| ids);
+        cut_short.chain(ids).map(|key| key.len()).sum()
+    }
 }
 
 /// What a replay knows of a call of its source, beside the outcome.

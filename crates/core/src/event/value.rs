@@ -123,7 +123,7 @@ impl Event {
             Self::ErrorRaised(detail) => detail.content_bytes(),
             Self::CodeSuspended { ignored, .. } => ignored.iter().map(|id| id.len()).sum(),
             Self::CodeDiverged(divergence) => divergence.content_bytes(),
-            Self::RunReplayed(terms) => terms.cut_short.iter().map(|(key, _)| key.len()).sum(),
+            Self::RunReplayed(terms) => terms.content_bytes(),
             Self::ReplayDiverged(miss) => miss.text.len(),
             Self::CallsUnmatched { steps } | Self::CallsReused { steps } => {
                 steps.iter().map(|step| step.as_str().len()).sum()

@@ -56,6 +56,7 @@ impl Inheritance {
         self.records.extend(other.records);
         if let Some(((terms, obstacle), (more, other))) = self.replay.as_mut().zip(other.replay) {
             terms.cut_short.extend(more.cut_short);
+            terms.end_orders.extend(more.end_orders);
             *obstacle = obstacle.take().or(other);
         }
         self

@@ -12,6 +12,7 @@
 mod address;
 mod code;
 pub(super) mod dynamic;
+mod end_order;
 mod grow;
 pub(super) mod places;
 mod proxied;

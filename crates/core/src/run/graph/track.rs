@@ -35,6 +35,9 @@ impl Run {
         }
         self.enter(part);
         self.note(workflow);
+        if self.is_replay() && call.kind != CallKind::Model {
+            self.follow_new_call(workflow, &call.id, at);
+        }
         let seq = self.seq;
         let Some(record) = self.record_mut(workflow) else {
             return;
@@ -229,6 +232,9 @@ impl Run {
             self.track_outcome(workflow, step);
         }
         self.announce(workflow, step, stage, at);
+        if stage == Stage::Ended && self.is_replay() {
+            self.show_ends(workflow, false, at);
+        }
     }
 
     /// Notes whether a call has failed with an unknown outcome.
@@ -254,7 +260,13 @@ impl Run {
         }
     }
 
-    fn announce(&mut self, workflow: StepIndex, step: StepIndex, stage: Stage, at: Timestamp) {
+    pub(super) fn announce(
+        &mut self,
+        workflow: StepIndex,
+        step: StepIndex,
+        stage: Stage,
+        at: Timestamp,
+    ) {
         let seq = self.seq;
         self.live.functions.changed.insert(workflow);
         if let Some(record) = self.record_mut(workflow) {

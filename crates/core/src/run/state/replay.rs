@@ -17,6 +17,8 @@ pub(in crate::run) struct Replay {
     pub(in crate::run) terms: Arc<ReplayTerms>,
     /// As [`ReplayTerms::cut_short`].
     pub(in crate::run) cut_short: BTreeMap<Arc<str>, bool>,
+    /// As [`ReplayTerms::end_orders`].
+    pub(in crate::run) end_orders: BTreeMap<Arc<str>, EndOrder>,
     pub(in crate::run) by_address: BTreeMap<Arc<str>, Seq>,
     pub(in crate::run) by_input: Index<u128>,
     pub(in crate::run) by_tool: Index<Arc<str>>,
@@ -27,6 +29,16 @@ pub(in crate::run) struct Replay {
     /// The steps that have the outcome of another input.
     pub(in crate::run) approximate: BTreeSet<StepIndex>,
     pub(in crate::run) miss: Option<Arc<Miss>>,
+}
+
+/// The order in which a function of the source has got the ends of its calls.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct EndOrder {
+    pub(in crate::run) ids: Vec<Arc<str>>,
+    /// The position of each id.
+    pub(in crate::run) ranks: BTreeMap<Arc<str>, usize>,
+    /// How many of these ends the function of the replay may see.
+    pub(in crate::run) shown: usize,
 }
 
 /// The entries of an index under one key.
@@ -92,6 +104,14 @@ impl Run {
         other.map_or(model, |other| other.as_str().into())
     }
 
+    /// What [`ReplayTerms`] know a step by. The addresses of a function's calls depend on its record.
+    pub(in crate::run) fn replay_key(&self, step: StepIndex) -> Arc<str> {
+        match self.recorded_call(step) {
+            Some(call) => call.id.clone(),
+            None => self.name_of(step).into(),
+        }
+    }
+
     /// Whether the step was taken over with a record, and its function has not made the call so far.
     pub(in crate::run) fn is_unreached(&self, step: StepIndex) -> bool {
         let replay = self.facts.replay.as_ref();
@@ -100,9 +120,18 @@ impl Run {
 
     /// The fold of `run_replayed`.
     pub(in crate::run) fn begin_replay(&mut self, terms: &Arc<ReplayTerms>) {
+        let end_order = |(workflow, ids): &(Arc<str>, Vec<Arc<str>>)| {
+            let order = EndOrder {
+                ids: ids.clone(),
+                ranks: ids.iter().cloned().zip(0..).collect(),
+                shown: 0,
+            };
+            (workflow.clone(), order)
+        };
         self.facts.replay = Some(Box::new(Replay {
             terms: terms.clone(),
             cut_short: terms.cut_short.iter().cloned().collect(),
+            end_orders: terms.end_orders.iter().map(end_order).collect(),
             by_address: BTreeMap::new(),
             by_input: Index::new(),
             by_tool: Index::new(),

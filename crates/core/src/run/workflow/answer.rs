@@ -149,11 +149,11 @@ impl Run {
         is_same: bool,
     ) -> Option<Item> {
         let (recorded, state) = (self.recorded_call(step)?, self.step(step)?);
-        let (id, seq) = (
-            recorded.id.clone(),
-            (call.stage == Stage::Ended).then_some(call.ended),
-        );
-        if is_same {
+        let id = recorded.id.clone();
+        let ended = (call.stage == Stage::Ended).then_some(call.ended);
+        let seq = ended.and_then(|ended| self.shown_end(step, &id, ended));
+        let is_hidden = ended.is_some() && seq.is_none();
+        if is_same && !is_hidden {
             return Some(Item {
                 id,
                 seq,
@@ -164,7 +164,7 @@ impl Run {
         let error = state
             .error
             .as_ref()
-            .filter(|_| state.status == StepStatus::Failed);
+            .filter(|_| state.status == StepStatus::Failed && !is_hidden);
         let detail = self.error_detail(step);
         Some(Item {
             // A replay has no guard, but wants to hear of every call that is unreached.
@@ -177,7 +177,7 @@ impl Run {
             name: recorded.name.clone(),
             step: self.address(step),
             seq,
-            output: self.output(step).cloned(),
+            output: self.output(step).filter(|_| !is_hidden).cloned(),
             error: error.map(|error| ItemError {
                 kind: error.kind,
                 message: error.message.clone(),

@@ -17,6 +17,7 @@ pub(super) fn events() -> [Event; 4] {
         run_id: RunId::from_bytes([7; 16]),
         scheduled_at: Some("2027-01-31T09:00:00Z".into()),
         cut_short: vec![("page".into(), true)],
+        end_orders: vec![("order".into(), vec!["9f2c.1".into()])],
     };
     let miss = Miss {
         step: "pay".to_owned(),

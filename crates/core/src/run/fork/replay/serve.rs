@@ -107,7 +107,7 @@ impl Run {
         let cut_short = &replay
             .filter(|replay| !replay.cut_short.is_empty())?
             .cut_short;
-        cut_short.get(&self.cut_key(step)).copied()
+        cut_short.get(&self.replay_key(step)).copied()
     }
 
     fn serve(&self, step: StepIndex, input: Json, source: Seq, decision: &mut Decision) {

@@ -22,6 +22,7 @@ impl Inheritance {
             run_id: child,
             scheduled_at: None,
             cut_short: Vec::new(),
+            end_orders: Vec::new(),
         };
         Self {
             source: parent,
@@ -73,6 +74,11 @@ impl Run {
             run_id: self.id,
             scheduled_at: Some(self.tick_or_start().into()),
             cut_short: Vec::from_iter(steps.iter().filter_map(|step| self.cut_short(*step))),
+            end_orders: Vec::from_iter(
+                steps
+                    .iter()
+                    .filter_map(|step| self.end_order(*step, &selection)),
+            ),
         };
         let obstacle = self.obstacle(&steps).map(|text| Miss {
             step: String::new(),
@@ -168,12 +174,20 @@ impl Run {
         }
     }
 
-    /// What [`ReplayTerms::cut_short`] knows a step by. The addresses of a function's calls depend on its record.
-    pub(super) fn cut_key(&self, step: StepIndex) -> Arc<str> {
-        match self.recorded_call(step) {
-            Some(call) => call.id.clone(),
-            None => self.name_of(step).into(),
-        }
+    fn end_order(
+        &self,
+        workflow: StepIndex,
+        selection: &Selection,
+    ) -> Option<(Arc<str>, Vec<Arc<str>>)> {
+        let calls = self.record(workflow)?.calls.iter();
+        let ended = calls.filter(|(step, _)| self.has_outcome(**step) && !self.is_proxied(**step));
+        let ended = BTreeMap::from_iter(ended.map(|(step, call)| (call.ended, *step)));
+        let ids = ended
+            .values()
+            .filter_map(|step| Some(self.recorded_call(*step)?.id.clone()));
+        let is_repeated = |step| selection.repeated.contains(step);
+        (ended.len() > 1 && ended.values().any(is_repeated))
+            .then(|| (self.replay_key(workflow), ids.collect()))
     }
 
     fn cut_short(&self, step: StepIndex) -> Option<(Arc<str>, bool)> {
@@ -187,7 +201,7 @@ impl Run {
             || state.error.as_ref().map(|error| error.kind) == Some(ErrorKind::Timeout);
         // A function that has failed may well do so again, at once.
         let is_cut = is_cut && (!self.is_workflow(step) || is_timeout());
-        is_cut.then(|| (self.cut_key(step), is_timeout()))
+        is_cut.then(|| (self.replay_key(step), is_timeout()))
     }
 
     /// Why the run cannot be replayed at all.

@@ -166,7 +166,10 @@ impl Run {
             Event::ErrorRaised(detail) => self.describe_error(step, (**detail).clone()),
             Event::CallsUnmatched { steps } => self.note_unmatched(step, steps),
             Event::CodeSuspended { ignored, resumes } => {
-                self.move_step(step, at, |run| run.suspend(step, ignored, *resumes))
+                self.move_step(step, at, |run| run.suspend(step, ignored, *resumes));
+                if let Some(workflow) = self.parent_of(step).filter(|_| self.is_replay()) {
+                    self.show_ends(workflow, true, at);
+                }
             }
             Event::CodeDiverged(divergence) => {
                 self.move_step(step, at, |run| run.hold_code(step, divergence, at))

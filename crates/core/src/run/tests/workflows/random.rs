@@ -305,7 +305,15 @@ impl World {
                 .keys()
                 .nth(self.dice.below(self.functions.len() + 1))
                 .copied();
-            if self.has_fault(15) {
+            let idle = self
+                .functions
+                .keys()
+                .next_back()
+                .filter(|_| is_quiet && run.is_replay());
+            if let Some(task) = idle.copied() {
+                let entry = self.functions.get_mut(&task).unwrap().take_entry(true);
+                self.turn([entry_input(task.0, task.1, entry, usize::MAX)]);
+            } else if self.has_fault(15) {
                 self.disturb();
             } else if is_quiet && self.dice.below(2) == 0 || self.dice.below(10) == 0 {
                 assert!(
