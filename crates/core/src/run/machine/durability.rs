@@ -23,6 +23,7 @@ pub(in crate::run) enum Durability {
 
 impl Run {
     /// When this record must be durable; it is not applied yet.
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub(super) fn durability(&self, record: &Record) -> Durability {
         use Durability::{BeforeEffects, Eager, Lazy};
         let step = || record.step.and_then(|(step, _)| self.definition(step));

@@ -186,7 +186,11 @@ impl Run {
             return Vec::new();
         }
         let has_ids = self.is_local(step) && asked.input.size() <= SORTED_INPUT_BYTES;
-        let input = has_ids.then(|| asked.input.to_value()).unwrap_or_default();
+        let input = if has_ids {
+            asked.input.to_value()
+        } else {
+            Value::Null
+        };
         let is_id = |value: &Value| {
             value.is_null() || value.as_str().is_some_and(|id| id.len() <= REPLAY_ID_BYTES)
         };
