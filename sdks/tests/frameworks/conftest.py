@@ -1,5 +1,7 @@
 """All tests share the provider and the warm processes, and most of them share a node."""
 
+import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -9,7 +11,7 @@ import pytest
 import crane
 from frameworks.lab import TRIES_ALL_POINTS, Lab, tally
 from frameworks.provider import KEY, Provider
-from frameworks.workers import Launcher
+from frameworks.workers import APPS, Launcher, environment
 from workflows.sites import PATIENCE_SECONDS
 
 SETTINGS = """
@@ -56,6 +58,16 @@ def launcher(provider: Provider, tmp_path_factory: pytest.TempPathFactory) -> It
 def node(config: str) -> Iterator[crane.testing.Server]:
     with crane.testing.server(config=config) as node:
         yield node
+
+
+@pytest.fixture(scope="session")
+def mcp(provider: Provider, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    variables = environment(tmp_path_factory.mktemp("mcp")) | {"PROVIDER": provider.url}
+    command = [sys.executable, APPS / "mcp_server.py"]
+    with subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True) as server:
+        assert server.stdout
+        yield server.stdout.readline().strip()
+        server.kill()
 
 
 @pytest.fixture

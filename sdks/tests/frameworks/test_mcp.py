@@ -1,26 +1,10 @@
 """Calls of the official MCP clients are steps, whose kind follows from the server's hints."""
 
-import subprocess
-import sys
-from collections.abc import Iterator
-
 import pytest
 
 from frameworks.lab import Lab
-from frameworks.provider import Provider
-from frameworks.workers import APPS, environment
 
 TOOLS = ["balance", "freeze", "refund"]
-
-
-@pytest.fixture(scope="module")
-def mcp(provider: Provider, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    variables = environment(tmp_path_factory.mktemp("mcp")) | {"PROVIDER": provider.url}
-    command = [sys.executable, APPS / "mcp_server.py"]
-    with subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True) as server:
-        assert server.stdout
-        yield server.stdout.readline().strip()
-        server.kill()
 
 
 @pytest.mark.parametrize("flow", ["mcp_python.all_tools", "mcp_node.all_tools"])

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -79,6 +80,12 @@ class Launcher:
         pid = self._ask(host, settings)
         return Process(pid, lambda: self._ask(host, {"reap": pid}))
 
+    def run(self, *command: str) -> subprocess.CompletedProcess[str]:
+        """Runs a command that starts workers itself, in their folder and with their variables."""
+        return subprocess.run(
+            command, cwd=self.folder, env=self._environment, stdout=subprocess.PIPE, stderr=self._log, text=True
+        )
+
     def _start_host(self, number: int, stack: ExitStack) -> subprocess.Popen[str]:
         variables = self._environment | {"PYTHONHASHSEED": str(number + 1)} | ({"TZ": "EAST-09"} if number else {})
         pipe = subprocess.PIPE
@@ -109,6 +116,12 @@ class Launcher:
     def _read(self, line: str) -> Any:
         assert line, (self.folder / "log").read_text()[-4000:]
         return json.loads(line)
+
+
+def command(settings: dict[str, Any]) -> str:
+    """The shell command of a worker for the flows in `serve`, which are all in one language."""
+    program = ["node", "host.mjs"] if is_javascript(settings["serve"][0]) else [sys.executable, str(APPS / "host.py")]
+    return shlex.join([*program, json.dumps(settings)])
 
 
 def is_javascript(flow: str) -> bool:

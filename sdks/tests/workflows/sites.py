@@ -338,7 +338,7 @@ class Case:
         self.site.api("DELETE", self.path)
 
     def fork(self, **edits: Any) -> "Case":
-        """Starts a fork."""
+        """Starts a fork, or with `replay` a replay."""
         return Case(self.site, self.site.api("POST", f"{self.path}/fork", edits), self.flow)
 
 

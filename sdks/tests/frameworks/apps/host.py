@@ -5,6 +5,8 @@ It reads one request a line, and answers each with a line of JSON. A flow is `AP
     {"alone": FLOW, "ticket": ...}     runs a function without Crane, which also loads what it imports late
     {"serve": [FLOW, ...], ...}        forks a worker with these settings, and answers with its process id
     {"reap": PID}                      waits for a worker that was killed
+
+With the settings of a worker as its argument, it only is that worker, as host.mjs is.
 """
 
 import asyncio
@@ -84,6 +86,11 @@ def fork(settings: dict[str, Any]) -> int:
         traceback.print_exc()
         os._exit(1)
 
+
+if sys.argv[1:]:
+    own = json.loads(sys.argv[1])
+    asyncio.run(serve({flow: load(flow) for flow in own["serve"]}, own))
+    sys.exit()
 
 answers = os.fdopen(os.dup(1), "w")
 os.dup2(2, 1)

@@ -55,6 +55,11 @@ def balance(runtime: ToolRuntime, ticket: str) -> str:
 bank = create_agent(model, [balance], context_schema=dict)
 
 
+async def with_context(ticket: str) -> str:
+    messages = [("user", f"{ticket} USE<balance>{shop.edit()}")]
+    return (await bank.ainvoke({"messages": messages}, context={"name": "ada"}))["messages"][-1].text
+
+
 async def two_customers(ticket: str) -> dict[str, str]:
     async def ask(name: str, text: str) -> str:
         return (await bank.ainvoke({"messages": [("user", text)]}, context={"name": name}))["messages"][-1].text

@@ -4,7 +4,7 @@ from typing import Any
 
 import customers
 import shop
-from agents import Agent, RunContextWrapper, Runner, function_tool
+from agents import Agent, RunContextWrapper, Runner, WebSearchTool, function_tool
 from agents.mcp import MCPServerStreamableHttp
 from pydantic import BaseModel
 
@@ -65,7 +65,16 @@ async def two_customers(ticket: str) -> dict[str, str]:
     return await customers.serve_both(ticket, ask)
 
 
+async def with_context(ticket: str) -> str:
+    return (await Runner.run(bank, f"{ticket} USE<balance>{shop.edit()}", context="ada")).final_output
+
+
+async def with_hosted_tool(ticket: str) -> str:
+    agent = Agent(name="search", model="policy", tools=[WebSearchTool()])
+    return (await Runner.run(agent, f"{ticket} ABOUT<teapots>{shop.edit()}")).final_output
+
+
 async def with_mcp(ticket: str) -> str:
     async with MCPServerStreamableHttp({"url": shop.settings["mcp"]}, client_session_timeout_seconds=300) as server:
         agent = Agent(name="bank", model="desk", mcp_servers=[server])
-        return (await Runner.run(agent, f"{ticket} USE<balance>")).final_output
+        return (await Runner.run(agent, f"{ticket} USE<balance>{shop.edit()}")).final_output

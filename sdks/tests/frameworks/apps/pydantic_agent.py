@@ -28,7 +28,7 @@ front = Agent(
 
 
 @front.tool
-@crane.step
+@crane.step(replay="enter")
 async def ask_policy(context: RunContext, task: str) -> str:
     """Asks about the rules."""
     return (await policy.run(task, usage=context.usage)).output
@@ -51,6 +51,10 @@ bank = Agent("openai-responses:desk", deps_type=str)
 def balance(context: "RunContext[str]", ticket: str) -> str:
     """Reads the customer's balance."""
     return customers.balance(ticket, context.deps)
+
+
+async def with_context(ticket: str) -> str:
+    return (await bank.run(f"{ticket} USE<balance>{shop.edit()}", deps="ada")).output
 
 
 async def two_customers(ticket: str) -> dict[str, str]:

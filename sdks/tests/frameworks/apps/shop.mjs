@@ -14,8 +14,10 @@ async function tell(path, body) {
 export const reach = (ticket, name, data) => tell('/point', { ticket, name, data })
 
 export function instructions() {
-  return `You work at a support desk. It is ${new Date(Date.now()).toISOString()}.`
+  return `You work at a support desk. It is ${new Date(Date.now()).toISOString()}.${edit()}`
 }
+
+export const edit = () => settings.edit ?? ''
 
 export const question = (ticket) => `This is ${ticket}. My teapot is broken, and my cup is late. Please refund.`
 

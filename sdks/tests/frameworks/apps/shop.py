@@ -17,7 +17,8 @@ from pydantic import BaseModel
 import crane
 
 settings: dict[str, Any] = {}
-"""Those of this worker. `plain` lists tools that are no steps, and `approve` makes the refund ask."""
+"""Those of this worker. `plain` lists tools that are no steps, `approve` makes the refund ask, and `edit`
+changes the prompts."""
 
 
 class Order(BaseModel):
@@ -51,7 +52,11 @@ def now() -> datetime:
 
 
 def instructions() -> str:
-    return f"You work at a support desk. Today is {now().date()}, and it is {now().isoformat()}."
+    return f"You work at a support desk. Today is {now().date()}, and it is {now().isoformat()}.{edit()}"
+
+
+def edit() -> str:
+    return settings.get("edit", "")
 
 
 def question(ticket: str) -> str:

@@ -38,6 +38,12 @@ const balance = tool({
   }),
 })
 
+export async function with_context(ticket) {
+  const prompt = `${ticket} USE<balance>${shop.edit()}`
+  const request = { model: openai('desk'), prompt, tools: { balance }, stopWhen: stepCountIs(3) }
+  return (await generateText({ ...request, experimental_context: 'ada' })).text
+}
+
 /** The twin of customers.py. */
 export async function two_customers(ticket) {
   const answers = []

@@ -131,7 +131,7 @@ async function run(program: Program, scope: Scope, signal?: AbortSignal): Promis
 
 async function operate(node: Program, scope: Scope, signal?: AbortSignal): Promise<unknown> {
   const ctx = current()
-  const { undo, if_changed: ifChanged, ...others } = node.options ?? {}
+  const { undo, if_changed: ifChanged, replay, ...others } = node.options ?? {}
   const options = { ...others, ...(undo && { undo: unbook }), ...(ifChanged && { ifChanged }) }
   switch (node.op) {
     case 'call':
@@ -151,7 +151,7 @@ async function operate(node: Program, scope: Scope, signal?: AbortSignal): Promi
     case 'value':
       return fill(node.text, scope)
     case 'step': {
-      const group = step('group', (place: string, last: string) => run(node.body, enter(place, last)))
+      const group = step('group', (place: string, last: string) => run(node.body, enter(place, last)), { replay })
       return group.options(options)(scope.place, scope.last)
     }
     case 'workflow':
