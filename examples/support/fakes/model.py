@@ -1,5 +1,6 @@
 """Stands for a language model: it calls two tools, and then quotes their results.
 
+It calls them only if its instructions mention the parcel. That shows what an evaluation is for.
 If a ticket contains "everything", it calls tools for as long as it may. That shows what a budget is for.
 """
 
@@ -20,11 +21,12 @@ def respond(_path, request, _key):
     """Answers in the format of OpenAI's Chat Completions."""
     known = facts(request)
     results = [message["content"] for message in request["messages"] if message["role"] == "tool"]
-    may_call = request.get("tools") and request.get("tool_choice") != "none"
+    instructions = "".join(message["content"] for message in request["messages"] if message["role"] == "system")
+    may_call = "parcel" in instructions and request.get("tools") and request.get("tool_choice") != "none"
     if may_call and (not results or "everything" in known["ticket"]["text"]):
         calls = {"track_parcel": {"number": known["parcels"][0]}, "handbook__search": {"query": "late parcel"}}
         return stream({"tool_calls": tool_calls(calls, len(results))}, usage(request))
-    quotes = " ".join(map(_plain, results[-2:]))
+    quotes = " ".join(map(_plain, results[-2:])) or "We are looking into it."
     return stream({"content": f"Dear {known['customer']['name']}! {quotes}"}, usage(request))
 
 
