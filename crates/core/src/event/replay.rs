@@ -19,7 +19,7 @@ pub struct ReplayTerms {
     pub run_id: RunId,
     /// The value of `run.scheduled_at`, if the replay has a source.
     pub scheduled_at: Option<Arc<str>>,
-    /// Where the source has left calls without an outcome: the addresses of its failed groups, and the ids of the calls
+    /// Where the source has left calls without an outcome: the addresses of failed groups and of unfinished steps in those, and the ids of the calls
     /// that its functions have withdrawn. Each with whether its timeout was the cause.
     pub cut_short: Vec<(Arc<str>, bool)>,
     /// The ids of the calls of a workflow in the order of their ends, if one of them is replayed in turn. Each

@@ -61,7 +61,11 @@ impl Bench {
 
     /// What a comparison looks at in each call.
     pub(super) fn outcomes(&mut self) -> Vec<Value> {
-        let calls = self.case_record().calls.into_iter();
+        let calls = self
+            .case_record()
+            .calls
+            .into_iter()
+            .filter(|call| !call.is_abandoned);
         Vec::from_iter(calls.map(|call| json!([call.tool, call.input, call.output, call.error])))
     }
 

@@ -15,7 +15,7 @@ use crate::plan::{Action, Step};
 use crate::proxy::{fingerprint, joined};
 use crate::replay::CallKind;
 use crate::run::values::hide;
-use crate::run::{Run, StepStatus};
+use crate::run::{Phase, Run, StepStatus};
 
 /// What a step calls, and with which input.
 pub(super) struct Asked {
@@ -71,6 +71,19 @@ impl Run {
             self.status_of(step),
             Some(StepStatus::Completed | StepStatus::Failed)
         )
+    }
+
+    /// Whether the step lies in a group, an item or a turn that has failed or was given up, in a run that has completed.
+    pub(super) fn is_abandoned(&self, step: StepIndex) -> bool {
+        let is_given_up = |step: StepIndex| {
+            let around = self
+                .parent_of(step)
+                .and_then(|around| self.status_of(around));
+            self.added_by(step).is_none()
+                && (self.part_of(step).failed.is_some()
+                    || matches!(around, Some(StepStatus::Failed | StepStatus::Cancelled)))
+        };
+        self.phase == Phase::Completed && self.outward_steps(step).any(is_given_up)
     }
 
     pub(super) fn is_model(&self, step: StepIndex) -> bool {

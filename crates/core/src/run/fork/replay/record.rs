@@ -153,6 +153,7 @@ impl Run {
             error: failed.and_then(|state| Some(state.error.as_ref()?.message.clone())),
             kept: self.is_kept(step),
             approximate: replay.any(|replay| replay.approximate.contains(&step)),
+            is_abandoned: self.is_abandoned(step),
             tool: asked.tool,
             kind: asked.kind,
         }

@@ -101,6 +101,12 @@ impl Run {
         around.any(|step| self.was_cut_short(step).is_some())
     }
 
+    /// Whether the source has had this step without an outcome, so that no other call may stand in for it.
+    fn is_left_open(&self, step: StepIndex) -> bool {
+        self.was_cut_short(step).is_some()
+            || self.added_by(step).is_none() && self.is_cut_short(step)
+    }
+
     /// If the source has left this very step without an outcome: whether its timeout was the cause.
     pub(in crate::run) fn was_cut_short(&self, step: StepIndex) -> Option<bool> {
         let replay = self.facts.replay.as_ref();
@@ -136,9 +142,12 @@ impl Run {
         let digest = without.and_then(|name| self.call_digest(asked, Some(name)));
         let digest = digest.or_else(|| self.call_digest(asked, None))?;
         let last = || under(&replay.by_input, digest).next_back();
+        let elsewhere = || {
+            let unused = under(&replay.unused_by_input, digest).next();
+            unused.or_else(|| last().filter(|_| asked.kind != CallKind::Wait))
+        };
         self.at_same_address(replay, step, digest)
-            .or_else(|| under(&replay.unused_by_input, digest).next())
-            .or_else(|| last().filter(|_| asked.kind != CallKind::Wait))
+            .or_else(|| elsewhere().filter(|_| !self.is_left_open(step)))
             .filter(|event| self.ends_poll(step, *event))
     }
 
@@ -173,7 +182,9 @@ impl Run {
         };
         let is_cut_short = self.is_cut_short(step);
         let next = under(&replay.unused_by_tool, asked.tool.clone()).next();
-        let next = next.filter(|_| replay.terms.options.on_miss == OnMiss::Next);
+        let next = next.filter(|_| {
+            replay.terms.options.on_miss == OnMiss::Next && self.was_cut_short(step).is_none()
+        });
         if let Some(source) = next.filter(|event| self.ends_poll(step, *event)) {
             decision.note(Event::StepApproximated.of(step, Attempt(0)));
             return self.serve(step, input, source, decision);

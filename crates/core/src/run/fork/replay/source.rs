@@ -7,7 +7,7 @@ use super::calls::shown;
 use crate::event::{Remembered, ReplayTerms, SourceCall};
 use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::json::Json;
-use crate::plan::Step;
+use crate::plan::{OnError, Step};
 use crate::replay::{Miss, Options, provider_tool};
 use crate::run::fork::Inheritance;
 use crate::run::fork::source::Selection;
@@ -133,7 +133,8 @@ impl Run {
         position: u32,
         models: &BTreeSet<StepIndex>,
     ) -> Option<SourceCall> {
-        let step = Some(step).filter(|step| self.has_outcome(*step))?;
+        let step =
+            Some(step).filter(|step| self.has_outcome(*step) && !self.has_failed_late(*step))?;
         let asked = self.asked_by(step, self.is_one_call(step, models))?;
         let (turns, cost) = self.answers_in(step);
         let digests = self.call_digests(step, &asked);
@@ -190,15 +191,36 @@ impl Run {
             .then(|| (self.replay_key(workflow), ids.collect()))
     }
 
+    /// Whether another failure had ended the step's group already. In a replay, this one must not come first.
+    fn has_failed_late(&self, step: StepIndex) -> bool {
+        let is_fatal = self
+            .definition(step)
+            .is_some_and(|step| step.on_error == OnError::Fail);
+        is_fatal
+            && self.status_of(step) == Some(StepStatus::Failed)
+            && self.part_of(step).failed != Some(step)
+            && self.is_abandoned(step)
+    }
+
     fn cut_short(&self, step: StepIndex) -> Option<(Arc<str>, bool)> {
         let state = self.step(step)?;
         let is_cut = match state.status {
-            StepStatus::Failed => !self.facts.graph.inside(step).is_empty(),
+            StepStatus::Failed => {
+                !self.facts.graph.inside(step).is_empty() || self.has_failed_late(step)
+            }
             StepStatus::Completed | StepStatus::Skipped => false,
-            _ => self.recorded_call(step).is_some(),
+            _ => self.recorded_call(step).is_some() || self.is_abandoned(step),
         };
-        let is_timeout =
-            || state.error.as_ref().map(|error| error.kind) == Some(ErrorKind::Timeout);
+        let is_timeout = || {
+            let kind = state.error.as_ref().map(|error| error.kind);
+            // A group also takes the kind from a step that fails within it.
+            let is_own = self
+                .facts
+                .groups
+                .get(&step)
+                .is_some_and(|group| group.cause.is_none());
+            kind == Some(ErrorKind::Timeout) && is_own
+        };
         // A function that has failed may well do so again, at once.
         let is_cut = is_cut && (!self.is_workflow(step) || is_timeout());
         is_cut.then(|| (self.replay_key(step), is_timeout()))

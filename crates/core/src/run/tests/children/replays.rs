@@ -19,8 +19,9 @@ fn replayed(before: &Value, after: &Value) -> (Value, Family) {
 fn replays_the_children_of_its_source() {
     for (before, after) in [(1, 1), (2, 2), (2, 3)] {
         let plan = |size| pages(&["a", "b", "c"], json!(size));
-        let (source, family) = replayed(&plan(before), &plan(after));
-        assert_eq!(result(family.parent()), source);
+        let (source, mut family) = replayed(&plan(before), &plan(after));
+        let replay = family.runs.get_mut(&family.root).unwrap();
+        assert_eq!(replay.case_record().result.unwrap().to_value(), source);
         assert!(family.child("page.0").is_replay());
     }
 }

@@ -259,7 +259,9 @@ impl Function {
     }
 
     fn is_reached(&self, item: &Item) -> bool {
-        let is_answered = |id: &Arc<str>| self.made.contains(id) && self.record[id].seq.is_some();
+        let is_answered = |id: &Arc<str>| {
+            self.made.contains(id) && self.record.get(id).is_some_and(|item| item.seq.is_some())
+        };
         self.made.contains(&item.id) || item.parent.as_ref().is_some_and(is_answered)
     }
 
