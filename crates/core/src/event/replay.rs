@@ -50,6 +50,8 @@ pub struct SourceCall {
     pub input: Json,
     /// Whether it is a local call with calls of models inside, whose outcome is therefore not used.
     pub has_models: bool,
+    /// Whether it is a poll whose output does not meet its condition, because a person has assumed that output.
+    pub is_assumed: bool,
     /// The exception with which it has failed.
     pub detail: Option<ErrorDetail>,
     /// The model that has answered.

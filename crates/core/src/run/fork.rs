@@ -266,7 +266,9 @@ impl Run {
 
     /// Notes a step that has another event than being kept or skipped.
     pub(super) fn note_fresh(&mut self, step: StepIndex) {
-        if !self.is_keepable(step) {
+        // A replay begins the agent that a function calls, only to follow the turns of its source.
+        let is_followed = || self.is_replay() && self.is_dynamic(step);
+        if !self.is_keepable(step) || is_followed() {
             return;
         }
         let steps: Vec<StepIndex> = self.outward_steps(step).collect();

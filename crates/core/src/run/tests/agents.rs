@@ -160,6 +160,10 @@ fn completion(text: &str, calls: &[(&str, &str)]) -> Completion {
     }
 }
 
+pub(super) fn answered(text: &str, calls: &[(&str, &str)]) -> Outcome {
+    Outcome::Answered(completion(text, calls).into())
+}
+
 fn refusal(kind: ErrorKind, seconds: Option<u64>) -> Outcome {
     let error = ToolError {
         retry_after: seconds.map(Duration::from_secs),
@@ -244,7 +248,7 @@ impl Bench {
 
     #[track_caller]
     pub(super) fn reply(&mut self, address: &str, text: &str, calls: &[(&str, &str)]) -> Turn {
-        self.end_call(address, Outcome::Answered(completion(text, calls).into()))
+        self.end_call(address, answered(text, calls))
     }
 
     fn used(&self, kind: BudgetKind) -> u64 {

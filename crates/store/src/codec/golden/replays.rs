@@ -48,6 +48,7 @@ pub(super) fn remembered() -> Event {
         digests: vec![7],
         input: Json::from_trusted("{}"),
         has_models: true,
+        is_assumed: false,
         detail: ErrorDetail::new(Some("Declined".into()), None),
         model: Some("smart".into()),
         turns: 2,

@@ -163,16 +163,20 @@ impl Run {
 
     /// Whether an outcome ends the step. Of a poll only the last output is recorded.
     fn ends_poll(&self, step: StepIndex, event: Seq) -> bool {
-        let repeat = self
-            .definition(step)
-            .and_then(|step| step.repeat.as_deref());
-        match (repeat, self.source_step(event)) {
-            (Some(Repeat::Until { condition, .. }), Some((done, _))) if done.error.is_none() => {
-                let output = self.payload(&done.output);
-                output.is_some_and(|output| self.is_poll_done(step, condition, output) == Ok(true))
-            }
-            _ => true,
-        }
+        self.source_step(event).is_some_and(|(done, call)| {
+            done.error.is_some() || call.is_assumed || self.is_last_output(step, &done.output)
+        })
+    }
+
+    /// False only if the step is a poll that would go on after this output.
+    pub(super) fn is_last_output(&self, step: StepIndex, output: &Json) -> bool {
+        let call = self.definition(step).filter(|step| step.is_call());
+        let Some(Repeat::Until { condition, .. }) = call.and_then(|step| step.repeat.as_deref())
+        else {
+            return true;
+        };
+        let output = self.payload(output);
+        output.is_some_and(|output| self.is_poll_done(step, condition, output) == Ok(true))
     }
 
     /// Decides about a call that the source has not made. `input` is what `step_kept` would store.

@@ -146,6 +146,9 @@ impl Run {
             },
             digests,
             has_models: self.is_local(step) && models.contains(&step),
+            is_assumed: self
+                .output(step)
+                .is_some_and(|output| !self.is_last_output(step, output)),
             detail: self.error_detail(step).cloned(),
             model: self.model_use(step).map(|used| used.model.clone()),
             turns,

@@ -173,3 +173,19 @@ fn gives_its_function_to_no_ordinary_worker() {
     let replay = source.derive(submission);
     assert!(replay.started().is_empty() && replay.bench.error().contains("--work"));
 }
+
+#[test]
+fn follows_the_agent_that_its_function_calls() {
+    let input = json!({"prompt": "help", "tools": ["orders.find"]});
+    let entry = json!({"calls": [{"id": "a", "tool": "agent", "input": input}]});
+    let mut source = Flow::new();
+    source.say(entry.clone());
+    source.report("order.agent.1.1", agents::answered("", &[agents::FIND]));
+    source.report("order.agent.1.1.1", ok(&json!("found")));
+    source.report("order.agent.1.2", agents::answered("done", &[]));
+    source.say(json!({"end": {"output": 1}}));
+    let mut replay = source.replay(&Options::default());
+    replay.say(entry);
+    assert_eq!(replay.status("order.agent.1"), StepStatus::Completed);
+    assert_eq!(replay.bench.outcomes(), source.bench.outcomes());
+}
